@@ -4,7 +4,8 @@ import re
 from datetime import UTC, date, datetime
 
 TODAY = "today"
-FIRST_YEAR, LAST_YEAR = 1971, 2199
+FIRST_YEAR = 1971
+LAST_YEAR = 2199
 """Clocks are 64-bit nanoseconds since 1970, and faults move them in both directions."""
 CERTIFICATE_DATE = re.compile(
     r"(cert|x509|tls).{0,200}(not.?(yet.?(valid|activated)|valid.?yet)|NotBefore|starts in the future|expired)",

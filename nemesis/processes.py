@@ -372,7 +372,8 @@ def _usage(victim: Victim) -> tuple[float, int] | None:
     """(CPU seconds, involuntary context switches) of the victim's live processes; None if it is gone."""
     if victim.state() == GONE:
         return None
-    cpu_s, switches = 0.0, 0
+    cpu_s = 0.0
+    switches = 0
     for process in victim.members():
         with suppress(psutil.NoSuchProcess):
             times = process.cpu_times()

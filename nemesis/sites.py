@@ -159,5 +159,6 @@ class SiteWatcher:
             seen[node, site] = 1
 
     def sites_seen(self) -> list[Sighting]:
-        seen, self._seen = self._seen or {}, {}
+        seen = self._seen or {}
+        self._seen = {}
         return [Sighting(node, site, times) for (node, site), times in seen.items()]

@@ -99,7 +99,8 @@ class Stutterer:
     def cycle(self) -> None:
         self.wait(self.run_s)
         self.signal(signal.SIGSTOP)
-        began, held_s = time.monotonic(), self.held_s
+        began = time.monotonic()
+        held_s = self.held_s
         self.stops += 1
         try:
             self.wait(self.stop_s)

@@ -203,7 +203,8 @@ def _members(plan: Plan) -> Iterator[str]:
         return
     if cluster.deployment != "collapsed":
         yield (
-            f"faults[{first_change}].kind: only a collapsed cluster of the built-in Paxos can change its members, but this "
+            f"faults[{first_change}].kind: only a collapsed cluster of the built-in Paxos can change its members, but "
+            "this "
             f'plan has deployment "{cluster.deployment}"'
         )
     if plan.heal == "majority":

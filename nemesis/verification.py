@@ -103,7 +103,8 @@ class Verification:
         self._began_ns = self._nodes.backend.now_ns()
         backoff_ns = max(0, self._retransmitted_by_ns - self._began_ns)
         self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns + backoff_ns
-        self.running, self._stage = True, "operations"
+        self.running = True
+        self._stage = "operations"
         self._deadline = Deadline(self._nodes.backend, self._limit_ns)
         self._send(targets)
 

@@ -131,7 +131,8 @@ def _grid(
     if table.empty:
         return None
     slot = table["slot"].to_numpy(np.int64)
-    first, last = int(slot.min()), int(slot.max())
+    first = int(slot.min())
+    last = int(slot.max())
     size = last - first + 1
     if size > MAX_SLOTS:
         return None

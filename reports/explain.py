@@ -103,8 +103,9 @@ class Reader:
 
     def prepare(self, item: ProtocolEvent) -> Remark:
         return Remark(
-            f"{item.agent} begins phase 1 with ballot {ballot_name(item.event.ballot)} for slots from {item.event.slot} "
-            "on: it asks the acceptors for promises. The ballot must be higher than any that it has used or seen."
+            f"{item.agent} begins phase 1 with ballot {ballot_name(item.event.ballot)} for slots from "
+            f"{item.event.slot} on: it asks the acceptors for promises. The ballot must be higher than any that it "
+            "has used or seen."
         )
 
     def promised(self, item: ProtocolEvent) -> Remark:
@@ -122,8 +123,8 @@ class Reader:
 
     def leader(self, item: ProtocolEvent) -> Remark:
         return Remark(
-            f"{item.agent} has the promises of a majority for ballot {ballot_name(item.event.ballot)} and leads. In each "
-            "slot it must propose the value of the highest ballot that its quorum reported (phase 2a)."
+            f"{item.agent} has the promises of a majority for ballot {ballot_name(item.event.ballot)} and leads. In "
+            "each slot it must propose the value of the highest ballot that its quorum reported (phase 2a)."
         )
 
     def propose(self, item: ProtocolEvent) -> Remark:
@@ -141,8 +142,8 @@ class Reader:
         for (earlier, other), voters in sorted(slot.votes.items()):
             if earlier < ballot and other != letter and len(voters) >= self._majority:
                 return Remark(
-                    f"{text}, although a majority had voted for {other} at ballot {ballot_name(earlier)}. This breaks the "
-                    "rule to propose the value of the highest ballot that the quorum reported (phase 2a).",
+                    f"{text}, although a majority had voted for {other} at ballot {ballot_name(earlier)}. This breaks "
+                    "the rule to propose the value of the highest ballot that the quorum reported (phase 2a).",
                     conflict=True,
                 )
         return Remark(f"{text} (phase 2a).")
@@ -212,8 +213,8 @@ class Reader:
                 continue
             if self._sent is not None and (agent, at, slot) in self._sent:
                 return Remark(
-                    f"{text} and without the vote for {letter} in slot {slot} at ballot {ballot_name(at)}, which it had "
-                    "reported. A vote must survive a crash (phase 2b).",
+                    f"{text} and without the vote for {letter} in slot {slot} at ballot {ballot_name(at)}, which it "
+                    "had reported. A vote must survive a crash (phase 2b).",
                     conflict=True,
                 )
         return Remark(f"{text}: every promise and vote that it reported must be there (phases 1b and 2b).")
@@ -237,16 +238,16 @@ class Reader:
             earlier = self._executed.setdefault(name, item.event.slot)
             if earlier != item.event.slot:
                 return Remark(
-                    f"{text}, though it had executed {command_text(command)} in slot {earlier}. A command that is chosen "
-                    "twice is executed once.",
+                    f"{text}, though it had executed {command_text(command)} in slot {earlier}. A command that is "
+                    "chosen twice is executed once.",
                     conflict=True,
                 )
         first = slot.outcome
         slot.outcome = slot.outcome or (item.agent, digest)
         if first is not None and first[1] != digest:
             return Remark(
-                f"{text} with a different outcome than {first[0]}. Replicas that execute the same slots in order are in "
-                "the same state.",
+                f"{text} with a different outcome than {first[0]}. Replicas that execute the same slots in order are "
+                "in the same state.",
                 conflict=True,
             )
         return Remark(f"{text}: replicas execute slot by slot, in the same order (state machine replication).")

@@ -194,7 +194,8 @@ def operation_rows(model: RunModel, violation: Violation) -> dict[int, int]:
     numbers: dict[int, int] = {}
     explained = [event for event in violation.events if event.get("kind") == "operation"]
     for fields in explained or violation.operations:
-        process, seq = fields.get("process"), fields.get("seq")
+        process = fields.get("process")
+        seq = fields.get("seq")
         if isinstance(process, int) and isinstance(seq, int) and (process, seq) in model.commands:
             numbers.setdefault(model.commands[process, seq], len(numbers) + 1)
     return numbers

@@ -160,7 +160,8 @@ def figure_with_header(
 
 def png_bytes(figure: Figure) -> bytes:
     """The figure as a palette PNG (a third of the size) without date or version. MAXCOVERAGE keeps rare colours."""
-    pixels, target = io.BytesIO(), io.BytesIO()
+    pixels = io.BytesIO()
+    target = io.BytesIO()
     figure.savefig(pixels, format="raw", dpi=DPI)
     size = figure.canvas.get_width_height()
     picture = Image.frombuffer("RGBA", size, pixels.getvalue()).convert("RGB")
@@ -232,7 +233,8 @@ def _draw_scatter(panel: Axes, model: RunModel) -> None:
     _label_decades(panel.yaxis, _plain_number)
     for outcome in OUTCOMES:
         chosen = table["outcome"] == outcome
-        colour, rows = OUTCOME_COLOURS[outcome], table[chosen]
+        colour = OUTCOME_COLOURS[outcome]
+        rows = table[chosen]
         style = {"markerfacecolor": colour, "markeredgecolor": colour} | (_DOTS if outcome == "ok" else _OUTLINES)
         label = f"{OUTCOME_WORDS[outcome]} ({count(len(rows))})"
         seconds = rows["intended_ns"].to_numpy() / 1e9
@@ -247,7 +249,8 @@ def _draw_throughput(panel: Axes, model: RunModel) -> None:
         return
     top: Any = 0.0
     for outcome in OUTCOMES:
-        base, top = top, top + model.throughput(outcome)
+        base = top
+        top = top + model.throughput(outcome)
         edges = np.append(np.arange(len(top)) * model.window_ns, model.duration_ns) / 1e9
         label = f"{OUTCOME_WORDS[outcome]} ({count(len(model.completions_ns(outcome)))})"
         panel.stairs(top, edges, baseline=base, fill=True, color=OUTCOME_COLOURS[outcome], alpha=0.85, label=label)
@@ -274,7 +277,8 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
 
 
 def _draw_quantiles(panel: Axes, model: RunModel) -> None:
-    table, width = model.succeeded, model.window_ns
+    table = model.succeeded
+    width = model.window_ns
     panel.set_ylabel("latency (ms)")
     if table.empty:
         _empty(panel, "no operation succeeded")

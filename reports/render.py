@@ -61,7 +61,8 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
 def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
     """Write the run's pictures and remove stale ones.
     Returns the paths, and a warning for each that could not be drawn."""
-    written, warnings = [], []
+    written = []
+    warnings = []
     for name, draw in PICTURES.items():
         path = model.directory / name
         try:

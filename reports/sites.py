@@ -160,7 +160,8 @@ def _table(memory: Memory) -> tuple[tuple[str, ...], tuple[SiteRow, ...]]:
 
 def _curve(progress: list[Step], field: str) -> Curve:
     values = [0, *(getattr(step, field) for step in progress)]
-    runs, highest = len(progress), max(values)
+    runs = len(progress)
+    highest = max(values)
     sampled = sorted({*range(0, runs, max(1, runs // MAX_POINTS)), runs})
     points = " ".join(f"{WIDTH * run / runs:.1f},{HEIGHT * (1 - values[run] / highest):.1f}" for run in sampled)
     return Curve(CURVES[field], values[-1], max(0, values[-1] - values[runs - runs // 4]), points)

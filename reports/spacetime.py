@@ -178,7 +178,8 @@ class Layout:
 
     def y_at(self, time_ns: int) -> float:
         """Interpolates between rows, and puts earlier and later times half a row beyond the ends."""
-        times, ys = self.times, self.ys
+        times = self.times
+        ys = self.ys
         if not self.begin_ns <= time_ns <= self.end_ns:
             return ys[0] - 0.5 * ROW if time_ns < self.begin_ns else ys[-1] + 0.5 * ROW
         row = bisect_left(times, time_ns)
@@ -344,7 +345,8 @@ def _violation_step(violation: Violation, wanted: Sequence[ProtocolEvent], visib
 
 def _fault_steps(model: RunModel, wanted: Sequence[ProtocolEvent]) -> list[ProtocolEvent]:
     """Steps for the starts and ends of the faults that hit these agents during these steps."""
-    begin, end = wanted[0].time_ns, wanted[-1].time_ns
+    begin = wanted[0].time_ns
+    end = wanted[-1].time_ns
     names = {item.agent for item in wanted}
     found = []
     for fault in model.all_faults:
@@ -398,7 +400,8 @@ def _durable(
 ) -> Iterator[Durable]:
     """A "disk" note for each drawn promise and vote, placed at the first message that reports it."""
     for item in wanted:
-        kind, ballot = item.event.kind, item.event.ballot
+        kind = item.event.kind
+        ballot = item.event.ballot
         if ballot is None or kind not in _DURABLE_BEFORE.values():
             continue
         sent = sent_at.get((item.agent, ballot, item.event.slot if kind == "accepted" else 0))

@@ -156,7 +156,8 @@ def _coverage_points(model: RunModel) -> tuple[str, ...]:
 def coverage(model: RunModel) -> Coverage:
     landed = [fault for fault in model.faults if fault.landed]
     kinds = list(dict.fromkeys(fault.kind for fault in model.faults))
-    cells, empty = [], []
+    cells = []
+    empty = []
     for kind in kinds:
         hits = Counter(name for fault in landed if fault.kind == kind for name in set(fault.targets))
         cells.append((kind, tuple(hits[name] for name in model.agents)))

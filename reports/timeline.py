@@ -132,7 +132,8 @@ def _availability_data(kind: str, found: Availability) -> dict[str, Any]:
 
 
 def _bar_data(bar: Bar) -> dict[str, Any]:
-    begin, end = bar.begin_ns // 1000, bar.end_ns // 1000
+    begin = bar.begin_ns // 1000
+    end = bar.end_ns // 1000
     targets = joined([shown(name, 16) for name in bar.targets[:8]])
     return {"fault": bar.fault, "begin": begin, "end": end, "landed": bar.landed, "targets": targets}
 

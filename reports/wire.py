@@ -214,7 +214,8 @@ def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
     lanes = sorted(names, key=lambda name: (name != CLIENTS, len(name), name))
     layout = Layout(lanes, [item.time_ns for item in items], RIGHT_MARGIN)
     width = layout.xs[lanes[-1]] + RIGHT_MARGIN
-    steps, arrows = [], []
+    steps = []
+    arrows = []
     for row, item in enumerate(items):
         x, y = layout.xs[item.lane], layout.ys[row]
         room = int((width - x - 24) / LETTER_WIDTH)

@@ -26,7 +26,9 @@ def all_is_there(self: Any) -> Any:
 class WithLoad:
     directory: Path
     clients: Any
-    clients_are_there, last_reads, all_is_there = clients_are_there, last_reads, all_is_there
+    clients_are_there = clients_are_there
+    last_reads = last_reads
+    all_is_there = all_is_there
 
     def order_clients(self, word: str) -> None:
         self.clients.send(word)

@@ -12,8 +12,8 @@ from harness.runs.stored_code import announce_code_of_run
 
 
 def bundle(run: PathLike, *, out: PathLike | None = None, image: bool = False, add: Sequence[PathLike] = ()) -> Bundle:
-    """Write one file that another person can replay or retest: the run's plan and shrunk plan, the system file, the files
-    that it refers to, versions and a description. Secrets are left out.
+    """Write one file that another person can replay or retest: the run's plan and shrunk plan, the system file, the
+    files that it refers to, versions and a description. Secrets are left out.
 
     ``out`` is a file or a directory; by default the current directory. ``image`` includes the container images, and
     ``add`` more files and directories.

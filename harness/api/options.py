@@ -23,8 +23,8 @@ class Options(TypedDict, total=False):
     duration: Duration | None
     """How long the load and the faults last: ``"20s"``, or seconds."""
     faults: str | Sequence[str] | Sequence[Fault] | Sequence[Mapping[str, Any]] | None
-    """The kinds of fault to generate, ``"kill,partition"`` or ``"none"``. Or the faults themselves: a list of ``Fault``, or
-    of dicts as in a plan file."""
+    """The kinds of fault to generate, ``"kill,partition"`` or ``"none"``. Or the faults themselves: a list of
+    ``Fault``, or of dicts as in a plan file."""
     plan: Plan | PathLike | None
     """A plan or plan file to run instead of a generated one."""
     seed: int | None
@@ -62,8 +62,9 @@ class Options(TypedDict, total=False):
 
 
 def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Validate the options that are not None and convert them to a canonical form: ``duration_ns``, ``settle_ns``, ``kinds``
-    for names of fault kinds, ``faults`` for explicit faults, and ``settings`` as NAME=VALUE strings. Raises UserError."""
+    """Validate the options that are not None and convert them to a canonical form: ``duration_ns``, ``settle_ns``,
+    ``kinds`` for names of fault kinds, ``faults`` for explicit faults, and ``settings`` as NAME=VALUE strings. Raises
+    UserError."""
     given = {name: value for name, value in options.items() if value is not None}
     known = Options.__annotations__
     for name in given.keys() - known.keys():

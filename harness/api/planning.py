@@ -67,7 +67,8 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
 
 def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) -> Plan:
     """Return the plan that the option ``plan`` or ``faults`` gives, completed from the system and the other options."""
-    named, source = _system_spec(system), given.get("plan")
+    named = _system_spec(system)
+    source = given.get("plan")
     decided = ("strategy", "kinds", "settle_ns", *(() if source is None else ("faults",)))
     refuse(given, decided, SET_BY_PLAN)
     asked = _plan_options(named, given)

@@ -50,12 +50,12 @@ def retest(
     store: PathLike = "store",
     listener: Listener | None = None,
 ) -> RetestResult:
-    """Run variations of shrunk plans against today's build, to see whether their bugs are fixed. A target is a plan file, a
-    bundle, a run, or a directory of these.
+    """Run variations of shrunk plans against today's build, to see whether their bugs are fixed. A target is a plan
+    file, a bundle, a run, or a directory of these.
 
-    ``system``, ``settings`` and ``mutant`` replace the recorded ones; the mutant "none" is the correct Paxos. Each plan gets at
-    most ``runs`` variations (default 100; built-in Paxos: 2000). Failures of another bug that is listed in the file ``known``
-    are skipped. A failed variation is kept below ``store``.
+    ``system``, ``settings`` and ``mutant`` replace the recorded ones; the mutant "none" is the correct Paxos. Each plan
+    gets at most ``runs`` variations (default 100; built-in Paxos: 2000). Failures of another bug that is listed in the
+    file ``known`` are skipped. A failed variation is kept below ``store``.
     """
     listener = listener or Listener()
     check_positive(runs=runs, jobs=jobs)
@@ -83,8 +83,8 @@ def retest(
 def add_known(
     file: PathLike, target: PathLike, *, name: str | None = None, note: str = "", listener: Listener | None = None
 ) -> str:
-    """Add a finding to a file of known findings, and return its name. ``target`` is the finding's run or its shrunk plan; a run
-    is shrunk first if necessary. Entries with the same ``name`` count as one finding."""
+    """Add a finding to a file of known findings, and return its name. ``target`` is the finding's run or its shrunk
+    plan; a run is shrunk first if necessary. Entries with the same ``name`` count as one finding."""
     path = Path(target)
     shrunk = path / SHRUNK_PLAN if path.is_dir() else plan_path(path)
     plan = load_plan(shrunk) if shrunk.is_file() else None

@@ -34,7 +34,8 @@ from harness.search.triage import SHRINK_S
 from harness.systems.resolve import named_system
 from nemesis.plan import Plan, scaled
 
-RUNS, IN_MEMORY_RUNS = 100, 1000
+RUNS = 100
+IN_MEMORY_RUNS = 1000
 """The default number of runs in a simulated campaign: for real programs, and for the in-memory simulator."""
 MAX_REPORTS = 10
 """A campaign writes reports for at most this many of its saved runs. `torture report` writes the others on demand."""
@@ -84,13 +85,13 @@ def run(
 ) -> RunResult | CampaignResult:
     """Run a system under faults, check what its clients saw, and write a report. Returns a ``RunResult``.
 
-    ``system`` is a ``System`` object or class, a system file, or the name of a bundled system; None is the built-in Paxos.
-    ``backend`` defaults to real time. Results are stored below ``store``.
+    ``system`` is a ``System`` object or class, a system file, or the name of a bundled system; None is the built-in
+    Paxos. ``backend`` defaults to real time. Results are stored below ``store``.
 
-    With ``runs`` or ``time_limit`` it runs a campaign over consecutive seeds and returns a ``CampaignResult``: ``jobs`` runs at
-    a time (default 1), or on the Dask scheduler at the address ``cluster``. ``resume`` is the directory of an earlier
-    campaign: the search continues with its memory and its next seed, and with its system and options unless you give others.
-    The findings that the file ``known`` lists are counted, but do not fail the campaign.
+    With ``runs`` or ``time_limit`` it runs a campaign over consecutive seeds and returns a ``CampaignResult``: ``jobs``
+    runs at a time (default 1), or on the Dask scheduler at the address ``cluster``. ``resume`` is the directory of an
+    earlier campaign: the search continues with its memory and its next seed, and with its system and options unless you
+    give others. The findings that the file ``known`` lists are counted, but do not fail the campaign.
     """
     system, given, memory = _with_memory(resume, system, options)
     listener = listener or Listener()
@@ -126,11 +127,12 @@ def simulate(
 ) -> CampaignResult:
     """Run a campaign in virtual time, on all cores. Every failure can be replayed exactly.
 
-    It ends after ``runs`` runs or ``time_limit``, whichever comes first; by default after 100 runs (built-in Paxos: 1000).
-    ``fail_fast`` ends it at the first new finding. Otherwise each finding is shrunk on one core, for up to ``shrink_for``
-    (default four minutes; 0: not at all). Seeds start at 0. ``hang`` is the real time after which a run of the
-    built-in Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is deterministic. Without
-    ``corpus``, the search does not mutate earlier episodes. The other arguments are those of ``run``.
+    It ends after ``runs`` runs or ``time_limit``, whichever comes first; by default after 100 runs (built-in Paxos:
+    1000). ``fail_fast`` ends it at the first new finding. Otherwise each finding is shrunk on one core, for up to
+    ``shrink_for`` (default four minutes; 0: not at all). Seeds start at 0. ``hang`` is the real time after which a run
+    of the built-in Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is
+    deterministic. Without ``corpus``, the search does not mutate earlier episodes. The other arguments are those of
+    ``run``.
     """
     system, given, memory = _with_memory(resume, system, options)
     listener = listener or Listener()
@@ -163,13 +165,15 @@ def _with_memory(
 ) -> tuple[SystemLike, dict[str, Any], CampaignMemory]:
     """Return the system, the normalized options and the search state. With ``resume``, that campaign supplies the defaults."""
     memory = CampaignMemory() if resume is None else CampaignMemory.load(Path(resume))
-    search, options = memory.search, {name: value for name, value in options.items() if value is not None}
+    search = memory.search
+    options = {name: value for name, value in options.items() if value is not None}
     if resume is not None:
         if system is None and not search.system:
             raise UserError(
                 f"--continue {resume}: that campaign was started with a system object; pass the system again"
             )
-        system, options = system or search.system, search.options | {"seed": search.next_seed} | options
+        system = system or search.system
+        options = search.options | {"seed": search.next_seed} | options
     given = normalized(options)
     if isinstance(system, os.PathLike):
         search.system = shlex.quote(os.fspath(system))
@@ -222,7 +226,8 @@ def _campaign(
 ) -> CampaignResult:
     """Run a campaign and write its reports. ``more`` is passed on to ``run_campaign``."""
     check_positive(runs=runs, jobs=jobs)
-    runner, first = runner_for(backend), make(seed).make_plan()
+    runner = runner_for(backend)
+    first = make(seed).make_plan()
     system = named_system(first)
     name = Path(system.name).name
     if memory.search.name not in ("", name):
@@ -288,7 +293,8 @@ def warn_of_limits(plan: Plan, backend: str, listener: Listener) -> None:
             kinds_by_reason.setdefault(reason, []).append(kind)
     for reason, kinds in kinds_by_reason.items():
         listener.note(f"no {', '.join(kinds)} here: {reason}")
-    asked_ns, given_ns = scaled(plan, plan.timing.scale).settle_ns, with_time_to_settle(plan).settle_ns
+    asked_ns = scaled(plan, plan.timing.scale).settle_ns
+    given_ns = with_time_to_settle(plan).settle_ns
     if given_ns > asked_ns and not entry.own_loop:
         listener.note(
             f"a recovery time of {asked_ns / 1e9:g} s is too short for real processes; using {given_ns / 1e9:g} s"

@@ -171,8 +171,8 @@ class RealTimeBackend(Generic[AnyMember]):
             if self.silent_probes > SILENT_PROBES_MAX:
                 self.silent_probes = 0
                 raise BackendError(
-                    f"the process that runs the clients has stalled for {SILENT_PROBES_MAX} s; the machine may be overloaded, "
-                    "or client code may be blocking the Python interpreter"
+                    f"the process that runs the clients has stalled for {SILENT_PROBES_MAX} s; the machine may be "
+                    "overloaded, or client code may be blocking the Python interpreter"
                 )
 
     def abort(self) -> None:

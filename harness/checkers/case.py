@@ -281,7 +281,8 @@ class Case:
         found: list[Entry] = []
         # Client -> the highest number of its executed commands. Rarely needed.
         last_executed: dict[int, int] | None = None
-        call_of, applied_rows = self.call_of, self.applied_rows
+        call_of = self.call_of
+        applied_rows = self.applied_rows
         for slot, chosen in self.log.items():
             rows = applied_rows.get(slot)
             first = rows[0] if rows else None
@@ -434,7 +435,8 @@ def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], li
     overtaken: dict[OperationName, Call] = {}
     problems: list[str] = []
     for index, op in enumerate(operations):
-        process, seq = op.process, op.seq
+        process = op.process
+        seq = op.seq
         if op.type == "invoke":
             call = Call(index, process, seq, op.f, op.key, op.value, op.time_ns, op.intended_ns or op.time_ns)
             if calls.setdefault((process, seq), call) is not call:

@@ -206,7 +206,8 @@ class Recording:
         for row in with_final_restart(self._case.faults):
             if row.edge != "note":
                 rows.setdefault((row.fault, row.kind), []).append(row)
-        zero_ns, found = self._case.started_ns, []
+        zero_ns = self._case.started_ns
+        found = []
         for begin, *later in rows.values():
             evidence = joint_evidence([begin, *later])
             if begin.edge != "begin" or (later and not took_effect(begin.kind, begin.targets, evidence)):

@@ -11,7 +11,8 @@ from harness.clients.black_box import describe_exception, recordable
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 
-SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.1, 0.5
+SHORTEST_PAUSE_S = 0.1
+LONGEST_PAUSE_S = 0.5
 """The pause between polling rounds.
 Simulating a round costs as much as simulating several hundred idle milliseconds."""
 ANSWER_S = 5.0

@@ -37,7 +37,8 @@ LOGGED_BYTES = 8 << 20
 NEW_PER_NODE = 6
 """The limit on a node's processes that have not answered yet.
 Without it, a node that hangs would cause a storm of starts."""
-REFUSALS_MAX, CONNECTION_FAILURES_MAX = 32, 4
+REFUSALS_MAX = 32
+CONNECTION_FAILURES_MAX = 4
 """A process is not reused after this many failures in a row, in case the process itself is broken."""
 START_TIMEOUTS = 3
 """A process gets this many operation timeouts to read its first request."""
@@ -294,7 +295,8 @@ class _Process:
         if answer.type == "ok" and answer.value is None and function not in WITHOUT_VALUE:
             self._expect_no_misnamed_value(function)
         self._output.clear()
-        self._errors, self._has_answered = b"", True
+        self._errors = b""
+        self._has_answered = True
         return answer
 
     def _expect_no_misnamed_value(self, function: str) -> None:
@@ -331,7 +333,8 @@ class _Process:
                 self._output += data if self._output else data.lstrip()
             else:
                 self._log(data)
-                both, half = self._errors + data, QUOTED_BYTES // 2
+                both = self._errors + data
+                half = QUOTED_BYTES // 2
                 self._errors = both if len(both) <= QUOTED_BYTES else both[:half] + b" ... " + both[-half:]
 
     def end(self, grace_s: float = EXIT_S) -> int:

@@ -162,7 +162,8 @@ class FinalReads:
 
     def _follow(self, client: Client, request: Request, answer: Any) -> None:
         """Follow a subscription to its end. Raises _Failed."""
-        workload, system = self.clients.workload, self.clients.system
+        workload = self.clients.workload
+        system = self.clients.system
         progress_s = time.monotonic()
         while not self._cancelled and not self._has_stalled:
             following = workload.resume(request, answer)
@@ -170,7 +171,8 @@ class FinalReads:
                 return
             waited_s = time.monotonic() - progress_s
             if following != request:
-                request, progress_s = following, time.monotonic()
+                request = following
+                progress_s = time.monotonic()
                 answer = self._ask(client, request)
             elif waited_s < system.recovery_s:
                 time.sleep(max(RETRY_S, waited_s / 4))

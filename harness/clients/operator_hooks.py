@@ -53,7 +53,8 @@ class Restarts:
 
     def _call(self, node: Node, restart: int) -> None:
         """Retry the hook until it succeeds, or the node restarts again."""
-        pause_s, logged = FIRST_RETRY_S, ""
+        pause_s = FIRST_RETRY_S
+        logged = ""
         while self._counts[node.name] == restart:
             try:
                 awaited(self._system.after_restart(node, self._cluster))

@@ -77,7 +77,8 @@ class Verifier:
 
     def poll(self) -> None:
         """Advance the verification. Call it every ``CHECK_S``."""
-        clients, number = self._clients, self._order.number
+        clients = self._clients
+        number = self._order.number
         if self.report.stage != "operations":
             return
         if missing := self._missing():
@@ -96,7 +97,8 @@ class Verifier:
                     threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
 
     def _missing(self) -> list[Pair]:
-        clients, first_fault_ns = self._clients, self._order.first_fault_ns
+        clients = self._clients
+        first_fault_ns = self._order.first_fault_ns
         healthy_until_ns = self._began_ns if first_fault_ns is None else clients.started_ns + first_fault_ns
         intact = [node for node in clients.numbers if node in self._order.nodes and node not in self._order.damaged]
         nodes = intact if clients.workload.can_probe() else []

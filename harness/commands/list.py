@@ -104,7 +104,8 @@ def _runs(store: Path) -> list[dict[str, Any]]:
             verdict = str(results.verdict)
             sentence = results.sentence
         except Exception:
-            verdict, sentence = None, f"not checked yet; run `torture check {run}`"
+            verdict = None
+            sentence = f"not checked yet; run `torture check {run}`"
         rows.append({"run": str(run), "verdict": verdict, "sentence": sentence})
     return rows
 

@@ -17,9 +17,11 @@ from nemesis.suggest import did_you_mean
 LEVELS = ("read-uncommitted", "read-committed", "snapshot-isolation", "serializable", "strict-serializable")
 FAULTS = ("partition", "kill", "pause", "drop", "duplicate", "reorder", "delay", "throttle", "stutter", "hog")
 """The fault kinds that apply to Maelstrom nodes: those that affect processes and messages."""
-ECHO_S, OTHERS_S = 1.0, 60.0
+ECHO_S = 1.0
+OTHERS_S = 60.0
 """The default durations of the load: for the echo workload, and for all others."""
-LOCAL_WORKLOADS, LOCAL_SETTLE_S = ("echo", "unique-ids"), 2.0
+LOCAL_WORKLOADS = ("echo", "unique-ids")
+LOCAL_SETTLE_S = 2.0
 """Workloads that need no communication between nodes, and how long their fault-free runs wait for the last replies."""
 PARTITIONS = ("isolate", "halves", "majority", "ring")
 """Maelstrom's partition shapes: one isolated node, two halves, a majority and a minority,
@@ -37,7 +39,8 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
 
     listed = [*options.get("nodes", ()), *options.get("node", ())]
     names = tuple(node_names(options["node_count"], listed, options.get("nodes_file"), note))
-    workload, nodes = options["workload"], len(names)
+    workload = options["workload"]
+    nodes = len(names)
     named = names != tuple(f"n{number}" for number in range(nodes))
     command = (*command_at(options["program"]), *options["arguments"])
     log_net = LOGGED[options["log_net_send"] + 2 * options["log_net_recv"]]

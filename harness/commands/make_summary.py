@@ -13,7 +13,8 @@ import msgspec
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Results, Verdict, read_results
 from reports.wording import count
 
-REAL, SIMULATED = Path("latest"), Path("campaign", "latest")
+REAL = Path("latest")
+SIMULATED = Path("campaign", "latest")
 """The links in the store to the newest run and the newest campaign."""
 _WORST_FIRST = (
     EXIT_CODES[Verdict.FAIL],

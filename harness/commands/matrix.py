@@ -56,7 +56,8 @@ class Options(msgspec.Struct, frozen=True):
         refused = given_flags("mutants", "strategies", "budget", "trials", "state", "write") if self.as_gate else []
         if refused:
             raise click.UsageError(
-                f"{', '.join(refused)} cannot be combined with --gate, which takes its settings from the recorded matrix"
+                f"{', '.join(refused)} cannot be combined with --gate, which takes its settings from the recorded "
+                "matrix"
             )
         if self.mutants is not None and self.write:
             raise click.UsageError(
@@ -248,7 +249,8 @@ def _report(result: MatrixResult, options: Options) -> int:
     from harness.devtools.kill_matrix.page import write_page
     from harness.devtools.kill_matrix.record import read_recorded, write_recorded
 
-    mutants, state = options.mutants, options.state
+    mutants = options.mutants
+    state = options.state
     page = None
     if result.rows:
         page = write_page(result.rows, state.with_name(f"kill-matrix{f'-{mutants.stem}' if mutants else ''}.html"))

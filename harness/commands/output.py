@@ -35,7 +35,8 @@ def stdout_reserved_for_json() -> Iterator[None]:
             os.dup2(sys.stderr.fileno(), out)
         yield
     finally:
-        original, _json_fd = _json_fd, None
+        original = _json_fd
+        _json_fd = None
         with contextlib.suppress(OSError):  # the JSON is already written, so a broken stderr does not matter
             sys.stdout.flush()
         os.dup2(original, out)

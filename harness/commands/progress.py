@@ -41,7 +41,8 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         self.close()
 
     def close(self) -> None:
-        live, self._live = self._live, None
+        live = self._live
+        self._live = None
         if live is not None:
             live.stop()
 

@@ -55,8 +55,8 @@ other_system_option = click.option(
 def command(path: Path, as_json: bool, **options: Any) -> int:
     """Run a recorded run or a plan again, on the recorded system, and compare with the record.
 
-    On a deterministic backend the replay is exact, and the digests are compared. Exit code 0: as recorded; 3: not reproduced.
-    Without a record, or with another system, the exit code is that of the verdict.
+    On a deterministic backend the replay is exact, and the digests are compared. Exit code 0: as recorded; 3: not
+    reproduced. Without a record, or with another system, the exit code is that of the verdict.
     """
     from harness.api.reproducing import replay
     from harness.backends.virtual.inspection import Frozen

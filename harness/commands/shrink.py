@@ -48,8 +48,8 @@ if TYPE_CHECKING:
 def command(path: Path, as_json: bool, **options: Any) -> int:
     """Find a smaller plan that fails in the same way: fewer and simpler faults, and a shorter run.
 
-    Saves the plan (shrunk.json), a pytest test that fails while the bug exists, and the plan's report. Ctrl-C saves the best
-    plan so far.
+    Saves the plan (shrunk.json), a pytest test that fails while the bug exists, and the plan's report. Ctrl-C saves the
+    best plan so far.
     """
     from harness.api.reproducing import shrink
     from harness.record.store import find_run
@@ -60,7 +60,8 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
             result = shrink(path, listener=terminal, **api_options(options))
             exit_code = result.exit_code
         except Interrupted as interrupt:
-            result, exit_code = interrupt.result, EXIT_INTERRUPTED
+            result = interrupt.result
+            exit_code = EXIT_INTERRUPTED
     if as_json:
         fields = {"verdict": "PASS" if result.rule is None else "FAIL", "exit_code": exit_code, "run_directory": run}
         emit(fields if result.rule is None else fields | _summary(result) | {"warnings": terminal.warnings})

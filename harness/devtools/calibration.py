@@ -142,7 +142,8 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
     """``runs`` are runs of one version in chronological order. Raises ValueError if there are fewer than two blocks."""
     if len(runs) < 2 * BLOCK:
         raise ValueError(f"{len(runs)} runs are too few for block resampling; make at least {2 * BLOCK}")
-    draw, factor = Random(0).random, 1.0 + MUST_DETECT
+    draw = Random(0).random
+    factor = 1.0 + MUST_DETECT
     alarms = undecided = 0
     seen: Counter[str] = Counter()
     for _ in range(comparisons):

@@ -235,7 +235,8 @@ def repeated_runs(
             one = real_run(revision, plan, Path(scratch))
             if not isinstance(one, WallFigures):
                 raise HarnessFault(
-                    f"calibration needs passing runs, but run {len(found) + 1} of {count} did not pass: {_describe(one)}"
+                    f"calibration needs passing runs, but run {len(found) + 1} of {count} did not pass: "
+                    f"{_describe(one)}"
                 )
             found.append(one)
             if kept is not None:

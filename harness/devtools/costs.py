@@ -38,7 +38,8 @@ TIMEOUT_S = 30.0
 SMALL_BYTES = 16
 LARGE_BYTES = 16_000
 KEYS = 100
-MANY_KEYS, MANY_BYTES = 2_000, 100
+MANY_KEYS = 2_000
+MANY_BYTES = 100
 """Number of keys and bytes per value for the snapshot load.
 The node can encode a state of this size in a single step."""
 _FRAME_HEADER_BYTES = 12

@@ -20,7 +20,8 @@ def apply_completion(
     ``completed_value``: a completion's value overrides the invocation's, as in Jepsen. ``regular``: a fast-path parser
     read the event, so a value that differs from the invocation's raises NeedsGeneralReader (it may be a status code).
     """
-    f, value = op.f, event.value
+    f = op.f
+    value = event.value
     if f == "read":
         op.result = UNKNOWN if value is None and nothing == "unknown" else value
         if op.value is not None and nothing == "unknown":

@@ -38,7 +38,8 @@ def _insert_invocations(events: list[Event], task: ReadTask) -> list[Event]:
         completions.sort(key=lambda event: event.time or 0)
     elif 1 < len(list(itertools.groupby(clients))) == len(set(clients)) < len(clients):
         task.clients_unordered = True  # the lines are grouped by client, so they may not be in time order
-    task.only_completions, task.clock = True, "place"
+    task.only_completions = True
+    task.clock = "place"
     task.note("the history has no invocations, so a transaction is concurrent with all since its client's previous one")
     first: list[Event] = []
     following: dict[int, Event] = {}

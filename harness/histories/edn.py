@@ -219,7 +219,8 @@ def _maps(tokens: list[str]) -> Iterator[tuple[int, dict[Any, Any]]]:
     """Yield (index of its first token, map) for each top-level map. Raises Incomplete at an unfinished form."""
     at = 0
     while at < len(tokens):
-        start, token = at, tokens[at]
+        start = at
+        token = tokens[at]
         try:
             if token == "{":
                 found, at = parse(tokens, at)

@@ -80,7 +80,8 @@ def _rows(events: list[_Exported]) -> list[Operation]:
     rows = []
     seq: dict[int, int] = {}
     for event in events:
-        process, time_ns = event.process, event.time_ns
+        process = event.process
+        time_ns = event.time_ns
         if not isinstance(process, int) or process >> CLIENT_SERIAL_BITS < FIRST_CLIENT_ADDRESS or time_ns is None:
             raise ValueError("not an exported event")
         seq.setdefault(process, 0)

@@ -176,7 +176,8 @@ def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | N
     """
     columns = list(dict.fromkeys(name for row in rows for name in row))
     fields = _explicit_fields(columns, given or {})
-    names, units = fields.names, fields.units
+    names = fields.names
+    units = fields.units
     taken = fields.assigned()
     # A field that holds a status for writes may still hold the value for reads.
     shared = {name for role in ("ok", "applied", "seen") for name in fields.all(role)}

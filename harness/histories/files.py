@@ -173,7 +173,8 @@ def _check_history(
 ) -> CheckResult:
     """Check a history. ``known``: the model, if the file names it.
     ``whole``: False if this is only part of the file."""
-    init, level = options.init, options.level
+    init = options.init
+    level = options.level
     model = known.name if known else options.model
     if all(op.pending for op in history.ops):
         return _nothing_to_check(history, model)

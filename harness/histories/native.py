@@ -228,7 +228,8 @@ class _Normalizer:
 
     def clean(self, row: Event, line: int) -> bool:
         """Normalise the event. Returns whether it belongs to a client or the nemesis."""
-        process, task = row.process, self.task
+        process = row.process
+        task = self.task
         row.type = strip_invisible(row.type).removeprefix(":").lower()
         if process is None and not row.f and row.type == "info":
             return False

@@ -78,7 +78,8 @@ class Pairing:
         """The hot loop. Rare cases are handled in other methods."""
         self._block = block
         in_value = self.reading.key_in_value
-        in_flight, ops = self._in_flight, self.history.ops
+        in_flight = self._in_flight
+        ops = self.history.ops
         pop_in_flight = in_flight.pop
         add = ops.append
         ranks = range(self._rank, self._rank + len(block.events))
@@ -129,7 +130,8 @@ class Pairing:
 
     def _finish(self, event: Event, found: Op | None, at: int) -> None:
         """Handle any completion other than a plain ``ok`` of the operation in flight."""
-        process, type_ = event.process, event.type
+        process = event.process
+        type_ = event.type
         if process == NEMESIS:
             if found is not None:
                 self._in_flight[process] = found

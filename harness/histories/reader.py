@@ -159,7 +159,8 @@ class Stream:
 
     def _history(self) -> History:
         first, blocks = peek(self.blocks())
-        task, given = self.task, self.given
+        task = self.task
+        given = self.given
         only_faults = all(event.process == NEMESIS for event in first)
         if only_faults and (task.notes or given.format == "jepsen-log"):
             raise task.error(1, f"found no operation of a client (read as {given.format})")
@@ -190,7 +191,8 @@ class Stream:
         return history
 
     def paired(self, blocks: Iterable[Block], clock: Clock) -> History:
-        jepsen, given = self.format.jepsen, self.given
+        jepsen = self.format.jepsen
+        given = self.given
         fails = given.fails or self.format.fails
         regular = given.format in ("native", "log") and not self.general_reader
         reading = Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen, regular=regular)
@@ -248,7 +250,8 @@ def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bo
         if not named:
             held += block.numbered_events()
         elif held or None in [event.process for event in block.events]:
-            events, held = held + block.numbered_events(), []
+            events = held + block.numbered_events()
+            held = []
             lone = next((one for one in events if one.process is None and one.type != "info"), None)
             if strict and lone:
                 what = f"the {lone.type} event of {lone.f} names no client, but other events do"

@@ -227,7 +227,8 @@ class _Reader:
             has_argument = f != "read" or isinstance(argument, tuple)
             yield Event("invoke", process, f, argument if has_argument else None, line, call, key)
             if ret is None:
-                type_, ret = "info", call
+                type_ = "info"
+                ret = call
             elif ret < call:
                 raise self.task.error(line, f"the operation returns ({ret}) before it is called ({call})")
             yield Event(type_, process, f, answer, line, ret, key, applied, seen)

@@ -130,7 +130,8 @@ class ReplyParser:
 
     def _outcomes(self, row: Record, f: str, line: int) -> Iterator[Outcome]:
         """Yield the outcome that each error or status field of the record indicates."""
-        user_names, fields = self.task.names.own, self.fields
+        user_names = self.task.names.own
+        fields = self.fields
         error_cells = (none_if_blank(row.get(name)) for name in fields.all("error"))
         errors = [error for error in error_cells if error]
         yield from map(self._outcome_of_error, errors)

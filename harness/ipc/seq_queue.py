@@ -95,7 +95,8 @@ class SeqQueue:
     def packets(self, item: bytes) -> list[bytes]:
         """Split an item into packets. Pieces exceed ``packet_bytes``, which marks them as pieces.
         ValueError if too long."""
-        length, whole = len(item), self.packet_bytes
+        length = len(item)
+        whole = self.packet_bytes
         if length <= whole:
             return [item]
         if length > LONGEST_BYTES:
@@ -139,13 +140,15 @@ class SeqQueue:
         An item with a missing piece is dropped."""
         number, index, count = PIECE.unpack_from(self._buffer)
         if index == 0:
-            self._joining_number, self._pieces = number, []
+            self._joining_number = number
+            self._pieces = []
         if number != self._joining_number or index != len(self._pieces):
             return None
         self._pieces.append(bytes(self._buffer[PIECE.size : size]))
         if index + 1 < count:
             return None
-        pieces, self._pieces = self._pieces, []
+        pieces = self._pieces
+        self._pieces = []
         return b"".join(pieces)
 
     def put_nowait(self, item: bytes) -> None:

@@ -88,8 +88,8 @@ def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[
     named = "" if seed is None else f" with seed {seed}"
     other = "another --strategy, such as fast_uniform," if seed is None else "another seed"
     raise UserError(
-        f"strategy {strategy}{named} generates no {' or '.join(sorted(kinds or ()))} in this run; choose {other} or a longer "
-        "--duration"
+        f"strategy {strategy}{named} generates no {' or '.join(sorted(kinds or ()))} in this run; choose {other} or a "
+        "longer --duration"
     )
 
 

@@ -53,7 +53,8 @@ class PaxosProcedure:
         return len(set(self._backend.applied().values())) == 1
 
     def read_back(self) -> None:
-        run, backend = self._run, self._backend
+        run = self._run
+        backend = self._backend
         if not run.plan.final_power_cut:
             return
         run.phase = "power cut"

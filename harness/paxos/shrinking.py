@@ -185,7 +185,8 @@ class SimulatorTactics:
 
 def _cut_after_violation(best: Best) -> Iterator[Move]:
     """Yield plans that end at the violation, since what comes later cannot have caused it."""
-    plan, last = best.plan, best.last
+    plan = best.plan
+    last = best.last
     if best.last.rule.startswith("liveness/"):
         ends_ns = [begun.time_ns + max(plan.faults[index].duration_ns, 0) for index, begun in last.begun.items()]
         quiet_ns = max(ends_ns, default=0) + plan.timing.election_timeout_ns
@@ -217,7 +218,8 @@ def _without_some_faults(best: Best, draw: Draw) -> Plan:
 
 def _moved_to_start(best: Best, chosen: list[int], draw: Draw) -> Plan:
     """Keep only the chosen faults, move them to just after the first election, and target the nodes by their role."""
-    plan, begun = best.plan, best.last.begun
+    plan = best.plan
+    begun = best.last.begun
     unit_ns = plan.timing.election_timeout_ns
     first_ns = min(begun[index].time_ns for index in chosen)
     shift_ns = max(0, first_ns - between(draw, 2, 5) * unit_ns)
@@ -245,7 +247,8 @@ def _targeted_by_role(best: Best, fault: Fault, begun: Begun, draw: Draw) -> Fau
 
 def _smaller_runs(best: Best) -> Iterator[Move]:
     plan = best.plan
-    cluster, workload = plan.cluster, plan.workload
+    cluster = plan.cluster
+    workload = plan.workload
     least = replace(workload, clients=1, keys=1)
     if workload != least:
         yield "least", replace(plan, workload=least)

@@ -33,7 +33,8 @@ def agents_playing(plan: Plan, role: str) -> tuple[int, ...]:
 def make_config(plan: Plan, agent: int, *, founded: bool = False) -> Config:
     """The agent's configuration. For real time, scale the plan first. ``founded``: see ``Config.founded``."""
     specs = agent_specs(plan)
-    timing, limits = plan.timing, plan.limits
+    timing = plan.timing
+    limits = plan.limits
     return Config(
         node=agent,
         role=specs[agent].role,
@@ -85,7 +86,8 @@ def make_parts(plan: Plan) -> Parts:
         return CORRECT
     from paxos_impl.mutants.registry import MutantError, carry, find, plant
 
-    shown, ids = {}, []
+    shown = {}
+    ids = []
     for one in plan.mutant.id.split("+"):
         path, _, bug = one.rpartition(":")
         source = plan.mutant.texts.get(path)

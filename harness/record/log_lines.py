@@ -1,8 +1,8 @@
 """The output of the nodes, as a run stores it in ``logs/<name>.<incarnation>.log``.
 
-Each line starts with the time in seconds on the run's clock, which is 0 when the load begins: ``   12.345 became leader``.
-Lines printed during start-up have negative times and are followed by ``LOAD_BEGINS``. If a process dies in the middle of a
-line, the file ends without a newline.
+Each line starts with the time in seconds on the run's clock, which is 0 when the load begins:
+``   12.345 became leader``. Lines printed during start-up have negative times and are followed by ``LOAD_BEGINS``. If a
+process dies in the middle of a line, the file ends without a newline.
 """
 
 import os

@@ -41,7 +41,8 @@ def own_commit() -> str:
 
 
 def _git(*arguments: str) -> str:
-    command, env = ["git", *arguments], git_environment()
+    command = ["git", *arguments]
+    env = git_environment()
     return subprocess.run(
         command, cwd=PACKAGE_ROOT, env=env, capture_output=True, text=True, timeout=GIT_TIMEOUT_S
     ).stdout.strip()

@@ -152,7 +152,8 @@ EVENT_KINDS: dict[str, str] = {
     "recovered": "an acceptor recovered promise ballot from its log; extra = list of [slot, ballot]",
     "recovered_round": "a proposer recovered that it has tried no round above that of ballot",
     "told_promise": "simulated: a page of a promise of ballot, of slots >= slot, left its acceptor; "
-    "extra = [is it the last, [[slot, ballot, known chosen], ...]], the ballot at which lower slots were reported, if any",
+    "extra = [is it the last, [[slot, ballot, known chosen], ...]], the ballot at which lower slots were reported, "
+    "if any",
     "told_vote": "simulated: the reply for a vote in slot at ballot left its acceptor",
     "told_snapshot": "simulated: the notice that a durable snapshot covers slots <= slot left its learner",
     "sync_begun": "simulated: a sync of all that was written began",

@@ -303,7 +303,8 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
     """Estimate the noise by comparing each run of base with the next, in alternating order."""
     if len(values) <= PAIRS_AT_LEAST:
         return None
-    as_base, as_head = [], []
+    as_base = []
+    as_head = []
     for index, (one, other) in enumerate(pairwise(values)):
         if index % 2 == 0:
             one, other = other, one

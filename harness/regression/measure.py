@@ -108,7 +108,8 @@ def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, in
 
 def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until_ns: int) -> tuple[list[int], int]:
     """Returns the recovery times, and the number of faults without a recovery. ``successes`` must be sorted."""
-    found, never = [], 0
+    found = []
+    never = 0
     for begin_ns, end_ns in spans:
         first = bisect_right(successes, begin_ns)
         after = bisect_right(successes, end_ns)

@@ -29,7 +29,8 @@ HEADLINES = VERDICT_WORDS | {"PASS": "No regression", "FAIL": "Worse than the ba
 DECISION_MARKERS = {"same": "o", "better": "<", "worse": "X", "unknown": "s"}
 TICKS = (0.8, 0.9, 1.0, 1.1, 1.2, 1.3)
 FAR_TICKS = (0.25, 0.5, 1.0, 1.5, 2.0, 3.0, 4.0)
-LOWEST, HIGHEST = 0.25, 4.0
+LOWEST = 0.25
+HIGHEST = 4.0
 """Ratios outside this range are drawn at the edge."""
 MAX_DOTS = 400
 ROW_INCHES = 0.62
@@ -46,7 +47,8 @@ def compare_png(result: GateResult) -> bytes:
     with matplotlib.style.context(["default", STYLE]):
         figure = Figure(figsize=(WIDTH_INCHES, total), dpi=DPI, facecolor="white")
         FigureCanvasAgg(figure)
-        left, width = 0.24, 0.5
+        left = 0.24
+        width = 0.5
         figure.text(0.02, 1 - 0.3 / total, HEADLINES[result.verdict], fontsize=15, fontweight="bold",
                     color=VERDICT_COLOURS[result.verdict], va="center")  # fmt: skip
         about = f"head: {ascii_shown(result.head, 40)}  |  base: {ascii_shown(result.base, 40)}"

@@ -51,8 +51,8 @@ def _unpacked(name: str, digests: dict[str, str], system: System) -> Unpacked:
     found = cached(wanted) or obtain(name, folder_of(system))
     if wanted and found.digest != wanted:
         raise ImageError(
-            f"image {name}: the plan was recorded with {wanted}, but this image is {found.digest}; provide the recorded "
-            "image, or try the plan on this one with `torture run --plan PLAN --system FILE`"
+            f"image {name}: the plan was recorded with {wanted}, but this image is {found.digest}; provide the "
+            "recorded image, or try the plan on this one with `torture run --plan PLAN --system FILE`"
         )
     return found
 

@@ -100,7 +100,8 @@ def load(used: SystemUsed) -> System:
     if used.text is None:
         if used.name not in BUNDLED:
             raise SystemMistake(f"unknown system {used.name!r}{did_you_mean(used.name, BUNDLED)}")
-        file, text = FOLDER / f"{used.name}.py", None
+        file = FOLDER / f"{used.name}.py"
+        text = None
     else:
         file = Path(path + ".py" if class_name else used.name)
         text = used.text

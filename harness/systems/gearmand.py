@@ -17,7 +17,8 @@ WORK_COMPLETE = 13
 SUBMIT_JOB_BG = 18
 JOB_CREATED = 8
 
-ECHO_REQ, ECHO_RES = 16, 17
+ECHO_REQ = 16
+ECHO_RES = 17
 """The packet types of the Gearman protocol."""
 
 

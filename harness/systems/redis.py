@@ -115,7 +115,8 @@ class Connection(TcpClient):
 
     def _answer(self) -> Any:
         line = self._read_line()
-        kind, text = line[:1], line[1:]
+        kind = line[:1]
+        text = line[1:]
         if kind == "-":
             raise Refused(text) if text.split()[0] in REFUSALS else OSError(text)
         if kind == ":":

@@ -38,14 +38,16 @@ class Between(tuple[str, ...]):
         if any(type(number) is not int for number in numbers) or not 0 <= lowest <= highest:
             raise ValueError(f"Between needs whole numbers with 0 <= lowest <= highest, not {lowest!r} and {highest!r}")
         self = super().__new__(cls, (str(numbers[2]),))
-        self.lowest, self.highest = lowest, highest
+        self.lowest = lowest
+        self.highest = highest
         return self
 
     def __getnewargs__(self) -> tuple[object, ...]:
         return self.lowest, self.highest, int(self[0])
 
     def draw(self, draw: Draw) -> str:
-        first, end = self.lowest + 1, self.highest + 2
+        first = self.lowest + 1
+        end = self.highest + 2
         return str(min(int(first * (end / first) ** draw()) - 1, self.highest))
 
 

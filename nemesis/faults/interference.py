@@ -81,8 +81,8 @@ STARVE = Kind(
 STALL = Kind(
     "stall",
     "simulation",
-    "Holds the thread that fired the trigger, at that source line, file operation or log line. The node's other threads run. "
-    "It needs a trigger and the target `it`. In virtual time only.",
+    "Holds the thread that fired the trigger, at that source line, file operation or log line. The node's other "
+    "threads run. It needs a trigger and the target `it`. In virtual time only.",
     "stall a thread of {targets}",
     steps=Stall(),
 )

@@ -127,7 +127,8 @@ class OnLinks(Steps):
         self._on_messages = on_messages
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        backend, kind = nodes.backend, active.fault.kind
+        backend = nodes.backend
+        kind = active.fault.kind
         links, groups = self._on_messages.links(
             active.params,
             backend.agents(),

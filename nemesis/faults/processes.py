@@ -71,7 +71,8 @@ class OnProcess(Steps):
         return host.restart_process(released, active.fault.process)
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        host, process = _host(nodes), active.fault.process
+        host = _host(nodes)
+        process = active.fault.process
         for one in active.targets:
             nodes.processes.setdefault((one, process, self.pauses), set()).add(active.index)
         evidence = self.begin(host, active)
@@ -119,8 +120,8 @@ GRACE = ParameterSpec(
 TERMINATE = Kind(
     "terminate",
     "lifecycle",
-    "A graceful restart: sends SIGTERM. When the fault ends, waits for the exit and starts the process again. With `--system`"
-    " only.",
+    "A graceful restart: sends SIGTERM. When the fault ends, waits for the exit and starts the process again. With "
+    "`--system` only.",
     "terminate {targets}",
     {"grace_ns": GRACE},
     lasts=False,

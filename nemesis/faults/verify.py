@@ -18,9 +18,10 @@ class Verify(Steps):
 KIND = Kind(
     VERIFY,
     "clients",
-    "Not a fault. Once no fault is active, it restarts the nodes that have exited, and waits until every kind of operation "
-    "succeeds again at the targets and the state digests agree. If either takes longer than its duration (by default "
-    "`recovery_s` plus `quiet_s`), the run fails. A fault that starts meanwhile cancels it. With `--system` only.",
+    "Not a fault. Once no fault is active, it restarts the nodes that have exited, and waits until every kind of "
+    "operation succeeds again at the targets and the state digests agree. If either takes longer than its duration "
+    "(by default `recovery_s` plus `quiet_s`), the run fails. A fault that starts meanwhile cancels it. With "
+    "`--system` only.",
     "verify that the system works at {targets}",
     lasts=False,
     steps=Verify(),

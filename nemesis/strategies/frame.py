@@ -94,7 +94,8 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
     random_deployment: Deployment = choice(part("deployment"), _DEPLOYMENTS)
     cluster = cluster_of(frame.deployment or random_deployment, frame.nodes or choice(part("nodes"), (3, 3, 5)))
     if frame.nodes is None and cluster.deployment != "collapsed":
-        draw, counts = part("others"), (1, 2, 2, 2, 3)
+        draw = part("others")
+        counts = (1, 2, 2, 2, 3)
         cluster = replace(cluster, proposers=choice(draw, counts), learners=choice(draw, counts))
     faulty = part("client links")() < 0.15
     heal: Heal = "majority" if part("heal")() < 0.3 else base.heal
@@ -195,7 +196,8 @@ def sufficient_limits(workload: Workload, limits: Limits) -> Limits:
 
 def slowest_slot_ns(plan: Plan) -> int:
     """Longest time from an Accept to its votes: two messages and the sync between them."""
-    network, disk = plan.network, plan.disk
+    network = plan.network
+    disk = plan.disk
     return 2 * (network.latency_ns + network.jitter_ns) + disk.sync_ns + disk.jitter_ns
 
 

@@ -9,10 +9,12 @@ from nemesis.strategies import fixed_scenarios
 from nemesis.strategies.frame import Frame
 
 RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
-VIRTUAL_RATES, LIGHT_RATES = (30.0, 50.0, 50.0, 80.0, 150.0), (4.0, 6.0, 10.0, 16.0, 30.0)
+VIRTUAL_RATES = (30.0, 50.0, 50.0, 80.0, 150.0)
+LIGHT_RATES = (4.0, 6.0, 10.0, 16.0, 30.0)
 """Operations per second in virtual time, where operations dominate the cost.
 Light rates suit runs that add load surges."""
-CLIENTS, FEW_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
+CLIENTS = (4, 8, 8, 16)
+FEW_CLIENTS = (2, 3, 4, 8)
 """Client counts. More clients leave more requests in flight on a partitioned node,
 but also retry more during an outage."""
 

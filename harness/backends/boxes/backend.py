@@ -177,7 +177,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def close(self) -> None:
         """Kill what is left and turn the disks into plain directories.
         Idempotent, and quick even if a process is stuck."""
-        host, self._host = self._host, None
+        host = self._host
+        self._host = None
         try:
             for member in self._members:
                 member.expected_to_die = True

@@ -31,7 +31,8 @@ class Disks:
     def close(self) -> list[int]:
         """Fail all pending requests, so that killed programs can exit.
         Returns the nodes whose disk did not close in time."""
-        controls, self.controls = self.controls, {}
+        controls = self.controls
+        self.controls = {}
         until = time.monotonic() + CLOSE_S
         return [node for node, disk in controls.items() if not disk.close(max(CLOSE_S / 10, until - time.monotonic()))]
 

@@ -38,7 +38,8 @@ class Folders:
 
     def finish(self) -> None:
         """Move the files to ``data/NAME``, once all processes have exited. Idempotent."""
-        names, self._names = self._names, []
+        names = self._names
+        self._names = []
         if names:
             self.scratch.rmdir()
         for name in names:

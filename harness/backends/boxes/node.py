@@ -210,7 +210,8 @@ def execute_program(request: Start, program: Program, streams: Sequence[int]) ->
 
 def _wait_for_all(request: Start, name: str, program: int, notify: Notify) -> int:
     """Reap until no descendant is left; returns the program's exit code, as a shell would."""
-    code, in_background = 0, False
+    code = 0
+    in_background = False
     while True:
         try:
             pid, status = os.wait()
@@ -218,7 +219,8 @@ def _wait_for_all(request: Start, name: str, program: int, notify: Notify) -> in
             return shell_code(code)
         ended = os.waitstatus_to_exitcode(status)
         if pid == program or (in_background and (ended in CRASHES or not _children())):
-            code, in_background = ended, not ended
+            code = ended
+            in_background = not ended
             notify(messages.Ended(request.node, request.incarnation, code, _children(), name))
 
 

@@ -73,7 +73,8 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
 
         directories = {path: pin(path) for path in _private_directories(isolated)}
         sources = {path: pin(path) for path in shared}
-        persistent, until_reboot = pin(scratch), pin(volatile)
+        persistent = pin(scratch)
+        until_reboot = pin(volatile)
         if isolated:
             protect_host()
             set_read_only(scratch.parent, False)

@@ -126,7 +126,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
         """Wait until all nodes are ready or one exits.
         Raises BackendError if a node clearly will never answer ``init``."""
         began_s = time.monotonic()
-        detector, tried = IdleDetector(), False
+        detector = IdleDetector()
+        tried = False
         while not self._wait(self._all_ready_or_exited, POLL_S, for_system=True):
             for name, state in self.clients.nodes.items():
                 if state not in ("ready", SILENT):
@@ -145,7 +146,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
             if busy or detector.idle_s > IDLE_MAX_S:
                 does = "is still busy" if busy else "is idle; it may not have flushed its reply"
                 raise BackendError(
-                    f"{silent.name}: {waited_s:.0f} s after its start {SILENT} and {does}; see {self.directory / 'logs'}"
+                    f"{silent.name}: {waited_s:.0f} s after its start {SILENT} and {does}; see "
+                    f"{self.directory / 'logs'}"
                 )
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:

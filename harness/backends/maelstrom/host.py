@@ -53,7 +53,8 @@ from nemesis.faults.messages import NOBODY_TALKS
 from nemesis.links import UNTOUCHED
 from nemesis.plan import decode_plan
 
-INIT_ID, TOPOLOGY_ID = 1, 2
+INIT_ID = 1
+TOPOLOGY_ID = 2
 """The ``msg_id`` of the ``init`` and ``topology`` requests.
 They start at 1 because some libraries omit a zero field."""
 NO_SUCH_NODE = 1
@@ -358,7 +359,8 @@ class Host:
             program.rest = b""
 
     def _on_message(self, program: Program, message: Envelope, kind: str, in_reply_to: Any) -> None:
-        source, dest = program.name, message.dest
+        source = program.name
+        dest = message.dest
         if message.src != source and not is_client(message.src):  # it may forward a client's request
             self._report_mistake(program, "src", f"src is {message.src!r}; it must be the node's own name, {source!r}")
         if dest in self.numbers:
@@ -421,7 +423,8 @@ class Host:
             self._schedule(time.monotonic_ns() + READ_POLL_NS, self._await_reading, program)
 
     def _deliver_held(self, program: Program) -> None:
-        held, program.held = program.held or [], None
+        held = program.held or []
+        program.held = None
         now_ns = time.monotonic_ns()
         for message in held:
             self._deliver(*message, now_ns)

@@ -21,7 +21,8 @@ from harness.record.log_lines import last_lines
 FAR_BEHIND = 1000
 MAX_BACKLOG = 100_000
 """The maximum number of lines buffered for a program that does not read its input. Further lines are dropped."""
-FIRST_POLL_NS, LONGEST_POLL_NS = 200_000, 5_000_000
+FIRST_POLL_NS = 200_000
+LONGEST_POLL_NS = 5_000_000
 """The initial and maximum intervals for polling an input pipe that the program has not emptied."""
 FINAL_READS = 16
 """The maximum number of reads from a dead program's output, since its children may keep printing."""

@@ -39,7 +39,8 @@ class IdleDetector:
 
     def poll(self, who: str, processes: Iterable[psutil.Process]) -> bool:
         """Poll a program. Returns True once it has been idle for ``IDLE_S``."""
-        used_s, busy = 0.0, who != self._who
+        used_s = 0.0
+        busy = who != self._who
         for process in processes:
             with suppress(psutil.Error):
                 times = process.cpu_times()

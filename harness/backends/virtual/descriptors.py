@@ -66,7 +66,8 @@ class Description:
         """The file status flags, as F_GETFL returns them."""
         if self._flags_seen != thread.machine.flags_changed:
             own_fd = thread.process.borrow(fd)
-            self._flags, self._flags_seen = fcntl.fcntl(own_fd, fcntl.F_GETFL), thread.machine.flags_changed
+            self._flags = fcntl.fcntl(own_fd, fcntl.F_GETFL)
+            self._flags_seen = thread.machine.flags_changed
             os.close(own_fd)
         return self._flags
 
@@ -380,7 +381,8 @@ def total(spans: Spans) -> int:
 
 def describe(thread: Thread, fd: int) -> Description:
     """Return the object that the thread's descriptor refers to. Raises OSError (EBADF)."""
-    process, machine = thread.process, thread.machine
+    process = thread.process
+    machine = thread.machine
     found = process.files.get(fd)
     if found is not None:
         return found

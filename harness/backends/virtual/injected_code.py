@@ -22,7 +22,8 @@ DEFERRED = DATA + 64
 plus a write's data."""
 DEFERRED_CALL = struct.Struct("qq")
 """The header of a deferred call: (descriptor, length) for a write, or (address, -1) for a futex wake."""
-DIRECT_READ, DEFERRED_WRITE = 1, 2
+DIRECT_READ = 1
+DEFERRED_WRITE = 2
 """The bits in the table of shortcuts, which has a byte for each of the first ``DESCRIPTORS`` descriptors."""
 DESCRIPTORS = 0xFE0
 LIBC_FUNCTIONS = ("recv", "send", "poll")

@@ -42,7 +42,8 @@ def describe_frozen(tracer: int, processes: dict[str, list[int]], now_ns: int) -
         ids = Path(f"/proc/{process.pid}/status").read_text().partition("NSpid:")[2].partition("\n")[0].split()
         by_inner_pid[int(ids[-1])] = process
     lines = [
-        f"The cluster is frozen at {now_ns / 1e9:.6f} s. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking -p PID."
+        f"The cluster is frozen at {now_ns / 1e9:.6f} s. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking "
+        "-p PID."
     ]
     for name, pids in processes.items():
         commands = {by_inner_pid[pid].pid: shlex.join(by_inner_pid[pid].cmdline()) for pid in pids}

@@ -49,7 +49,8 @@ class Instructions:
     def emulate(self, thread: Thread) -> bool:
         """If one of these instructions caused the thread's SIGSEGV, emulate it and return True."""
         thread.load_registers()
-        registers, machine = thread.registers, thread.machine
+        registers = thread.registers
+        machine = thread.machine
         try:
             code = thread.read(registers[INSTRUCTION], 3)
         except OSError:

@@ -89,7 +89,8 @@ class Machine:
         return self.calls - self.prints
 
     def monotonic(self) -> int:
-        clock, now_ns = self.clock, self.scheduler.now
+        clock = self.clock
+        now_ns = self.scheduler.now
         return now_ns + clock.ahead_ns if clock.rate == 1.0 else clock.monotonic(now_ns)
 
     def wall(self) -> int:

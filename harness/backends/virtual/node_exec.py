@@ -1,5 +1,5 @@
-"""``Node.exec`` in virtual time. A client asks the tracer for it with a system call that Linux does not implement, so the
-program starts at the same virtual moment in every replay."""
+"""``Node.exec`` in virtual time. A client asks the tracer for it with a system call that Linux does not implement, so
+the program starts at the same virtual moment in every replay."""
 
 import os
 import select
@@ -64,7 +64,8 @@ class Execs:
         return 0
 
     def _start(self, node: _Node, request: ExecRequest, channels: Channels) -> None:
-        machine, name = node.machine, f"{EXEC_PREFIX}{next(self._numbers)}"
+        machine = node.machine
+        name = f"{EXEC_PREFIX}{next(self._numbers)}"
         environment = node.program.environment | request.environment
         environment.pop(assertions.VARIABLE, None)
         program = node.program._replace(command=request.command, environment=environment)

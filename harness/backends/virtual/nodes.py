@@ -127,7 +127,8 @@ class VirtualNode:
 
     def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
         for process in (one for one in described.processes if one.name in names):
-            name, first = process.name, process.command[0]
+            name = process.name
+            first = process.command[0]
             in_own_folder = ("/" in first and first[0] != "/") or first.startswith(str(FOLDERS))
             if not (self.container or in_own_folder) and not shutil.which(first, path=process.environment["PATH"]):
                 return {"error": f"the program {first!r} was not found"}
@@ -205,8 +206,8 @@ class VirtualNode:
         if ended.refused and (ended.code or not ended.left):
             printed = f" It printed: {reason(lines)!r:.300}." if lines else ""
             raise CannotRun(
-                f"this program cannot run in virtual time: {source} exited with code {part.exit_code} right after it called "
-                f"{' and '.join(ended.refused)}, which is not simulated.{printed} {USE_BOXES}"
+                f"this program cannot run in virtual time: {source} exited with code {part.exit_code} right after it "
+                f"called {' and '.join(ended.refused)}, which is not simulated.{printed} {USE_BOXES}"
             )
         if (ended.code or not ended.left) and (size := self._tracer.exhausted_disk_size(self.number)):
             raise CannotRun(limit_message(self.name, "disk", size))

@@ -146,7 +146,8 @@ class Simulation:
 
     def start(self, node: int, program: Program) -> int:
         """Start the program on the node and return its process id."""
-        machine, box = self.nodes[node], self._boxes[node]
+        machine = self.nodes[node]
+        box = self._boxes[node]
         machine.powered = True
         self.disk(node).volume.program_starts()
         self._execs.node_started(machine, box, program)
@@ -204,7 +205,8 @@ class Simulation:
         self._execs.process_ended(process, code)
         if process.from_hook:
             return
-        machine, name = process.machine, process.program
+        machine = process.machine
+        name = process.program
         first_pid = self._running[machine, name].first_pid
         others = self._processes(machine, name)
         is_first = process.pid == first_pid

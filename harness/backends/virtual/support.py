@@ -47,8 +47,8 @@ def _probe() -> str:
         unshare_all()
     except OSError as error:
         return (
-            f"user namespaces are forbidden ({error.strerror}). In Docker, add --security-opt seccomp=unconfined; on Ubuntu, "
-            "set kernel.apparmor_restrict_unprivileged_userns=0"
+            f"user namespaces are forbidden ({error.strerror}). In Docker, add --security-opt seccomp=unconfined; on "
+            "Ubuntu, set kernel.apparmor_restrict_unprivileged_userns=0"
         )
     init = os.fork()  # only a child enters the new PID namespace
     if init != 0:

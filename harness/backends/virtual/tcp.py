@@ -182,7 +182,8 @@ class TcpSocket(InetSocket):
             self.target, self.remote = self.route(address[0]), destination(address)
             port = self.local[1] or self.network.free_port(self.machine, self.kind)
             self.local = (self.source_for(self.remote[0]), port)
-            self.state, self._retry_ns = CONNECTING, FIRST_SYN_RETRY_NS
+            self.state = CONNECTING
+            self._retry_ns = FIRST_SYN_RETRY_NS
             self.last_sent_ns = self.machine.scheduler.now
             self._plug(thread, fd)
             self._send(SYN)
@@ -193,7 +194,8 @@ class TcpSocket(InetSocket):
         if self.state == CLOSED and not self._connect_returned:
             self._connect_failed = True
             return -(self.take_error(thread, fd) or errno.ECONNABORTED)
-        returned, self._connect_returned = self._connect_returned, True
+        returned = self._connect_returned
+        self._connect_returned = True
         return -errno.EISCONN if returned or self.state == LISTENING else 0
 
     def disconnect(self, thread: Thread, fd: int) -> TcpSocket:
@@ -210,7 +212,8 @@ class TcpSocket(InetSocket):
         return new
 
     def take_error(self, thread: Thread, fd: int) -> int:
-        error, self.error = self.error, 0
+        error = self.error
+        self.error = 0
         if error and thread.process.files.get(signed(fd)) is self:
             with thread.process.borrowed(fd) as own_fd:
                 kernel_option(own_fd, socket.SO_ERROR)  # clears POLLERR
@@ -254,7 +257,8 @@ class TcpSocket(InetSocket):
         kernel_option(own_fd, socket.SO_ERROR)  # the socket pair would report every error as a reset
         if self._received_fin:
             return None
-        error, self.error = self.error, 0
+        error = self.error
+        self.error = 0
         return -error or None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
@@ -361,7 +365,8 @@ class TcpSocket(InetSocket):
             self.machine.known_files.pop(self._inode, None)
         linger = self.options.values.get((socket.SOL_SOCKET, socket.SO_LINGER), bytes(8))
         abruptly = events & select.EPOLLERR or self._unread or (any(linger[:4]) and not any(linger[4:]))
-        state, self.state = self.state, CLOSED
+        state = self.state
+        self.state = CLOSED
         if state == CONNECTING:
             self._unsent.clear()
         elif state == OPEN and (abruptly or not self._sent_fin):
@@ -385,7 +390,8 @@ class TcpSocket(InetSocket):
 
     def fail(self, error: int) -> None:
         self.error = errno.EPIPE if error == errno.ECONNRESET and self._received_fin else error
-        self.state, self._lost = CLOSED, True
+        self.state = CLOSED
+        self._lost = True
         self._withdraw_shortcuts()
         self._unsent.clear()
         self.close_end()
@@ -440,7 +446,8 @@ class TcpSocket(InetSocket):
             if arrives and self.peer._lost:
                 self._answer_with_reset()
             elif arrives and self.network.delays(self.target, self.machine):
-                self._probe_answered_ns, unanswered = now_ns, 0
+                self._probe_answered_ns = now_ns
+                unanswered = 0
         interval_ns = self.option(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S) * 10**9
         idle_ns = self._idle_until_ns()
         self._check_alive_at(idle_ns if idle_ns > now_ns else now_ns + interval_ns, unanswered)
@@ -536,7 +543,10 @@ class TcpSocket(InetSocket):
             self._retransmit_syn_later()
             return
         self.peer = peer = TcpSocket(self.target, listener.family)
-        peer.peer, peer.target, peer._listener, peer.state = self, self.machine, listener, ACCEPTING
+        peer.peer = self
+        peer.target = self.machine
+        peer._listener = listener
+        peer.state = ACCEPTING
         peer.local, peer.remote, peer._connect_returned = self.remote, self.local, True
         peer.options.values.update(listener.options.values)
         peer._send(SYN_ACK)

@@ -50,7 +50,8 @@ def _write_ids(thread: Thread, ids: Ids, addresses: tuple[int, ...]) -> int:
 
 
 def _set_supplementary(thread: Thread, size: int, address: int, *_: int) -> int:
-    identity, count = _identity(thread), signed(size)
+    identity = _identity(thread)
+    count = signed(size)
     if not identity.privileged:
         return -errno.EPERM
     if not 0 <= count <= GROUPS_MAX:

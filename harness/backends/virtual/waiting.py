@@ -100,7 +100,8 @@ def until_events(
 ) -> Waiting:
     """``until_ready`` for descriptors of the tracer."""
     machine, scheduler = thread.machine, thread.machine.scheduler
-    poll, watching = select.poll(), False
+    poll = select.poll()
+    watching = False
     for own_fd, events in borrowed.items():
         poll.register(own_fd, events)
     deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
@@ -134,7 +135,8 @@ def _selects(wanted: int, events: int) -> bool:
 def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: int = -errno.EAGAIN) -> Waiting:
     """Try the call. If it would block, wait a moment and let the kernel restart it, which brings it here again."""
     machine = thread.machine
-    deadline, thread.retry_until = thread.retry_until, None
+    deadline = thread.retry_until
+    thread.retry_until = None
     result = thread.execute_call()
     if result not in WOULD_BLOCK:
         thread.yield_streak = 0 if result > 0 else thread.yield_streak

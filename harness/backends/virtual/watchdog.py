@@ -19,7 +19,8 @@ from harness.backends.virtual.x86_64 import NAMES
 TICK_S = 0.02
 SPIN_S = 5.0
 """Processor time that a thread may use between two system calls."""
-MAX_SPINS, SPINS_WITHIN_NS = 60, 10**9
+MAX_SPINS = 60
+SPINS_WITHIN_NS = 10**9
 """Recognizing a spin takes tens of milliseconds, so a thread that spins more often makes a run too slow."""
 GROWTH_PAGES = 65_536
 """A thread's ``SPIN_S`` budget is reset whenever its process has grown by this many pages."""
@@ -118,8 +119,9 @@ class Watchdog:
         if len(times_ns) == MAX_SPINS and now_ns - times_ns[0] < SPINS_WITHIN_NS:
             self.abort_run(
                 thread,
-                f"spins in a loop without a system call, such as `while True: pass`, and had to be stopped {MAX_SPINS} times "
-                f"in {(now_ns - times_ns[0]) / 1e9:.2f} s of virtual time. Make that loop sleep or wait",
+                "spins in a loop without a system call, such as `while True: pass`, and had to be stopped "
+                f"{MAX_SPINS} times in {(now_ns - times_ns[0]) / 1e9:.2f} s of virtual time. Make that loop sleep or "
+                "wait",
             )
 
     def abort_run(self, thread: Thread, what: str) -> NoReturn:

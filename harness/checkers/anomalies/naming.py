@@ -241,7 +241,8 @@ class Explainer:
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
         """Whether a compare-and-set succeeded on the older value,
         or a read returned it after the node had time to catch up."""
-        run, newer_ns = self._run, miss.newer.op.start_ns
+        run = self._run
+        newer_ns = miss.newer.op.start_ns
         changes_ns = [fault.end_ns for fault in run.faults if fault.kind in (*causes.CRASHES, *causes.ISOLATING)]
         changes_ns += [time_ns for time_ns, _ in run.leaders]
         for read in (one.read.op for one in key.later_misses(miss)):

@@ -63,7 +63,8 @@ def _violation(case: Case, one: Call, other: Call, waited_ns: int) -> Violation:
     second = run.operation(other)
     text = (
         f"the nodes still disagree on {one.key or 'the data'} after {seconds(waited_ns)} without writes or faults: "
-        f"{first.node} returns {_own_part(one.result, other.result)}, but {second.node} {_own_part(other.result, one.result)}"
+        f"{first.node} returns {_own_part(one.result, other.result)}, but {second.node} "
+        f"{_own_part(other.result, one.result)}"
     )
     violation = run.violation(text, first, second, rule="consistency/not-converged", anomaly="Divergence")
     return replace(violation, key=one.key or None, operations=(one.as_dict(), other.as_dict()))

@@ -43,7 +43,8 @@ def check(case: Case) -> CheckResult:
     pattern = declared(case).expected_errors
     expected = re.compile(pattern, re.MULTILINE) if pattern else None
     reported = list(_reports(case, run, expected))
-    violations, excused = [], []
+    violations = []
+    excused = []
     for node in dict.fromkeys(ended.node for ended in run.exits):
         exits = [ended for ended in run.exits if ended.node == node and ended.time_ns >= 0]
         unexplained = [ended for ended in exits if not _excused(case, ended, expected)]

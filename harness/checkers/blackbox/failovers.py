@@ -71,13 +71,14 @@ def _without_leader(case: Case) -> CheckResult:
         summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
     elif 0 in stalls_ns:
         summary = (
-            f"no failover was seen: writes never paused and resumed in an outage (the longest took {longest_s:.3g} s); if "
-            "the system has a leader, define leader() so that faults can aim at it"
+            f"no failover was seen: writes never paused and resumed in an outage (the longest took {longest_s:.3g} "
+            "s); if the system has a leader, define leader() so that faults can aim at it"
         )
     else:
         summary = (
-            f"{NO_FAILOVER}: no write succeeded while a node was away, for up to {longest_s:.3g} s; if the system needs "
-            "longer, lengthen the faults or raise failover_s in its file, and if it never fails over, set failover_s = 0"
+            f"{NO_FAILOVER}: no write succeeded while a node was away, for up to {longest_s:.3g} s; if the system "
+            "needs longer, lengthen the faults or raise failover_s in its file, and if it never fails over, set "
+            "failover_s = 0"
         )
     return _result(case, summary, len(times_ns), median_ns)
 

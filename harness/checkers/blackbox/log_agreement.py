@@ -163,7 +163,8 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
     rows = [*(replace(row, evidence=row.evidence["digests"]) for row in compared_early), *notes(case, "digests")]
     if not rows:
         return [], "the run ended before the state digests were compared", ""
-    gap, compared = "", 0
+    gap = ""
+    compared = 0
     for row in rows:
         nodes_by_digest: dict[str, list[str]] = {}
         for node, digest in row.evidence["digests"].items():

@@ -50,8 +50,8 @@ def _lost(acknowledged: list[Call], dequeues: list[Call], last: Call) -> Iterabl
     for call in missing:
         yield Violation(
             "durability/lost-write",
-            f"{call.value!r} was acknowledged but never dequeued, although the queue was drained; {len(missing)} values "
-            f"are missing, and at most {unanswered} can have been taken by dequeues that got no answer",
+            f"{call.value!r} was acknowledged but never dequeued, although the queue was drained; {len(missing)} "
+            f"values are missing, and at most {unanswered} can have been taken by dequeues that got no answer",
             call.ret_ns or call.call_ns,
             key=last.key,
             operations=(call.as_dict(), last.as_dict()),

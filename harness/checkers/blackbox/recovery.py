@@ -67,9 +67,9 @@ def check(case: Case) -> CheckResult:
     starved = [row.evidence[STARVED] for row in case.faults if STARVED in row.evidence]
     if starved and not violations:
         text = (
-            f"the machine is overloaded: the system had not recovered after {seconds(starved[0]['waited_ns'])}, but its nodes "
-            f"spent {seconds(starved[0]['starved_ns'])} of that waiting for a processor; repeat the run with less load, or "
-            "use `torture simulate`"
+            f"the machine is overloaded: the system had not recovered after {seconds(starved[0]['waited_ns'])}, but "
+            f"its nodes spent {seconds(starved[0]['starved_ns'])} of that waiting for a processor; repeat the run "
+            "with less load, or use `torture simulate`"
         )
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     slow = notes(case, "slow_consumers")

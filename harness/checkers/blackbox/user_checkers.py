@@ -30,7 +30,8 @@ def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
         checkers = system_of(case.plan).checkers
         why = "the system's `checkers` list no longer contains it"
     except UserError as error:
-        checkers, why = (), f"the system cannot be loaded: {error}"
+        checkers = ()
+        why = f"the system cannot be loaded: {error}"
     used = set(taken)
     for checker in checkers:
         name = checker_name(checker)

@@ -30,7 +30,8 @@ from harness.workloads.answers import comparable
 
 NAME = "consistency"
 ABOUT = "The results satisfy the declared consistency level, and the final reads have converged."
-HINT_STEPS, HINT_OPERATIONS = 300_000, 200_000
+HINT_STEPS = 300_000
+HINT_OPERATIONS = 200_000
 """Limits of the search for weaker levels that a failing history satisfies."""
 
 
@@ -134,7 +135,8 @@ def _check_key(
 
 def _initial_values(ops: list[Op]) -> list[Any]:
     """The candidates for an unknown initial value: each value that was read, or one that nobody saw."""
-    read, found = [], []
+    read = []
+    found = []
     for op in ops:
         if op.f == "read":
             read.append(op.result)

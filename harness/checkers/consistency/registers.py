@@ -207,7 +207,8 @@ class RegisterHistory:
         return [[position for position in session if position in kept] for session in self.sessions]
 
     def _regression(self, earlier: int, later: int) -> RuleViolation:
-        first, second = self.ops[earlier], self.ops[later]
+        first = self.ops[earlier]
+        second = self.ops[later]
         rule = "read-your-writes" if earlier in self.wrote else "monotonic-reads"
         if later in self.wrote and later not in self.read:
             return RuleViolation("future-read", f"{show(first)} depends on the later {show(second)}", first, second)
@@ -296,7 +297,8 @@ class RegisterHistory:
         reads = {self.read[self.ops.index(read)]: read for read in final}
         done = [write for write in writes if write.ret < began]
         if done and self.init in reads and self._writers[self.init] == [INITIAL]:
-            write, read = done[-1], reads[self.init]
+            write = done[-1]
+            read = reads[self.init]
             raise RuleViolation("lost-write", f"{show(write)} is missing from the final {show(read)}", write, read)
         differing = [read for value, read in reads.items() if value not in open_values]
         if len(differing) > 1:

@@ -73,7 +73,8 @@ def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first:
         if last < read.call:
             return CounterFinding(read, None, "a read missed changes that were acknowledged before it was invoked")
         if max(read.call, earliest) > time:
-            time, latest = max(read.call, earliest), read
+            time = max(read.call, earliest)
+            latest = read
         if time > min(last, read.ret):
             why = "a read returned too early to follow another read that counted fewer changes"
             return CounterFinding(read, latest, why)

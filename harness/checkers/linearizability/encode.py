@@ -90,7 +90,8 @@ class _Encoder(msgspec.Struct):
 
     def add(self, key: Any, ops: list[Op]) -> None:
         """Encode all of a key's operations, or raise _Unsuitable or _Violation and encode none."""
-        rows, clusters = len(self.rows), len(self.key_of)
+        rows = len(self.rows)
+        clusters = len(self.key_of)
         self.keys.append(key)
         try:
             if self.texts:
@@ -107,11 +108,13 @@ class _Encoder(msgspec.Struct):
 
     def add_register(self, ops: list[Op]) -> None:
         known: dict[Any, int] = {}
-        cluster, rows = self.cluster, self.rows
+        cluster = self.cluster
+        rows = self.rows
         if self.init is not UNKNOWN:
             cluster(known, self.init, initial=True)
         for op in ops:
-            f, value = op.f, op.value
+            f = op.f
+            value = op.value
             if f == "read":
                 if op.result is UNKNOWN:
                     continue

@@ -111,7 +111,8 @@ def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
     ends = [(op_at(source), op_at(target)) for source, target, _ in finding.edges]
     first_a, first_b = ends[0]
     last_b, last_a = ends[-1]
-    names, because = [], []
+    names = []
+    because = []
     for cluster, group in zip(finding.clusters, ((last_a, first_a), (first_b, last_b)), strict=True):
         root = encoded.values[cluster]
         seen = next((op.result for op in group if op is not None and op.f == "read"), root)

@@ -24,7 +24,8 @@ def to_check_result(
     stats = {"engine": result.engine, "model": model.name, **result.stats}
     if history.notes:
         stats["notes"] = history.notes
-    name, about = NAME, ABOUT
+    name = NAME
+    about = ABOUT
     if model.consistency in WEAK:
         name = consistency.NAME
         about = consistency.ABOUT
@@ -64,7 +65,8 @@ def _coverage(result: Result, history: History, model: Model) -> Coverage:
     checked = 0 if result.legal is None else len(completed) - len(unreadable)
     why = "" if completed else "no operation succeeded"
     if completed and model.name in _NEED_READS and all(op.f in ("write", "add", "enqueue") for op in completed):
-        checked, why = 0, "nothing was read, so no result could have been wrong"
+        checked = 0
+        why = "nothing was read, so no result could have been wrong"
     if unreadable:
         why = f"{model.unreadable(unreadable[0])}, but it returned {show_value(unreadable[0].result):.80}"
     return Coverage(checked, len(history.ops), "operations", len(unreadable), why)

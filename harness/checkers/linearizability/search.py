@@ -147,7 +147,8 @@ class _Search:
 
     def _pass_return(self, position: int) -> bool:
         """Advance past a return. Returns False if no new configuration survives it."""
-        frontier, postponed = self.frontier, self.postponed
+        frontier = self.frontier
+        postponed = self.postponed
         before = frontier.configs
         snapshot = frontier.snapshot()
         seen = {} if self.resumed is None else self.resumed

@@ -139,7 +139,8 @@ def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple
         if still_illegal(from_write(writes[position], ops, model)):
             found = position
         else:
-            too_late, stride = position, stride * 2
+            too_late = position
+            stride = stride * 2
     if found < 0:
         return ops, None
     return from_write(writes[found], ops, model), writes[found]

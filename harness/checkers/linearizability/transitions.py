@@ -71,7 +71,8 @@ class Transitions:
     def forget(self, kept: Sequence[int]) -> list[int]:
         """Keep only the states in ``kept``, and return their new numbers."""
         left = [self.states[state] for state in kept]
-        self.state_id, self.states = {}, []
+        self.state_id = {}
+        self.states = []
         self._after = [{} for _ in self._after]
         self._hopeless = [{} for _ in self._hopeless]
         return [self.state(state) for state in left]

@@ -80,7 +80,8 @@ def _result(
     begin = next((event for event in events if event.edge == "begin"), None)
     end = next((event for event in reversed(events) if event.edge == "end"), None)
     if fault.kind == VERIFY and events and "not_begun" not in events[0].evidence:
-        begin, end = events[0], events[-1]
+        begin = events[0]
+        end = events[-1]
     evidence = joint_evidence(events)
     targets = begin.targets if begin is not None else ()
     begin_ns = None if begin is None else begin.time_ns

@@ -79,7 +79,8 @@ def _multi_key_histories(calls: Iterable[Call]) -> dict[str, History]:
 def _add(history: History, call: Call, key: Any, result: Any) -> None:
     op = Op(call.index, call.process, call.f, key, freeze(call.value), UNKNOWN, call.call_ns, NEVER)
     if call.type == "ok" and call.ret_ns is not None:
-        op.ret, op.result = call.ret_ns, result
+        op.ret = call.ret_ns
+        op.result = result
     (history.failed if call.type == "fail" else history.ops).append(op)
 
 

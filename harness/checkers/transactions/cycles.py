@@ -82,7 +82,8 @@ def shortest(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
             cycle, used = _shortest_through(graph, kinds, start, inside, limit)
             edges_left -= used
             if cycle is not None:
-                best, limit = cycle, len(cycle.transactions)
+                best = cycle
+                limit = len(cycle.transactions)
     return best
 
 
@@ -102,7 +103,8 @@ def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycl
     for node, at in first_copy.items():
         shift = len(transactions) if node < graph.transactions else len(joints)
         for edge in graph.out[node]:
-            kind, target = edge & KIND_MASK, edge >> KIND_BITS
+            kind = edge & KIND_MASK
+            target = edge >> KIND_BITS
             if not kinds >> kind & 1 or target not in first_copy:
                 continue
             copy = first_copy[target]
@@ -144,7 +146,8 @@ def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], li
             distance = steps if kind == ON else steps + 1  # auxiliary nodes (joints) add no length
             if target == start:
                 if distance < limit:
-                    limit, end = distance, (node, kind)
+                    limit = distance
+                    end = (node, kind)
             elif target in inside and distance < length.get(target, limit):
                 length[target] = distance
                 parent[target] = (node, kind)

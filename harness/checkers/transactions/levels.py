@@ -4,9 +4,9 @@
 level                 forbids
 ====================  =========================================================================================
 read uncommitted      values that nobody wrote, cycles of ``ww`` (see ``uncommitted``)
-read committed        also aborted reads (G1a), intermediate reads (G1b), cycles of ``ww`` and ``wr``
-snapshot isolation    also a transaction that contradicts itself, lost updates, cycles in which no ``rw`` follows another
-serializable          also every other cycle
+read committed        also aborted reads (G1a), intermediate reads (G1b), cycles of ``ww`` and ``wr`` snapshot isolation
+also a transaction that contradicts itself, lost updates, cycles in which no ``rw`` follows another serializable
+also every other cycle
 strict serializable   also cycles that involve real-time order
 ====================  =========================================================================================
 """

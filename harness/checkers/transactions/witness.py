@@ -86,13 +86,15 @@ class _Search:
                 self.readers.setdefault((name, key.writer.get(version, -1)), []).append(reader)
 
     def _known_edges(self, found: Dependencies, kinds: int) -> list[list[int]]:
-        count, start = len(self.ops), self.start
+        count = len(self.ops)
+        start = self.start
         out: list[list[int]] = [[] for _ in range(self.size)]
         if start:
             out += [[number] for number in range(count)]
         for node, edges in enumerate(found.graph.out):
             for edge in edges:
-                kind, target = edge & KIND_MASK, edge >> KIND_BITS
+                kind = edge & KIND_MASK
+                target = edge >> KIND_BITS
                 if kinds >> kind & 1:
                     from_node = node + start if kind == RW else node
                     to_node = target if kind in (RW, ON) else target + start
@@ -199,7 +201,8 @@ class _Search:
     def _reorder(self, source: int, target: int) -> list[int]:
         """Move ``target`` and its successors behind ``source``. If that is impossible, return the path between them."""
         position = self.position
-        low, high = position[target], position[source]
+        low = position[target]
+        high = position[source]
         self.steps -= 1 + max(0, high - low)
         if high < low:
             return []

@@ -68,7 +68,8 @@ def gate(
     rows = {row.mutant: row for row in recorded.rows if row.strategy == "portfolio" and row.killed}
     names = list(ids) if ids is not None else [*all_mutants(), *(pair.ids for pair in PAIRS)]
     tasks = [Task("", "portfolio", GATE_BASE, clean_schedules)]
-    unknown, deep = [], []
+    unknown = []
+    deep = []
     for name in names:
         if is_equivalent(find(name)):
             tasks.append(Task(name, "portfolio", GATE_BASE, harmless_schedules))

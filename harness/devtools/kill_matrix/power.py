@@ -103,7 +103,8 @@ def compare(trials: Sequence[Trial], rival: str, resamples: int = RESAMPLES, see
     for trial in trials:
         if trial.mutant and trial.strategy in (PORTFOLIO, rival) and not trial.unsteady:
             by_mutant[trial.mutant][trial.strategy].append(trial)
-    usable, left_out = {}, []
+    usable = {}
+    left_out = []
     for mutant, both in by_mutant.items():
         if is_equivalent(find(mutant)):
             continue
@@ -172,7 +173,8 @@ def table(result: PowerResult) -> str:
         rows.append((one.mutant, *events, bound + _number(one.ratio)))
     return (
         f"Geometric mean of the ratios: {at_least}{_number(result.mean)} (95 %: {at_least}{_number(result.low)} to "
-        f"{_number(result.high)}) over {len(result.ratios)} bugs; {result.bounds} ratios are lower bounds (the Jepsen-style "
+        f"{_number(result.high)}) over {len(result.ratios)} bugs; {result.bounds} ratios are lower bounds (the "
+        "Jepsen-style "
         "nemesis never killed).\n\n"
         f"{measured} of {planted} planted bugs and pairs were measured, with at least {trials} per bug and strategy. "
         f"The budget was {result.budget:,} schedules for the portfolio and {result.rival_budget:,} for the other "

@@ -206,7 +206,8 @@ def describe(row: Row, trial: Trial) -> str:
 
 def _installed(rows: Sequence[Row]) -> tuple[dict[str, str], dict[str, str]]:
     """Returns the version of each row that can run, and the reason for each row that cannot."""
-    versions, skipped = {}, {}
+    versions = {}
+    skipped = {}
     for row in rows:
         try:
             versions[row.id] = installed_version(row)

@@ -32,11 +32,13 @@ from reports.wording import count
 REAL_TIME_RUNS = 10
 """The maximum number of runs in a real-time trial of a bug. Only one in three generated runs can lose the files of a
 node's first start, which several bugs need, so a trial must have room for more than one such run."""
-BUDGET, BUDGET_S = 40, 2400
+BUDGET = 40
+BUDGET_S = 2400
 """The limits of a shrink in real time: runs, and seconds of load."""
 TRIES = 3
 """How often a shrink in real time runs each candidate plan."""
-VIRTUAL_S, REPLAYS = 120, 20
+VIRTUAL_S = 120
+REPLAYS = 20
 """The time limit of a shrink in virtual time, and how often its result is replayed."""
 DEFAULT_DURATION_S = 30
 VERSION_TIMEOUT_S = 120
@@ -60,7 +62,8 @@ def _version(row: Row) -> str:
     must_have_packages(system)
     if not system.version_command:
         return importlib.metadata.version(system.packages[0]) if system.packages else ""
-    command, version = system.version_command, None
+    command = system.version_command
+    version = None
     if shutil.which(command[0]):
         done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=VERSION_TIMEOUT_S)
         version = re.search(r"\d+(?:\.\d+)+", done.stdout + done.stderr)

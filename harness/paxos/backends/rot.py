@@ -31,7 +31,8 @@ def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
 
 
 def _damage(learner: Learner, part: str, seed: str) -> Evidence:
-    draw, machine = Random(seed), learner.machine
+    draw = Random(seed)
+    machine = learner.machine
     if part == "entry":
         keys = sorted(machine.store.data.keys() - {EPOCH_KEY})
         if not keys:

@@ -102,7 +102,8 @@ def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Viola
     for learner, rows in (*case.decided.items(), *case.trace.items()):
         for row in rows:
             if row.kind in ("snapshot", "installed", "restored"):
-                slot, digest = row.slot, row.extra
+                slot = row.slot
+                digest = row.extra
             elif row.kind == "stopped" and isinstance(row.extra, dict):
                 slot = int(row.extra.get("commit", 0))
                 digest = row.extra.get("state_digest")

@@ -76,7 +76,8 @@ def _wrongly_skipped(case: Case) -> Iterable[Violation]:
         return
     for entry in case.entries:
         command = entry.command
-        client, seq = command.client, command.seq
+        client = command.client
+        seq = command.seq
         if client not in last_executed or command.f not in KNOWN:
             continue
         if entry.skip is None or entry.skip == NOT_APPLIED:

@@ -114,7 +114,8 @@ def _gap(case: Case) -> Iterable[Violation]:
     """Report a slot that is in no log although a later slot is decided.
     If the record is complete, it was never decided."""
     if case.holes:
-        slot, highest = case.holes[0], max(case.log)
+        slot = case.holes[0]
+        highest = max(case.log)
         sentence = f"slot {slot} was never decided, though slot {highest} was: no later slot can be applied"
         yield Violation("liveness/gap", sentence, case.log[highest].time_ns, slot)
 
@@ -208,8 +209,8 @@ def _writes_stuck(case: Case, asked: CallsByClient, excusable: set[CallId], heal
     if len(failed) >= STUCK_WRITES and (case.deterministic or case.notes("nothing_decided")):
         yield Violation(
             "liveness/writes-stuck",
-            f"reads succeeded after the heal, but none of {len(writes)} writes did within {bound / 1e9:g} s; the first ended "
-            f"in `{failed[0].error or 'no answer'}`",
+            f"reads succeeded after the heal, but none of {len(writes)} writes did within {bound / 1e9:g} s; the "
+            f"first ended in `{failed[0].error or 'no answer'}`",
             healed + bound,
             operations=tuple(call.as_dict() for call in failed[:3]),
         )
@@ -283,7 +284,8 @@ def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[s
 def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     """Logs that keep growing although snapshots allow compaction. The check leaves slack for snapshots that are not
     durable yet, and for slots that acceptors in separate processes keep for lagging learners."""
-    limits, roster = case.plan.limits, case.roster
+    limits = case.plan.limits
+    roster = case.roster
     if not limits.snapshot_every or not case.positions_before_cut:
         return
     excused = hit_by(case, "corrupt", "disk_full", "sync_error")  # these delay compaction until the next snapshot

@@ -51,14 +51,16 @@ class _Uses:
 
 def check(case: Case) -> CheckResult:
     uses = _Uses(case.plan.limits.max_sessions)
-    used, executed = uses.used, uses.executed
+    used = uses.used
+    executed = uses.executed
     opened: dict[int, list[int]] = {}
     session_of: dict[int, int] = {}
     violations: list[Violation] = []
     for now, entry in enumerate(case.entries):
         if entry.applied is None or entry.command.f in DECREES:
             continue
-        command, why = entry.command, entry.skip
+        command = entry.command
+        why = entry.skip
         client = command.client
         if command.f == "open":
             if why is None:
@@ -71,8 +73,8 @@ def check(case: Case) -> CheckResult:
         elif why is None:
             if len(executed) > uses.capacity and uses.is_gone(client):
                 what = (
-                    f"executed operation {command.seq} of client {client}, although {uses.capacity} other sessions were "
-                    "used since its last one, so its session should have expired"
+                    f"executed operation {command.seq} of client {client}, although {uses.capacity} other sessions "
+                    "were used since its last one, so its session should have expired"
                 )
                 violations.append(about_entry("sessions/outlived", entry, what, key=command.key))
             session_of[client] = command.session
@@ -80,8 +82,8 @@ def check(case: Case) -> CheckResult:
             only = client not in session_of and len(opened.get(client, ())) == 1
             if only or session_of.get(client) == command.session:
                 what = (
-                    f"rejected operation {command.seq} of client {client} as expired, although fewer than {uses.capacity} "
-                    "other sessions were used since its last one"
+                    f"rejected operation {command.seq} of client {client} as expired, although fewer than "
+                    f"{uses.capacity} other sessions were used since its last one"
                 )
                 violations.append(about_entry("sessions/expired-early", entry, what))
         used[client] = now

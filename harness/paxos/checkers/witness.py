@@ -72,7 +72,8 @@ def _replay(case: Case) -> Iterable[Violation]:
             if latest is not None and call.ret_ns is not None and call.ret_ns < latest.call_ns:
                 yield _order(call, execution, latest, latest_slot)
         if latest is None or call.call_ns > latest.call_ns:
-            latest, latest_slot = call, execution.slot
+            latest = call
+            latest_slot = execution.slot
 
 
 def _needs_no_slot(case: Case, call: Call) -> bool:

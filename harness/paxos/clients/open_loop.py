@@ -193,7 +193,8 @@ class OpenLoop:
             heapq.heappush(self._deadlines, (session.deadline_ns, client.index))
 
     def _complete(self, client: LogicalClient, finished: Finished, now_ns: int) -> None:
-        intent, session = client.intent, client.session
+        intent = client.intent
+        session = client.session
         assert intent is not None
         value = _argument(intent)
         applied = None

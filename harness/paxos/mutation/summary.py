@@ -80,7 +80,8 @@ def summarise(trials: Sequence[Trial], interrupted: bool = False, unfinished: Se
     deciding = {trial.strategy for trial in (*trials, *unfinished)}
     if "portfolio" in deciding:
         deciding = {"portfolio"}
-    survivors, killed_equivalents = [], []
+    survivors = []
+    killed_equivalents = []
     harmless = {name: is_equivalent(find(name)) for name, _ in grouped}
     for trial in repeatable:
         if trial.mutant and harmless[trial.mutant]:

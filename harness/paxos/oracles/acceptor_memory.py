@@ -60,7 +60,8 @@ class AcceptorMemory(BaseOracle):
             self._check_unchanged_since(agent, time_ns, ballot, slot, tuple(promise.since))
         promised, first, sent = self.pages.get(agent, (NO_BALLOT, END, {}))
         if promised != ballot:
-            first, sent = END, {}
+            first = END
+            sent = {}
         first = min(first, slot)
         self.pages[agent] = (ballot, first, sent)
         page = {at: None if chosen else tuple(voted) for at, voted, chosen in promise.votes}

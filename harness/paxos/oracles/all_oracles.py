@@ -133,7 +133,8 @@ class OnlineOracles:
     def _add_core(self, quorum: int, first: Mapping[str, Handler]) -> None:
         """Ballots, promises, votes and decisions: checked on every backend, and used by the other checks."""
         sink = self._sink
-        ballots, lost_memory = Ballots(sink), LostMemory(sink)
+        ballots = Ballots(sink)
+        lost_memory = LostMemory(sink)
         promises = Promises(sink, self.voters, quorum, ballots, lost_memory, self.electorate)
         self._votes = votes = Votes(sink, self.voters, quorum, promises)
         durable = DurableVotes(sink, votes)
@@ -151,7 +152,8 @@ class OnlineOracles:
         self, learners: Sequence[int], timeout_ns: int, retransmit_ns: int, blocked_ns: int
     ) -> None:
         """Whether agents act only on the messages that they received and on what is durable."""
-        sink, decisions = self._sink, self._decisions
+        sink = self._sink
+        decisions = self._decisions
         counted_votes = CountedVotes(sink, self._votes)
         self.add(self._members.lost.disk_handlers)
         self._add_oracles(

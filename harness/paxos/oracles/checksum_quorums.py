@@ -82,7 +82,8 @@ class Comparisons(BaseOracle):
         self._check_doubt_ended(agent, time_ns, view)
         view.received[slot, checksum] = view.received.get((slot, checksum), 0) | 1 << sender
         if slot > view.latest:
-            view.latest, view.agree = slot, 0
+            view.latest = slot
+            view.agree = 0
         elif view.agree and value and slot == view.latest and checksum == view.own[slot]:
             view.agree |= 1 << sender
             if view.doubts and all(self._majorities(slot, view.agree)):

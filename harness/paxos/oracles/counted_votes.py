@@ -61,7 +61,8 @@ class CountedVotes(BaseOracle):
             rule = "decision/not-heard"
             why = f"has received {votes} for it; a quorum is {quorum}"
         elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
-            rule, why = "decision/not-voted", "did not vote for it in that ballot"
+            rule = "decision/not-voted"
+            why = "did not vote for it in that ballot"
         else:
             return
         what = f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but {why}"

@@ -160,7 +160,8 @@ class Decisions(BaseOracle):
         if progress.incarnation == inc and slot < progress.slot:
             what = f"(incarnation {inc}) installs a snapshot up to slot {slot} over its state of slot {progress.slot}"
             self.sink.blame("decision/order", agent, what, time_ns, slot)
-        progress.incarnation, progress.slot = inc, slot
+        progress.incarnation = inc
+        progress.slot = slot
         progress.cover(slot)
         self.damaged.discard(agent)
         self._compare_state(agent, time_ns, slot, extra)

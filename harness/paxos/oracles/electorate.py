@@ -79,7 +79,8 @@ class Electorate:
         if not self.window:
             return False
         if decree.f == MEMBER:
-            node, since = int(decree.key), int(decree.value)
+            node = int(decree.key)
+            since = int(decree.value)
             if since <= self.since.get(node, since):
                 return False
             self.since[node] = since

@@ -58,7 +58,8 @@ class Epochs(BaseOracle):
             if command.f == "epoch":
                 self.epoch = slot
                 continue
-            epoch, why = _epoch_of(command), skipped.get(index)
+            epoch = _epoch_of(command)
+            why = skipped.get(index)
             if epoch is None:
                 continue
             what = f"in epoch {self.epoch}: command {command.seq} of client {command.client}, which is bound to {epoch}"

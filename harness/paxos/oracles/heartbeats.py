@@ -151,8 +151,8 @@ class Heartbeats(BaseOracle):
         reached = {one for one in (*heard, agent) if members.has(one)}
         if len(reached) < members.quorum:
             what = (
-                f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(reached)} of "
-                f"the {members.quorum} acceptors that make a quorum"
+                f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(reached)} "
+                f"of the {members.quorum} acceptors that make a quorum"
             )
             self.sink.blame("leader/deaf", agent, what, time_ns, ballot=ballot, heard=sorted(reached))
 

@@ -56,7 +56,8 @@ class OperatorAnswers(BaseOracle):
         with_added = [term for term in terms if add < 0 or add in term.agents]
         wanted = [term for term in with_added if remove not in term.agents]
         if not wanted:
-            name, members = self.sink.name, terms[-1].agents
+            name = self.sink.name
+            members = terms[-1].agents
             claim = f"{name(remove)} is not a member" if remove in members else f"{name(add)} is a member"
             what = f"tells an operator that {claim}, but the members in force are {', '.join(map(name, members))}"
             self.sink.blame("members/wrong-answer", agent, what, time_ns, self.open_slot)

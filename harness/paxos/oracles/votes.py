@@ -143,7 +143,8 @@ class Votes(BaseOracle):
         if agent not in self.voters:
             return
         # The floor may drop: compacted slots return if the checkpoint was not durable.
-        old_floor, self.floor[agent] = self.floor[agent], 0
+        old_floor = self.floor[agent]
+        self.floor[agent] = 0
         self.on_floor(agent, inc, time_ns, None, slot, None, None)
         bit = 1 << agent
         recovered: dict[int, Ballot] = {at: (round_, node) for at, (round_, node) in extra or ()}

@@ -77,7 +77,8 @@ def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> Faul
     voters = playing(plan.cluster, "acceptor")
     others = sample(draw, [name for name in voters if name not in candidates], len(voters))
     needed = len(voters) // 2 + 1 - sum(name in voters for name in candidates[:1])
-    quorum, away = others[:needed], others[needed:]
+    quorum = others[:needed]
+    away = others[needed:]
     short_ns = hops(plan, draw, 2.0, 6.0)
     lasts_ns = hops(plan, draw, 4.0, 12.0)
     yield from clock_jumps(plan, quorum, candidates, at_ns, short_ns)

@@ -17,7 +17,8 @@ SHARE = 0.06
 """Among the portfolio's plans with separate roles, the share that use this strategy."""
 _TIMEOUTS = 16
 """The length of the scenario in election timeouts."""
-_SHORT_LOAD, _FEW = 0.25, 12
+_SHORT_LOAD = 0.25
+_FEW = 12
 """In this share of plans the load ends after ``_FEW`` operations, so later leaders only propose in old slots."""
 _SAME_ROUND = 0.3
 """The share of plans in which the other leader misses the candidate's ballot, and takes the same round."""

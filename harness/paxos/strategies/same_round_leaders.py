@@ -51,7 +51,8 @@ def _leader_pair(plan: Plan, draw: Draw, at_ns: int) -> Faults:
     order = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
     pair = sorted(sample(draw, order, 2), key=order.index)
-    early, later = pair[0], pair[-1]
+    early = pair[0]
+    later = pair[-1]
     reached = early if early in voters else choice(draw, voters)
     yield from _election(plan, draw, at_ns, pair)
     delay_ns = hops(plan, draw, 2.0, 8.0)

@@ -35,7 +35,8 @@ class Storage:
             self._add_file("secrets", reference)
 
     def _add_volume(self, volume: Volume) -> None:
-        project, target = self._project, volume.target
+        project = self._project
+        target = volume.target
         if not target.startswith("/"):
             raise ValueError(f"the volume at {target!r} has no absolute path in the container")
         declared = as_mapping(project.section("volumes").get(project.expand(volume.source)))
@@ -62,7 +63,8 @@ class Storage:
             self.sources.append(volume.source)
 
     def _add_bind(self, volume: Volume) -> None:
-        project, target = self._project, volume.target
+        project = self._project
+        target = volume.target
         source = deferred_text(project, volume.source)
         path = self._on_host(source)
         read_only = project.is_true(volume.read_only)

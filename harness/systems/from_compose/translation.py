@@ -80,7 +80,8 @@ class Translation:
         return None if template is None else deferred_text(self._project, template)
 
     def _image_name(self) -> str:
-        project, template = self._project, self.definition.image
+        project = self._project
+        template = self.definition.image
         if not template and "build" not in project.written["services"][self.name]:
             raise ValueError("it has neither `image` nor `build`")
         name = deferred_text(project, template or f"{project.name}-{self.name}".lower())

@@ -32,7 +32,8 @@ def import_folder(folder: Path, uid: int, gid: int) -> Volume:
 
 
 def _import(volume: Volume, folder: Inode, path: Path, known: dict[int, Inode]) -> None:
-    status, name = path.lstat(), os.fsencode(path.name)
+    status = path.lstat()
+    name = os.fsencode(path.name)
     if status.st_ino in known:
         volume.link(known[status.st_ino], folder, name)
         path.unlink()

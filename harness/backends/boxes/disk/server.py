@@ -123,7 +123,8 @@ class Server:
                     self.handle_command()
                 elif events & (select.POLLERR | select.POLLHUP):
                     poll.unregister(fd)
-                    mounted, self.held = False, None
+                    mounted = False
+                    self.held = None
                 else:
                     self.answer_kernel()
             if self._timeout_ms() == 0:
@@ -153,7 +154,8 @@ class Server:
         _, operation, self.unique, node, uid, gid, _, _ = protocol.REQUEST.unpack_from(self.buffer)
         body = self.buffer[protocol.REQUEST.size : length]
         requests = self.requests
-        requests.uid, requests.gid = uid, gid
+        requests.uid = uid
+        requests.gid = gid
         if operation in (Operation.FORGET, Operation.BATCH_FORGET, Operation.INTERRUPT):
             requests.forget(operation, node, body)
             return
@@ -337,7 +339,8 @@ class Server:
             held.answer()
 
     def release_all(self) -> None:
-        watched, self.watched = self.watched, frozenset()
+        watched = self.watched
+        self.watched = frozenset()
         self.release_hold()
         while self.slow_syncs:
             self._end_slow_sync()
@@ -376,7 +379,8 @@ class Server:
 
     def _notify_kernel(self, notices: list[bytes]) -> None:
         """Send notifications from another thread, because the kernel may need answers before it accepts them."""
-        current, watched = self.unique, self.watched
+        current = self.unique
+        watched = self.watched
         self.watched = frozenset()  # a held write would keep a page locked, and so block the notification
         notifier = threading.Thread(target=self._write_notices, args=(notices,))
         notifier.start()
@@ -385,7 +389,8 @@ class Server:
         while notifier.is_alive():
             if any(events & select.POLLIN for _, events in poll.poll(1)):
                 self.answer_kernel()
-        self.unique, self.watched = current, watched
+        self.unique = current
+        self.watched = watched
 
     def _write_notices(self, notices: list[bytes]) -> None:
         for notice in notices:

@@ -106,7 +106,8 @@ def outside(changes: list[Change], start: int, end: int) -> list[Change]:
     for change in changes[first:]:
         if change.offset < end and start < change.end:
             size = max(size, min(end, change.end))
-    left, limit = [], END_OF_FILE
+    left = []
+    limit = END_OF_FILE
     for index, change in reversed(list(enumerate(changes))):
         if not change.length:
             limit = min(limit, change.offset)
@@ -163,7 +164,8 @@ def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
     size = writes[0].size
     for number in range(len(writes) - 1, -1, -1):
         change = writes[number]
-        start, change_end = change.offset, change.end
+        start = change.offset
+        change_end = change.end
         while start < change_end:
             stop = min(change_end, start - start % piece + piece)
             if start // piece not in moments:

@@ -229,7 +229,8 @@ class Volume:
         self._paths.clear()
         if inode is not None:
             inode.links += 1
-            inode.name, inode.folder = name, folder
+            inode.name = name
+            inode.folder = folder
         previous = folder.entries.pop(name, None)
         if previous is not None:
             previous.links -= 1
@@ -338,7 +339,8 @@ class Volume:
 
     def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
         """``allowed`` runs after the old bytes are saved, so it may do the real resize. It returns False to cancel."""
-        fd, now = self._open_backing(inode), self.now_ns()
+        fd = self._open_backing(inode)
+        now = self.now_ns()
         inode.failed_pages.evict(fd, start=size)
         data_end = max((end for _, end in written_ranges(fd, inode.size, size)), default=size)
         old = os.pread(fd, data_end - size, size) if data_end - size <= OLD_BYTES_MAX else None
@@ -441,7 +443,8 @@ class Volume:
 
     def _sync_data(self, inode: Inode, coverage: Coverage) -> int:
         """Make the covered changes of one file durable. Returns the number of the last one, or 0."""
-        start, end = coverage.start, coverage.end
+        start = coverage.start
+        end = coverage.end
         changes = inode.unsynced
         count = len(changes)
         while count and changes[count - 1].number > coverage.last_change:
@@ -476,7 +479,8 @@ class Volume:
     def evict(self, inode: Inode) -> bool:
         """Call this when the file's last descriptor is closed. Its failed pages revert to what the disk holds, and so
         does its size if nothing was written since (as on xfs). Returns whether the file has changed."""
-        tail, inode.lost_tail = inode.lost_tail, None
+        tail = inode.lost_tail
+        inode.lost_tail = None
         if not inode.failed_pages:
             return False
         fd = self._open_backing(inode)
@@ -527,7 +531,8 @@ class Volume:
         unsynced_bytes = lost = garbled = 0
         for inode in list(self._unsynced):
             if inode.links:
-                fd, changes = self._open_backing(inode), inode.unsynced
+                fd = self._open_backing(inode)
+                changes = inode.unsynced
                 unsynced_bytes += sum(change.length for change in changes)
                 count = sum(change.last_name <= last_name for change in changes)
                 unsynced.undo(fd, changes[count:])

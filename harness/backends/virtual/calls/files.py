@@ -169,7 +169,8 @@ handles("fchmod")(lambda thread, fd, mode, *_: set_mode(thread, fd, 0, mode))
 
 @handles("utimensat")
 def set_times(thread: Thread, directory: int, address: int, times: int, flags: int, *_: int) -> Result:
-    seconds, part = 0, _NOW
+    seconds = 0
+    part = _NOW
     if times:  # the access time, then the modification time
         seconds, part = struct.unpack("qq", thread.read(times + 16, 16))
     if part != _OMIT:
@@ -255,7 +256,8 @@ def _deterministic_status(thread: Thread, directory: int, address: int, mode: in
     is_ordinary = stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)
     if not is_ordinary or not real.links:
         return _Status(1, machine.stable_number(real.device, real.number), real.links, epoch_ns, epoch_ns)
-    number, links = real.number, real.links
+    number = real.number
+    links = real.links
     if real.device == machine.supervisor.proc_device:
         if number == 1:  # the link count of /proc depends on the host's processes
             links = 2

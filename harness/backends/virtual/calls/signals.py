@@ -23,7 +23,8 @@ from harness.backends.virtual.tracee import (
 from harness.backends.virtual.waiting import announce_signal, sleep_until, takes_signal
 from harness.backends.virtual.x86_64 import NUMBERS
 
-_INFO, _FILE_INFO = struct.Struct("iii4xiiq96x"), struct.Struct("iiiii4xi4xi4xiiq72x")
+_INFO = struct.Struct("iii4xiiq96x")
+_FILE_INFO = struct.Struct("iiiii4xi4xi4xiiq72x")
 """siginfo_t: number, error, code, sender or timer, user or overrun,
 value or status. signalfd_siginfo has a field for each."""
 _FROM_TIMER = -2
@@ -145,7 +146,8 @@ def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None
 @handles("kill", "rt_sigqueueinfo")
 def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
     """Only processes of the same node can be signalled; those of other nodes appear not to exist."""
-    pid, processes = signed(pid), thread.machine.processes
+    pid = signed(pid)
+    processes = thread.machine.processes
     if pid == -1:
         others = [one for one in processes if one is not thread.process]
         if signed(number):

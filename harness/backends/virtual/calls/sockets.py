@@ -44,7 +44,8 @@ _Simulated = TcpSocket | UdpSocket
 
 @handles("socket")
 def create(thread: Thread, family: int, kind: int, protocol: int, *_: int) -> Result:
-    family, protocol = signed(family), signed(protocol)
+    family = signed(family)
+    protocol = signed(protocol)
     if family == socket.AF_NETLINK and protocol == _SOCK_DIAG:
         fd = thread.execute_call()
         if fd >= 0:

@@ -17,7 +17,8 @@ from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
 from harness.backends.virtual.x86_64 import NUMBERS
 
-SLACK_NS, MAX_SLACK_NS = 50_000, 10_000_000
+SLACK_NS = 50_000
+MAX_SLACK_NS = 10_000_000
 """Extra time added to each sleep: Linux's timer slack,
 growing to the maximum for a thread that polls with short sleeps."""
 SHORT_SLEEP_NS = 1_000_000
@@ -179,7 +180,8 @@ class Timer:
 def _interval_timer(thread: Thread, which: int) -> Timer:
     """Return the process's setitimer(2) timer.
     CPU-time timers never expire, because computing takes no virtual time."""
-    process, which = thread.process, signed(which)
+    process = thread.process
+    which = signed(which)
     if not 0 <= which <= 2:
         raise OSError(errno.EINVAL, "no such timer")
     timer_id = -1 - which  # negative, to differ from the ids of timer_create(2)

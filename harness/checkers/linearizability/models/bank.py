@@ -62,7 +62,8 @@ class Bank(InvariantModel):
         answers = ((op, balances(op.result)) for op in history.ops if op.f == "read")
         reads = [(op, held) for op, held in answers if held is not None]
         accounts = {account for _, by_account in reads for account in by_account}
-        total, first_read = self.init, []
+        total = self.init
+        first_read = []
         for op, by_account in reads:
             for account in sorted(accounts):
                 balance = by_account.get(account)
@@ -72,7 +73,8 @@ class Bank(InvariantModel):
                     raise RuleViolation("negative-balance", f"account {account} holds {balance}", op)
             found = sum(by_account.values())
             if total is None:
-                total, first_read = found, [op]
+                total = found
+                first_read = [op]
             if found != total:
                 why = f"the balances sum to {found}, but the total is {total}"
                 raise RuleViolation("total-changed", why, op, *first_read)

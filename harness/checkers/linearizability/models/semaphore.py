@@ -73,9 +73,11 @@ class Semaphore(Model):
 
 def fewest_permits(ops: list[Op]) -> int:
     """The smallest number of permits that makes the operations legal, given that some number does."""
-    low, high = 0, 1
+    low = 0
+    high = 1
     while first_impossible(ops, high) is not None:
-        low, high = high, 2 * high
+        low = high
+        high = 2 * high
     return bisect_left(range(high), True, low + 1, key=lambda count: first_impossible(ops, count) is None)
 
 

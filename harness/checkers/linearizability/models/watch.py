@@ -118,7 +118,8 @@ class _WatchedKey:
                     f"another saw {show_value(other)}"
                 )
                 raise RuleViolation("two-orders", why, watch, by, key=self.key)
-        first, second = self.writes[before], self.writes[after]
+        first = self.writes[before]
+        second = self.writes[after]
         if second.ret < first.call:
             written = f"{show_value(after)} was written before {show_value(before)}"
             why = f"{written}, but a watcher saw them in the opposite order"

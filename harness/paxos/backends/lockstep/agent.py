@@ -163,7 +163,8 @@ class LockstepAgent:
         self._apply_settings(request)
 
     def _answer(self, *, done: bool, error: tuple[str, str] | None) -> None:
-        effects, self.effects = self.effects, []
+        effects = self.effects
+        self.effects = []
         node = self.node
         outbox = node.take_outbox() if done and error is None else []
         answer = Answer(effects, done, outbox, node.deadline_ns(), node.wants_sync, node.agent.applied_slot(), error)

@@ -133,7 +133,8 @@ class RemoteNode:
         """Nothing to do: each request finishes its own batch."""
 
     def take_outbox(self) -> list[tuple[int, AnyMessage]]:
-        outbox, self.outbox = self.outbox, []
+        outbox = self.outbox
+        self.outbox = []
         return outbox
 
     def begin_sync(self) -> None:

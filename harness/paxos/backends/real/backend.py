@@ -360,7 +360,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
         for one in agents:
-            member, panel = self._members[one], self._panels[one]
+            member = self._members[one]
+            panel = self._panels[one]
             if isinstance(steps, DiskCondition):
                 member.conditions.add(fault, steps, params)
                 evidence[member.name] = {"armed": kind, "so_far": panel.words[getattr(Word, steps.counter.upper())]}

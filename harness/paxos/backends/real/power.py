@@ -78,7 +78,8 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
             record.durable[marker.stat().st_ino] = marker.stat().st_size
         publish(panel, record)
         name, start, end = found
-        path, at = directory / name, start + below(draw, end - start)
+        path = directory / name
+        at = start + below(draw, end - start)
     else:
         path, size = files[below(draw, len(files))]
         at = below(draw, size)

@@ -111,8 +111,10 @@ class Switchboard:
     def _read(self, endpoint: Endpoint) -> None:
         """Read one frame, or a batch if the last poll also found data here.
         An empty read costs more than another poll."""
-        receive, unpack = endpoint.queue.receive, HEAD.unpack_from
-        by_link, endpoints = self.links.by_link, self.endpoints
+        receive = endpoint.queue.receive
+        unpack = HEAD.unpack_from
+        by_link = self.links.by_link
+        endpoints = self.endpoints
         frames = FRAMES_AT_ONCE if endpoint.read_in == self._round - 1 else 1
         endpoint.read_in = self._round
         forwarded = 0
@@ -164,7 +166,8 @@ class Switchboard:
     def _send_waiting(self, endpoint: Endpoint) -> bool:
         """Send as much as the socket takes, and return whether that was everything.
         A partly sent frame is never dropped."""
-        waiting, packets = endpoint.waiting, endpoint.packets
+        waiting = endpoint.waiting
+        packets = endpoint.packets
         try:
             while waiting:
                 if not packets:

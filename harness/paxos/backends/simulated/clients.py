@@ -55,7 +55,8 @@ class SimulatedLoad:
     def flush(self) -> None:
         clients = self.clients
         if clients.outbox:
-            outbox, clients.outbox = clients.outbox, []
+            outbox = clients.outbox
+            clients.outbox = []
             for target, message in outbox:
                 self._network.send((clients.address, 0), target, message)
         deadline_ns = clients.deadline_ns()

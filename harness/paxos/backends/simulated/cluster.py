@@ -153,7 +153,8 @@ class SimulatedCluster:
             self.loop.at(self.loop.now_ns, self._step_after, process, process.node, (event, what))
             return
         self.steps += 1
-        node, now_ns = process.node, self.loop.now_ns
+        node = process.node
+        now_ns = self.loop.now_ns
         assert node is not None
         try:
             event(what, now_ns if process.clock_is_true else process.clock.read_ns(now_ns))
@@ -195,7 +196,8 @@ class SimulatedCluster:
             self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
 
     def _send(self, process: SimulatedProcess, gate: Gate) -> None:
-        outbox, gate.outbox = gate.outbox, []
+        outbox = gate.outbox
+        gate.outbox = []
         on_send = self.seen_messages.on_send
         for target, message in outbox:
             if self.watched:
@@ -269,7 +271,8 @@ class SimulatedCluster:
         deadline_ns = node.deadline_ns()
         if deadline_ns is None:
             return
-        now_ns, is_true = self.loop.now_ns, process.clock_is_true
+        now_ns = self.loop.now_ns
+        is_true = process.clock_is_true
         if deadline_ns > (now_ns if is_true else process.clock.read_ns(now_ns)):
             process.wake_ns = at_ns = deadline_ns if is_true else max(process.clock.when_ns(deadline_ns), now_ns)
             self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
@@ -325,8 +328,10 @@ class SimulatedCluster:
         node = process.node
         assert node is not None
         process.blocked = False
-        timer_missed, process.timer_missed = process.timer_missed, False
-        batch, process.inbox = process.inbox, []
+        timer_missed = process.timer_missed
+        process.timer_missed = False
+        batch = process.inbox
+        process.inbox = []
         if timer_missed or batch:
             self._send(process, node.gate)
         self.steps += timer_missed + len(batch)
@@ -427,7 +432,8 @@ class SimulatedCluster:
         loop = self.loop
         agent = process.id
         name = process.name
-        handlers_of, note = observer.all_handlers.get, observer.block.append
+        handlers_of = observer.all_handlers.get
+        note = observer.block.append
         stop_at = observer.oracles.violations if observer.stop_at_first else []
         recording = observer.recording
         rows = None if recording is None else recording.events.setdefault((name, incarnation), [])

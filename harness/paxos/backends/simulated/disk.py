@@ -106,7 +106,8 @@ class SimulatedDisk:
     def truncate(self, name: str, size: int) -> None:
         file = self.files[name]
         if file.cut is None:
-            file.cut, file.cut_at = bytes(file.data), size
+            file.cut = bytes(file.data)
+            file.cut_at = size
         file.cut_at = min(file.cut_at, size)
         file.writes = [end for end in file.writes if end < size]
         del file.data[size:]
@@ -130,8 +131,10 @@ class SimulatedDisk:
 
     def end_sync(self) -> None:
         """Finish the running sync. If a fault makes it fail, its bytes are lost and OSError is raised."""
-        syncing, self._syncing = self._syncing, []
-        changes, self._syncing_changes = self._syncing_changes, 0
+        syncing = self._syncing
+        self._syncing = []
+        changes = self._syncing_changes
+        self._syncing_changes = 0
         if self.fail_next_sync:
             self.fail_next_sync = False
             for file, _ in syncing:
@@ -261,7 +264,8 @@ def _scatter(file: _File, draw: Callable[[], float]) -> int:
     by_sectors = draw() < 0.35
     cut_lost = draw() < 0.5
     share = draw()
-    start, size = file.durable, len(file.data)
+    start = file.durable
+    size = len(file.data)
     if file.cut is None:
         disk = bytearray(file.data[:start])
     elif cut_lost:

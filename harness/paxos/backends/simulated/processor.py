@@ -67,7 +67,8 @@ class Processor:
 
     def work(self, node: Node, now_ns: int) -> None:
         """Charge for everything that the last step did, except sending."""
-        costs, disk = self.costs, self.process.disk
+        costs = self.costs
+        disk = self.process.disk
         if node is not self._node:
             self._begin(node, now_ns)
         coded = 0 if self._machine is None else self._machine.coded_bytes

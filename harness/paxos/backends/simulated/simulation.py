@@ -95,7 +95,8 @@ class Simulation:
         )
 
     def _run(self) -> None:
-        plan, loop = self.plan, self.loop
+        plan = self.plan
+        loop = self.loop
         for process in self.processes:
             self.cluster.start(process)
         self._start_clients()
@@ -183,7 +184,8 @@ class Simulation:
     def _await_catch_up(self) -> None:
         """Give lagging learners time to catch up: one round trip and one sync per page, which may hold a single slot,
         plus a heartbeat to learn that the last slot is chosen."""
-        network, disk = self.plan.network, self.plan.disk
+        network = self.plan.network
+        disk = self.plan.disk
         round_trip_ns = 2 * (network.latency_ns + network.jitter_ns) + 2 * (disk.sync_ns + disk.jitter_ns)
         if lacking := self._slots_apart():
             self.loop.run_until(self.loop.now_ns + lacking * round_trip_ns + self._transfer_ns())

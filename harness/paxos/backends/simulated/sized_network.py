@@ -42,7 +42,8 @@ class SizedNetwork(SimulatedNetwork):
 
     def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
         self.decisions += 1
-        source, now_ns = sender[0], self.loop.now_ns
+        source = sender[0]
+        now_ns = self.loop.now_ns
         is_new = message is not self._encoded
         if is_new:
             self._encoded, self._size = message, len(self._encode(message))

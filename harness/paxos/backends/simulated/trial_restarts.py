@@ -53,7 +53,8 @@ class TrialRestarts:
         """Decide whether to try a restart after the sync that has just ended."""
         if process.disk_was_damaged:
             return False
-        agent, changes = process.id, process.disk.name_syncs
+        agent = process.id
+        changes = process.disk.name_syncs
         if self._syncs_to_try.get(agent, 0):
             self._syncs_to_try[agent] -= 1
             return True

@@ -63,10 +63,12 @@ def _request(op: Op, ordered: bool) -> Access:
 
 
 def _add_reply(access: Access, ordered: bool) -> None:
-    function, reply = access.op.f, access.op.result
+    function = access.op.f
+    reply = access.op.result
     if function in WATCHES:
         batch = parse_batch(reply, access.version)
-        access.events, access.compacted = batch.events, batch.compacted
+        access.events = batch.events
+        access.compacted = batch.compacted
         access.is_empty = batch.position == access.version
     elif function == READ:
         event = parse_read(reply, ordered=ordered)
