@@ -259,8 +259,7 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """With `storm`, generate no more episodes once the run has a violation. With any plan, do not wait for the final
     reads of a node that has exited."""
     lazy_threads: bool = False
-    """Let the idle threads of Go programs wake up to 10 ms late when they would find no work,
-    which saves system calls."""
+    """Let the idle threads and the monitor of Go programs wake up to 10 ms late, which saves system calls."""
     java_lines: bool = False
     """Put probes into the classes of JVM programs, for coverage and for `line:` and `function:` triggers. New plans set
     it. A run with probes has another schedule than one without."""

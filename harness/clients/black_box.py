@@ -50,6 +50,8 @@ LONGEST_BACKOFF_S = 1.0
 """A pinned client pauses up to this long at a node that keeps failing."""
 BACKOFF = 0.1
 """A pinned client's pause, as a share of the time for which it has been failing."""
+READER_BACKOFF = 0.6
+"""A blocked reader is replaced more slowly, because it is the writers that show when the service is back."""
 PATIENCE_NS = 200_000_000
 """A blocked pinned client is replaced after this time,
 or ``PATIENCE_LATENCIES`` times the mean latency if that is longer."""
@@ -88,8 +90,24 @@ class Surge:
     reads_first: bool
     """Whether to start with an immediate read, because the surge's trigger, such as an election,
     may open a short window."""
+    together: int = 1
+    """How many operations share a due time."""
+    claimed: int = 0
     clients: int = 0
     idle: int = 0
+
+    @property
+    def is_exhausted(self) -> bool:
+        return self.clients >= self.max_clients > 1 and not self.idle
+
+    def claim_due_time(self, now_ns: int, draw: Draw) -> int:
+        self.due_ns = max(self.due_ns, now_ns)
+        starts_group = self.claimed % self.together == 0
+        is_first_read = self.reads_first and self.clients == 1
+        if starts_group and not is_first_read:
+            self.due_ns -= int(sum(math.log(1 - draw()) for _ in range(self.together)) / self.rate * 1e9)
+        self.claimed += 1
+        return self.due_ns
 
 
 class Client:
@@ -226,7 +244,7 @@ class BlackBoxClients:
     def resume(self, node: int) -> None:
         self._pauses.pop(node, threading.Event()).set()
 
-    def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0) -> None:
+    def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0, together: float = 1) -> None:
         """Add clients that send extra writes to this node, or to another node if this one serves no clients."""
         position = next((position for position, one in enumerate(self.nodes) if one.number == node), node)
         self._surges.setdefault(key, 0)
@@ -239,6 +257,7 @@ class BlackBoxClients:
                 reads=reads,
                 due_ns=time.monotonic_ns(),
                 reads_first=reads > 0,
+                together=int(together),
             )
             self._add_surge_client(surge)
 
@@ -267,9 +286,8 @@ class BlackBoxClients:
                     self._end(client, "info", TIMED_OUT)
                     client.timed_out = True
                     self.stuck_threads += 1
-                blocked = client.role in ("pinned", "reader") and waited_ns > patience_ns + self._extra_patience_ns(
-                    client
-                )
+                is_overdue = waited_ns > patience_ns + self._extra_patience_ns(client)
+                blocked = client.role in ("pinned", "reader") and is_overdue
                 replaceable = not client.replaced and client.role not in ("surge", "probe")
                 replace = replaceable and (client.timed_out or blocked)
                 client.replaced |= replace or client.timed_out
@@ -284,7 +302,8 @@ class BlackBoxClients:
         """Each replacement opens a connection, so they back off at a node that stays silent."""
         if self.workload.generation == 1:
             return 0
-        return min(BACKOFF * client.blocked_ns, LONGEST_BACKOFF_S * 1e9)
+        share = READER_BACKOFF if client.role == "reader" else BACKOFF
+        return min(share * client.blocked_ns, LONGEST_BACKOFF_S * 1e9)
 
     def progress(self) -> dict[str, Any]:
         return {
@@ -405,7 +424,9 @@ class BlackBoxClients:
         surge = client.surge
         if surge is not None:
             self._surges[surge.key] += 1
-            reads = surge.reads_first or (surge.reads and self._draw() < surge.reads)
+            # If writes block, the last free client keeps reading, because such a node may serve stale data.
+            is_last = surge.is_exhausted and self.workload.generation > 1
+            reads = surge.reads_first or (surge.reads and (is_last or self._draw() < surge.reads))
             surge.reads_first = False
             if reads and (probe := self.workload.probe(node)) is not None:
                 return probe
@@ -458,9 +479,9 @@ class BlackBoxClients:
     def _wait_for_surge(self, client: Client, surge: Surge, draw: Draw) -> int:
         with self.lock:
             surge.idle += client.has_waited
-            client.has_waited, now_ns = True, time.monotonic_ns()
-            pause_ns = 0 if surge.reads_first and surge.clients == 1 else -int(math.log(1 - draw()) / surge.rate * 1e9)
-            surge.due_ns = due_ns = max(surge.due_ns, now_ns) + pause_ns
+            client.has_waited = True
+            now_ns = time.monotonic_ns()
+            due_ns = surge.claim_due_time(now_ns, draw)
         time.sleep((due_ns - now_ns) / 1e9)
         with self.lock:
             surge.idle -= 1

@@ -1,7 +1,7 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
 The load process receives ``[command, sequence number]``. The commands are start, mark, stop, finish,
-``read_back [probed]``, ``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE READS``, ``end_surge ID``,
+``read_back [probed]``, ``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE READS TOGETHER``, ``end_surge ID``,
 ``act ID ACTION NODE``, ``restarted NODE``, ``verify JSON`` and ``end_verify``.
 
 Both processes send a report (a map) when something has changed. Each node is polled by its own thread, so that a node

@@ -82,7 +82,7 @@ class Surge(Steps):
         host = _host(nodes)
         for node in active.targets:
             host.send_to_clients(
-                "surge {} {} {clients} {per_second} {reads}".format(active.index, node, **active.params)
+                "surge {} {} {clients} {per_second} {reads} {together}".format(active.index, node, **active.params)
             )
         return {}
 
@@ -140,6 +140,7 @@ SURGE = Kind(
         "clients": ParameterSpec(16, 1, 1000, about="extra clients at each target"),
         "per_second": ParameterSpec(250, 1, 1_000_000, about="operations per second, over all these clients"),
         "reads": ParameterSpec(0.0, 0.0, 1.0, about="the share of them that read recently written keys"),
+        "together": ParameterSpec(1, 1, 1000, about="how many of them start at the same moment"),
     },
     steps=Surge(),
 )

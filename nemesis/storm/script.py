@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from nemesis.aliases import LEADER
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.plan import SECOND
 from nemesis.storm import tuning
@@ -132,6 +133,11 @@ class Script:
 
     def surge(self, target: str, length: Length, **when: Any) -> None:
         self.add("surge", target, length, name=LOAD, **when)
+
+    def pile_up(self, length_ns: int, reads: float = 0.0, **when: Any) -> None:
+        """Send many writes to the leader. They come in groups, because a batch costs little more than one write."""
+        together = self.dice.pick(tuning.WRITES_TOGETHER)
+        self.surge(LEADER, length_ns, params={"reads": reads, "together": together}, **when)
 
     def backlog_ns(self) -> int:
         """The length of a surge that makes the nodes compact their logs. Writes are the main cost of a run, so it is

@@ -64,11 +64,11 @@ def surge(script: Script) -> Opening:
     """Writes pile up until the nodes compact, rotate or flush their files, or until the strike. Some surges also read,
     so that such work may begin while no write is in flight."""
     if Trait.UNSTRUCK in script.scene.traits:
-        script.surge(LEADER, tuning.FULL_SURGE_NS, until=STRUCK)
+        script.pile_up(tuning.FULL_SURGE_NS, until=STRUCK)
     else:
         length_ns = min(2 * script.backlog_ns(), tuning.FULL_SURGE_NS)
         reads = SOMETIMES if script.dice.chance(SOMETIMES) else NEVER
-        script.surge(LEADER, length_ns, until=STRUCK, params={"reads": reads})
+        script.pile_up(length_ns, reads, until=STRUCK)
     return script.opening()
 
 
@@ -226,7 +226,7 @@ def catch_up(script: Script) -> Opening:
     away_ns = max(dice.time(LONG), dice.time(ANY_LENGTH))
     script.take_away(node, away_ns)
     if dice.chance(USUALLY):
-        script.surge(LEADER, min(away_ns, dice.within(script.backlog_ns())))
+        script.pile_up(min(away_ns, dice.within(script.backlog_ns())))
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=dice.short_ns)
 
 
@@ -236,7 +236,7 @@ def state_transfer(script: Script) -> Opening:
     scene, node = script.scene, script.cluster.follower
     away_ns = script.backlog_ns()
     script.take_away(node, away_ns, scene.crash_kind() if script.dice.chance(USUALLY) else None)
-    script.surge(LEADER, away_ns)
+    script.pile_up(away_ns)
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=script.dice.short_ns + scene.knowledge.recovery_ns)
 
 
@@ -253,7 +253,7 @@ def late_delivery(script: Script) -> Opening:
         length_ns = int(silent_ns * dice.uniform(*tuning.DELAYED_SHARE))
         script.delay(LEADER, length_ns, by=stuck_ns, way="out", peer=node, at_ns=at_ns)
     script.add("pause", node, silent_ns)
-    script.surge(LEADER, min(silent_ns, tuning.LONGEST_BACKLOG_NS))
+    script.pile_up(min(silent_ns, tuning.LONGEST_BACKLOG_NS))
     strike_ns = at_ns + stuck_ns - dice.time(FLASH)
     return Opening(subject=node, strike_ns=strike_ns, window_ns=dice.moment_ns, grace_ns=silent_ns // 2)
 

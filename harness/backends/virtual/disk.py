@@ -25,6 +25,7 @@ from harness.backends.boxes.disk.ranges import written_ranges
 from harness.backends.boxes.disk.unsynced import END_OF_FILE, SECTOR_BYTES
 from harness.backends.boxes.disk.volume import Coverage, Volume
 from harness.backends.virtual.descriptors import Description, Result
+from harness.backends.virtual.go_monitor import monitor_misses
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.mappings import Mappings
 from harness.backends.virtual.space import Space
@@ -181,9 +182,11 @@ class Disk:
         self, thread: Thread, file: DiskFile | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
     ) -> Waiting:
         """Sync one file, or the whole disk if ``file`` is None. Returns 0 or an error."""
-        end_short_sleeps(thread.process)
         sync = self.begin_sync(file, data_only, start, end)
-        yield from self.machine.scheduler.delay(thread, sync.duration_ns)
+        is_noticed = not monitor_misses(thread, sync.duration_ns)
+        if is_noticed:
+            end_short_sleeps(thread.process)
+        yield from self.machine.scheduler.delay(thread, sync.duration_ns, wakes_monitor=is_noticed)
         return self.end_sync(sync)
 
     def begin_sync(self, file: DiskFile | None, data_only: bool, start: int, end: int) -> Sync:

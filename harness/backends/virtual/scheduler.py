@@ -129,7 +129,7 @@ class Scheduler:
 
     # -- waiting
 
-    def block(self, thread: Thread, deadline: int | None, wall: bool = False) -> None:
+    def block(self, thread: Thread, deadline: int | None, wall: bool = False, wakes_monitor: bool = True) -> None:
         """Block the thread until ``wake``, or until its node's clock reaches the deadline.
         The caller must yield next."""
         thread.waits = True
@@ -138,7 +138,7 @@ class Scheduler:
         if deadline is not None and (time_ns := thread.machine.clock.time_of_reading(deadline, wall)) < FOREVER_NS:
             self._serial += 1
             heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.wait_count)))
-        if thread.number not in _IDLE_CALLS:
+        if wakes_monitor and thread.number not in _IDLE_CALLS:
             self.wake_monitor(thread.process)
 
     def wake_monitor(self, process: Process) -> None:
@@ -154,13 +154,13 @@ class Scheduler:
             thread.waits = False
             self.runnable.append(thread)
 
-    def delay(self, thread: Thread, duration_ns: int) -> Waiting:
+    def delay(self, thread: Thread, duration_ns: int, *, wakes_monitor: bool = True) -> Waiting:
         """Block the thread for ``duration_ns``. Signals do not end this wait."""
         deadline = thread.machine.monotonic() + duration_ns
-        if duration_ns and thread is not thread.process.monitor:
+        if wakes_monitor and duration_ns and thread is not thread.process.monitor:
             self.wake_monitor(thread.process)
         while thread.machine.monotonic() < deadline:
-            self.block(thread, deadline)
+            self.block(thread, deadline, wakes_monitor=wakes_monitor)
             yield
 
     def back_off(self, thread: Thread) -> Waiting:
