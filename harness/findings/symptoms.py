@@ -73,10 +73,14 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
 def _follows_from(earlier: Symptom, later: Symptom) -> bool:
     if later.kind == OUTAGE:
         return earlier.kind in (CRASH, OUTAGE)
-    # Damaged state goes on to cause all kinds of anomaly. A stale read damages nothing.
-    if are_wrong_data(earlier, later) and earlier.anomaly != "Stale read":
+    if is_damage(earlier) and are_wrong_data(earlier, later):
         return True
     return is_same(earlier, later)
+
+
+def is_damage(symptom: Symptom) -> bool:
+    """Whether the nodes' state is wrong, which goes on to cause all kinds of anomaly. A stale read damages nothing."""
+    return symptom.kind in (WRONG_DATA, DISAGREEMENT) and symptom.anomaly != "Stale read"
 
 
 def are_wrong_data(one: Symptom, other: Symptom) -> bool:

@@ -68,13 +68,15 @@ class RecordedRunner:
         first = violations[0] if violations else Violation("", results.sentence)
         rows = RecordedRun(directory).faults() if found else []
         final_cuts_ns = (row.time_ns - results.started_ns for row in rows if row.fault < 0 and row.edge == "begin")
+        symptoms = self.symptoms(found, directory, results.started_ns)
+        trail = Trail(directory, results.started_ns) if found else None
         return Attempt(
             first.rule,
             first.sentence,
             first.time_ns,
             healed_ns=results.healed_ns or 0,
             operations=results.counts.get("by_type", {}).get("ok", 0),
-            begun=_begun(results, rows, Trail(directory, results.started_ns) if found else None),
+            begun=_begun(results, rows, trail),
             violations=violations,
             verdict=results.verdict,
             digest=str(results.environment.get("digest", "")),
@@ -84,7 +86,8 @@ class RecordedRunner:
             by_role=next((check.stats["by_role"] for check in results.checks if "by_role" in check.stats), None),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
-            symptoms=self.symptoms(found, directory, results.started_ns),
+            symptoms=symptoms,
+            concurrent_sites={one.since_ns: trail.concurrent_sites(one.since_ns) for one in symptoms if trail},
             final_cut_ns=next(final_cuts_ns, None),
             warnings=results.warnings,
             unchecked=_unchecked(results),

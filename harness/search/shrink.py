@@ -6,8 +6,11 @@ taken, so on a deterministic backend the number of jobs affects only how soon th
 """
 
 import itertools
+import math
+import statistics
 import tempfile
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -27,10 +30,9 @@ from nemesis.plan import Plan, PlanError, encode_plan, validate
 from nemesis.reproducer import Reproducer, Symptom
 
 BUDGET = 400
-SEARCH_SHARE = 0.8
-"""The share of a time limit that goes to the search. The rest is for measuring the result."""
-OVERTIME_SHARE = 0.1
-"""How much longer the measurement may take, if it has too few runs at the time limit."""
+MEASURING_SHARE = (0.12, 0.3)
+"""The least and the most of a time limit that is set aside for measuring the result."""
+RECENT_BATCHES = 6
 ENOUGH_FAILURES = 5
 MAX_MEASURED_FACTOR = 5
 """A plan that rarely fails is measured until it has failed ``ENOUGH_FAILURES`` times, or for this many times as long."""
@@ -135,6 +137,7 @@ class Shrinker:
         self._scratch = scratch
         self._seconds = seconds
         self._began_s = time.monotonic()
+        self._recent_s: deque[float] = deque(maxlen=RECENT_BATCHES)
         self._faults_before = len(plan.faults)
         self._tried: set[bytes] = set()
         self._errors = 0
@@ -190,12 +193,22 @@ class Shrinker:
     def count_replay(self) -> None:
         if self.replays >= self.budget:
             raise _Stop(f"the budget of {self.budget} runs was used up (--budget)")
-        if self.rule and self._has_used(SEARCH_SHARE):
+        if self.rule and not self._has_time_for(self._measuring_s()):
             raise _Stop(f"the time limit of {self._seconds:g} s was reached (--for)")
         self.replays += 1
 
-    def _has_used(self, share: float) -> bool:
-        return self._seconds is not None and time.monotonic() - self._began_s > share * self._seconds
+    def _has_time_for(self, reserve_s: float = 0) -> bool:
+        """Whether one more batch of runs would leave that much of the time limit."""
+        used_s = time.monotonic() - self._began_s
+        return self._seconds is None or used_s + self._run_s() + reserve_s <= self._seconds
+
+    def _run_s(self) -> float:
+        return statistics.median(self._recent_s or [0])
+
+    def _measuring_s(self) -> float:
+        runs = self._tactics.final_runs + self._tactics.measured_runs
+        least_s, most_s = (share * (self._seconds or 0) for share in MEASURING_SHARE)
+        return min(max(least_s, self._run_s() * runs / self._trials.jobs), most_s)
 
     # -- steps --------------------------------------------------------------------------------------------------------
 
@@ -230,9 +243,8 @@ class Shrinker:
             self._tactics.variation(self.plan, one) for one in itertools.islice(numbers, self._trials.jobs)
         ]:
             so_far = self._reproducer()
-            if so_far.variations >= least and (so_far.failed >= ENOUGH_FAILURES or self._has_used(1)):
-                return
-            if self._has_used(1 + OVERTIME_SHARE):
+            is_measured = so_far.variations >= least and so_far.failed >= ENOUGH_FAILURES
+            if is_measured or not self._has_time_for():
                 return
             for attempt in self._run(batch):
                 discard_record(attempt.directory)
@@ -316,7 +328,10 @@ class Shrinker:
 
     def _run(self, plans: Sequence[Plan]) -> list[Attempt]:
         """Once the plan is known to fail, an error rejects one candidate and shrinking continues."""
+        began_s = time.monotonic()
         attempts = self._trials.run(plans, forgiving=bool(self.rule))
+        if plans:
+            self._recent_s.append((time.monotonic() - began_s) / math.ceil(len(plans) / self._trials.jobs))
         for attempt in attempts:
             self._errors = self._errors + 1 if attempt.verdict is Verdict.ERROR else 0
         return attempts

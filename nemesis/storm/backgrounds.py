@@ -120,10 +120,18 @@ def _slow_down(script: Script, kind: str, target: str, **params: str) -> None:
 
 
 def wrong_clock(script: Script, opening: Opening) -> None:
-    """The wall clock jumps on one node, or on every node by a different amount."""
-    nodes = script.cluster.members if script.dice.chance(EVENLY) else [opening.subject or script.scene.node()]
+    """The wall clock jumps on one node, or on every node by a different amount. Usually that happens just after the
+    stimulus or the strike, because a jump affects only the timers and leases that are not renewed afterwards."""
+    scene, dice = script.scene, script.dice
+    nodes = script.cluster.members if dice.chance(EVENLY) else [opening.subject or scene.node()]
+    follows_strike = scene.traits.isdisjoint((Trait.UNSTRUCK, Trait.DEPOSES))
     for node in nodes:
-        script.add("clock_jump", node, WHOLE_EPISODE, at_ns=-script.dice.time(FLASH))
+        if not dice.chance(USUALLY):
+            script.add("clock_jump", node, WHOLE_EPISODE, at_ns=-dice.time(FLASH))
+        elif follows_strike:
+            script.add("clock_jump", node, WHOLE_EPISODE, on=STRUCK, after_ns=dice.time(BRIEF))
+        else:
+            script.add("clock_jump", node, WHOLE_EPISODE, at_ns=dice.time(BRIEF))
 
 
 def busy_clients(script: Script, opening: Opening) -> None:

@@ -8,17 +8,19 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
+from msgspec.structs import replace as replace_fields
+
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
-from nemesis.storm.episode import BACKGROUND, STIMULUS, STRIKE, Episode
+from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
-from nemesis.storm.kinds import ACTION, STALL
+from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Aim, Strike, strike_at
 from nemesis.storm.sweeps import Sweep, file_sweep, line_sweep
-from nemesis.storm.tuning import CENTRAL, MORE, NORMAL, OVERDUE_EPISODES, RARELY, SHARPNESS
+from nemesis.storm.tuning import BRIEF, CENTRAL, MORE, NORMAL, OVERDUE_EPISODES, RARELY, SHARPNESS
 
 AnyPart = TypeVar("AnyPart", bound=Part[Any])
 
@@ -133,7 +135,23 @@ def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> 
         stimulus=scene.stimulus,
         context=context,
     )
-    return with_follow_up(episode, scene, follow_up, hit) if follow_up else episode
+    if follow_up:
+        episode = with_follow_up(episode, scene, follow_up, hit)
+    return _with_probe(episode, scene)
+
+
+def _with_probe(episode: Episode, scene: Scene) -> Episode:
+    """If a leader may be replaced while it is up, send requests to every node then. They show whether it still serves."""
+    event = scene.election()
+    outlasts_election = any(
+        fault.kind in OUTAGES and fault.kind not in CRASHES and fault.linger_ns for fault in episode.faults
+    )
+    has_probe = any(fault.name == LOAD and fault.trigger for fault in episode.faults)
+    if event is None or has_probe or not outlasts_election:
+        return episode
+    script = Script(scene, LOAD)
+    script.probe_all(scene.dice.moment_ns + scene.dice.time(BRIEF), on=event)
+    return replace_fields(episode, faults=(*episode.faults, *script.faults))
 
 
 def _choose_backgrounds(outline: Outline) -> list[Background]:

@@ -13,7 +13,7 @@ from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.sites import CODE
 from nemesis.storm.avoidance import site_of
-from nemesis.storm.episode import FOLLOW_UP, LATE_STRIKE, STRIKE, STRUCK_NODE, Episode, is_strike, peer_aliases
+from nemesis.storm.episode import FOLLOW_UP, LATE_STRIKE, LOAD, STRIKE, STRUCK_NODE, Episode, is_strike, peer_aliases
 from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
 from nemesis.storm.live_plan import SOON_NS, LivePlan
 from nemesis.storm.memory import LEADING, STALL_AND_CRASH, SUBJECT, SUCCESSOR, Memory, aftermath
@@ -159,7 +159,7 @@ class Player:
         if not (live.busy() - live.open_ended()).isdisjoint(self.indexes):
             self._active_ns = max(self._active_ns, live.now_ns)
             return False
-        awaits_trigger = any(fault.name != AMBUSH for fault in self._waiting().values())
+        awaits_trigger = any(fault.name not in (AMBUSH, LOAD) for fault in self._waiting().values())
         is_surveying = self._outcome.struck_node is None and self._episode.context
         grace_ns = self._episode.opening.grace_ns if awaits_trigger or is_surveying else 0
         return live.now_ns >= self._active_ns + grace_ns

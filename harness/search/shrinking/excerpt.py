@@ -14,6 +14,7 @@ from nemesis.triggers import FAULT, event_of, parse_trigger
 
 WARM_UP_NS = SECOND
 """How long the load runs before the first fault."""
+LONG_WARM_UP_NS = 3 * SECOND
 COOL_DOWN_NS = SECOND
 GAP_NS = 2 * SECOND
 """The longest pause between faults that did not overlap."""
@@ -57,6 +58,8 @@ class FailedRun:
     def end_ns(self, index: int) -> int:
         """When the fault ended, or else shortly after the violation."""
         begun = self.begun[index]
+        if is_throughout(self.plan.faults[index]) and len(self.suspects) > 1:
+            return 0  # the other faults decide how long a plan must be
         length_ns = self.plan.faults[index].duration_ns
         planned_ns = self.plan.duration_ns if length_ns < 0 else begun.time_ns + length_ns
         return min(planned_ns, begun.end_ns or planned_ns, self.failed_ns + COOL_DOWN_NS)
@@ -132,7 +135,7 @@ class FailedRun:
         parent = self._parent(index)
         if fault.trigger and fault.from_ns is None:
             fault = self.timed(index)  # a trigger that counts from the start of the run cannot be moved
-        elif parent is not None and parent not in kept:
+        elif parent is not None and not any(self._can_replace(parent, other) for other in kept):
             fault = self._in_place_of(parent, index)
         episode = [self.plan.faults[other] for other in kept if self.plan.faults[other].from_ns == fault.from_ns]
         awaited = event_of(fault.until)
@@ -148,6 +151,12 @@ class FailedRun:
         fired_ns = self.begun[index].time_ns - fault.after_ns
         named = [other for other in self.begun if other != index and FAULT + self.plan.faults[other].name == event]
         return min(named, key=lambda other: abs(self.begun[other].time_ns - fired_ns), default=None)
+
+    def _can_replace(self, parent: int, other: int) -> bool:
+        """Whether a fault that waits for ``parent`` would also follow ``other``, on the same node."""
+        first, second = self.plan.faults[parent], self.plan.faults[other]
+        same_event = first.name == second.name and first.from_ns == second.from_ns
+        return same_event and self.begun[parent].targets == self.begun[other].targets
 
     def _in_place_of(self, parent: int, index: int) -> Fault:
         """The fault with the trigger of the fault that it had waited for."""
@@ -177,6 +186,11 @@ def _revealed_aliases(fault: Fault, begun: Begun) -> dict[str, str]:
     return revealed
 
 
+def nudge_ns(number: int) -> int:
+    """A short delay that differs for each number. It gives a plan another course under the same seed."""
+    return number * 37 % 200 * MILLISECOND
+
+
 def start_ns(fault: Fault) -> int:
     """When the fault's episode starts, or else the fault itself."""
     if fault.from_ns is not None:
@@ -184,10 +198,16 @@ def start_ns(fault: Fault) -> int:
     return fault.at_ns or 0
 
 
+def is_throughout(fault: Fault) -> bool:
+    """Whether the fault lasts from the start of the load to its end."""
+    return fault.at_ns == 0 and fault.duration_ns < 0
+
+
 def shifts(faults: Sequence[Fault], ends_ns: Sequence[int], warm_up_ns: int) -> list[int]:
     """How much earlier each fault can be. An episode moves as a whole, and faults that overlapped still do."""
-    order = sorted(range(len(faults)), key=lambda place: start_ns(faults[place]))
-    busy_until_ns = min(map(start_ns, faults), default=0)
+    movable = [place for place, fault in enumerate(faults) if not is_throughout(fault)]
+    order = sorted(movable, key=lambda place: start_ns(faults[place]))
+    busy_until_ns = start_ns(faults[order[0]]) if order else 0
     shift_ns = busy_until_ns - warm_up_ns
     shifts_ns = [0] * len(faults)
     for place in order:

@@ -6,17 +6,23 @@ from itertools import zip_longest
 from msgspec.structs import replace
 
 from harness.search.runner import Anchor, Move
-from harness.search.shrinking.excerpt import GAP_NS, FailedRun
+from harness.search.shrinking.excerpt import GAP_NS, FailedRun, is_throughout
 from harness.search.tactics import with_fault
-from nemesis.faults import KINDS, Fault, fault_params
-from nemesis.plan import SECOND, Plan
-from nemesis.sites import CODE, PREFIXES
+from harness.systems.resolve import system_of
+from nemesis.faults import KINDS, Fault, Parameter, fault_params
+from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.sites import CODE, FILE, PREFIXES
 from nemesis.triggers import FAULT, event_of
 
+FEW_FAULTS = 4
+"""A plan of this size is easy to understand, so its failure rate matters more than another removal."""
 SURGE = "surge"
-BUSY_RATE = 60.0
-RACING_RATE = 250.0
-"""At this rate, background work nearly always overlaps a request, so a race between them needs little luck."""
+CONDITIONS = (SURGE, "slow_sync", "clock_jump", "clock_drift")
+"""Kinds whose exact start rarely matters."""
+BUSY_RATE = 50.0
+HEAVY_RATE = 150.0
+"""A higher steady load would cost more time than its failures save."""
+SLOW_SYNC_NS = 20 * MILLISECOND
 BUSY_CLIENTS = 8
 MILDER_KINDS = {
     "power": ("partition", "kill"),
@@ -40,8 +46,40 @@ def busier(plan: Plan, rate: float = BUSY_RATE) -> Plan:
 
 
 def on_plain_machines(plan: Plan) -> Plan:
-    """The plan with one processor for each node, and whole messages. It is simpler, and runs about a third faster."""
+    """The plan with one processor for each node, and whole messages. It is simpler, and runs faster."""
+    if any(fault.kind == "stall" for fault in plan.faults):  # on one processor, it could stop the whole node
+        return plan
     return replace(plan, virtual=replace(plan.virtual, processors=1, split_share=0.0, socket_buffer_bytes=0))
+
+
+def may_add(plan: Plan, kind: str) -> bool:
+    """Whether the system claims to tolerate that kind. Otherwise a failure under it would prove nothing."""
+    return plan.system is not None and kind not in system_of(plan).excluded_faults
+
+
+def with_slow_disks(plan: Plan) -> Plan:
+    """The plan with slow syncs throughout. Background work then overlaps requests, so a race needs little luck."""
+    if any(fault.kind == "slow_sync" and is_throughout(fault) for fault in plan.faults):
+        return plan
+    if not plan.faults or not may_add(plan, "slow_sync"):
+        return plan
+    slow = Fault("slow_sync", "all", at_ns=0, duration_ns=-1, params={"delay_ns": SLOW_SYNC_NS})
+    return replace(plan, faults=(*plan.faults, replace(slow, scenario=plan.faults[0].scenario)))
+
+
+def merged_plans(run: FailedRun) -> Iterator[Plan]:
+    """Yield plans in which one fault hits the nodes that several similar faults hit."""
+    similar: dict[tuple[object, ...], list[int]] = {}
+    for index in run.suspects:
+        fault = run.plan.faults[index]
+        if KINDS[fault.kind].device != "link" and fault.kind not in ("action", "stall"):
+            similar.setdefault((fault.kind, fault.from_ns), []).append(index)
+    for first, *others in similar.values():
+        if others:
+            fault = run.plan.faults[first]
+            nodes = dict.fromkeys(node for index in (first, *others) for node in run.begun[index].targets)
+            merged = with_fault(run.plan, first, replace(fault, target=f"agent:{run.aliases(nodes, fault.from_ns)}"))
+            yield FailedRun(merged, run.attempt).excerpt([index for index in run.suspects if index not in others])
 
 
 def simpler_plans(run: FailedRun) -> Iterator[Move]:
@@ -52,8 +90,9 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
     for index in run.suspects:
         fault = plan.faults[index]
         name = f"{fault.kind} {fault.target} {fault.at_ns} {fault.trigger}:"
-        for kind in MILDER_KINDS.get(fault.kind, ()):
-            yield f"{name} {kind}", with_fault(plan, index, _as_kind(kind, fault))
+        for kind in _milder_kinds(fault):
+            if may_add(plan, kind):
+                yield f"{name} {kind}", with_fault(plan, index, _as_kind(kind, fault))
         if event_of(fault.trigger).startswith(PREFIXES) and fault.kind != "stall":
             yield f"{name} timed", with_fault(plan, index, run.timed(index))
         if event_of(fault.trigger).startswith(CODE) and fault.kind != "stall":  # boxes cannot wait for a source line
@@ -61,9 +100,16 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
                 yield f"{name} anchored", anchored(run, index, anchor)
 
 
+def _milder_kinds(fault: Fault) -> tuple[str, ...]:
+    if fault.kind == "stall" and event_of(fault.trigger).startswith(FILE):
+        return ("slow_sync", "pause")
+    return MILDER_KINDS.get(fault.kind, ())
+
+
 def _as_kind(kind: str, fault: Fault) -> Fault:
     duration_ns = SECOND if KINDS[kind].lasts and not fault.duration_ns else fault.duration_ns
-    return replace(fault, kind=kind, params={}, duration_ns=duration_ns, process="")
+    params: dict[str, Parameter] = {"delay_ns": min(duration_ns, SECOND)} if kind == "slow_sync" else {}
+    return replace(fault, kind=kind, params=params, duration_ns=duration_ns, process="")
 
 
 def without_surges(run: FailedRun) -> Plan | None:
@@ -73,16 +119,21 @@ def without_surges(run: FailedRun) -> Plan | None:
         return None
     plan = run.excerpt([index for index in run.suspects if index not in surges])
     rates = [float(fault_params(run.plan.faults[index])["per_second"]) for index in surges]
-    return busier(plan, max(BUSY_RATE, *rates))
+    return busier(plan, min(HEAVY_RATE, max(BUSY_RATE, *rates)))
+
+
+def can_anchor(run: FailedRun, index: int) -> bool:
+    """Whether the fault depends on a time, and could wait for a site instead."""
+    fault = run.plan.faults[index]
+    is_timed = fault.trigger is None or fault.after_ns > 0
+    return is_timed and fault.kind not in CONDITIONS and bool(run.begun[index].anchors)
 
 
 def anchored_plans(run: FailedRun) -> Iterator[Plan]:
     """Yield plans in which one fault waits for a site: the best anchor of each fault, the latest fault first, then the rest."""
-    choices = []
-    for index in sorted(run.suspects, key=lambda index: -run.begun[index].time_ns):
-        fault = run.plan.faults[index]
-        if fault.kind != SURGE and (fault.trigger is None or fault.after_ns):
-            choices.append([anchored(run, index, anchor) for anchor in run.begun[index].anchors])
+    timed = [index for index in run.suspects if can_anchor(run, index)]
+    timed.sort(key=lambda index: -run.begun[index].time_ns)
+    choices = [[anchored(run, index, anchor) for anchor in run.begun[index].anchors] for index in timed]
     for plans in zip_longest(*choices):
         yield from filter(None, plans)
 
@@ -128,7 +179,9 @@ def steadier_plans(run: FailedRun) -> Iterator[Plan]:
     if len(run.episodes()) > 1:
         yield run.excerpt(run.suspects, same_nodes=True)
     yield replace(plan, faults=tuple(_aimed(run, index) for index in range(len(plan.faults))))
-    yield busier(plan, BUSY_RATE if plan.workload.rate < BUSY_RATE else RACING_RATE)
+    yield busier(plan, BUSY_RATE if plan.workload.rate < BUSY_RATE else HEAVY_RATE)
+    if len(plan.faults) < FEW_FAULTS:
+        yield with_slow_disks(busier(plan))
     longer = tuple(
         replace(fault, duration_ns=max(fault.duration_ns, 2 * fault.duration_ns), linger_ns=2 * fault.linger_ns)
         for fault in plan.faults

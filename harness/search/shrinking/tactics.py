@@ -1,7 +1,8 @@
 """The steps that shrink the plan of a black-box system.
 
-1. Isolate: run single episodes, and small groups of them, at the start of a short plan, until one fails.
-2. Remove faults. A candidate that passes is tried again later under another seed (``removal.py``).
+1. Isolate: run single episodes, and small groups of them, at the start of a short plan, until one fails
+   (``isolation.py``).
+2. Remove faults. A candidate that passes is tried again later with other timing (``removal.py``).
 3. Raise the failure rate: anchor faults to sites, and adjust their details.
 4. Simplify: replace faults with milder ones, so that what remains is the cause.
 
@@ -9,26 +10,28 @@ Steps 2 to 4 repeat while the plan has many faults or rarely fails.
 """
 
 import itertools
+import math
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from harness.backends.virtual.code_sites import known_coverage
-from harness.findings.symptoms import is_specific
 from harness.search.runner import Attempt, Best, Runner
-from harness.search.shrinking import rewrites
-from harness.search.shrinking.excerpt import WARM_UP_NS, FailedRun, start_ns
-from harness.search.shrinking.removal import Removal, removals
+from harness.search.shrinking import isolation, rewrites
+from harness.search.shrinking.excerpt import LONG_WARM_UP_NS, WARM_UP_NS, FailedRun, nudge_ns, start_ns
+from harness.search.shrinking.removal import Beliefs, Removal, removals
+from harness.search.shrinking.rewrites import FEW_FAULTS
 from nemesis.plan import SECOND, Plan
+from nemesis.storm.episode import BACKGROUND
 from nemesis.variations import variation
 
 TRIES = 5
-FEW_FAULTS = 4
+USUAL_FAULTS = 2.5
+"""How many faults a failure is assumed to need."""
 ROUNDS = 6
-ISOLATION_RUNS = 48
-LIKELY_EXCERPTS = 24
-LONG_WARM_UP_NS = 3 * SECOND
+ISOLATION_RUNS = 56
 GOOD_RATE = 0.6
 """A plan that fails this often needs no tuning."""
 WORKABLE_RATE = 0.3
@@ -44,7 +47,7 @@ class BlackBoxTactics:
     def __init__(self, *, deterministic: bool, tries: int = TRIES) -> None:
         self.deterministic = deterministic
         self.tries = 1 if deterministic else tries
-        self.final_runs = 2 if deterministic else tries
+        self.final_runs = 1 if deterministic else tries
         self.measured_runs = 12 if deterministic else tries
 
     def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
@@ -65,12 +68,15 @@ class _Reduction:
     def __init__(self, best: Best, deterministic: bool) -> None:
         self._best = best
         self._deterministic = deterministic
+        self._original_load = best.plan.workload
         self._rate = 0.5
         """The estimated share of the best plan's variations that fail."""
         self._steps = itertools.count()
         self._earlier: list[Plan] = []
         """Failing plans of few faults. One may be better than the smallest, if a removal succeeded by luck."""
         self._challenged: list[Plan] = []
+        self._passes: Counter[str] = Counter()
+        """How often a removal has passed, by the outline of what remained."""
         self._simplified: set[str] = set()
         """The names of the simplifications that have been tried."""
 
@@ -105,19 +111,18 @@ class _Reduction:
 
     def _isolate(self) -> None:
         run = self._run
-        excerpts = list(itertools.islice(self._excerpts(run), ISOLATION_RUNS if self._deterministic else SAMPLE))
-        if self._best.take_first(excerpts[:LIKELY_EXCERPTS]) is None:
-            self._best.take_first([run.prefix()])  # it costs a long run, so it comes only after the likely excerpts
-            self._best.take_first(excerpts[LIKELY_EXCERPTS:])
-        self._drop_idle_faults()
-        # Every later run is cheaper if the failure needs neither the added load nor unusual machines.
-        self._try_twice(replace(self._best.plan, workload=run.plan.workload))
-        if self._best.plan.workload.rate < rewrites.RACING_RATE:  # a race is likelier with several processors
-            self._try_twice(rewrites.on_plain_machines(self._best.plan))
+        tries = ISOLATION_RUNS if self._deterministic else SAMPLE
+        if self._best.take_first(itertools.islice(isolation.excerpts(run, self._seeds()), tries)) is None:
+            self._best.take_first([run.prefix()])
+        self._try_original_load()
 
-    def _try_twice(self, plan: Plan) -> None:
-        if plan != self._best.plan:
-            self._best.take_first([plan, replace(plan, seed=plan.seed + 1)])
+    def _try_original_load(self) -> None:
+        """Every later run is several times cheaper if the failure does not need the added load."""
+        run = self._run
+        if run.plan.workload != self._original_load:
+            light = replace(run.excerpt(run.suspects, warm_up_ns=WARM_UP_NS), workload=self._original_load)
+            seeds = (light.seed, *itertools.islice(self._seeds(), 2))
+            self._best.take_first(replace(light, seed=seed) for seed in seeds)
 
     def _drop_idle_faults(self) -> None:
         """Leave out the faults that did not begin before the violation."""
@@ -125,61 +130,71 @@ class _Reduction:
         if len(run.suspects) < len(run.plan.faults):
             self._best.take_first([run.excerpt(run.suspects)])
 
-    def _excerpts(self, run: FailedRun) -> Iterator[Plan]:
-        """Yield groups of episodes in turn. Each comes with and without more load, and by the nodes' roles or identities."""
-        if not run.suspects:
-            yield replace(run.excerpt([], warm_up_ns=WARM_UP_NS), final_power_cut=run.needs_final_cut)
-        seeds = self._seeds()
-        tried: list[list[int]] = []
-        for group in _episode_groups(run):
-            repeats = tried.count(group)
-            tried.append(group)
-            plan = _isolated(run, group, repeats)
-            # For an earlier episode, the final power cut stands in for the later faults that exposed its damage. It
-            # could also expose another bug, which only a specific symptom rules out.
-            stands_in = run.suspects[-1] not in group and is_specific(run.attempt.failures[0].symptom)
-            needs_cut = run.needs_final_cut or stands_in
-            yield replace(plan, seed=next(seeds), final_power_cut=plan.final_power_cut and needs_cut)
-
     # -- removing
 
     def _remove(self, certainty: float) -> None:
-        run = self._run
-        prior = min(0.45, 2.5 / max(1, len(run.suspects)))
-        beliefs = {index: prior if run.begun[index].landed else prior / 4 for index in run.suspects}
+        beliefs = _priors(self._run)
         while True:
             run = self._run
             if len(run.plan.faults) <= FEW_FAULTS:
                 self._earlier.append(run.plan)
             beliefs = {index: belief for index, belief in beliefs.items() if index in run.suspects}
-            offered = list(removals(beliefs, min(0.8, max(0.3, self._rate)), certainty))
-            taken = self._best.take_first(self._without(run, offered))
+            offered = list(removals(beliefs, self._assumed_rate, certainty))
+            candidates = list(self._without(run, offered, certainty))
+            taken = self._best.take_first(candidates)
+            self._passes.update(_outline(plan) for plan in candidates[:taken] if plan is not run.plan)
             if taken is None:
                 break
             left_out, known = offered[taken]
             beliefs = dict(enumerate(belief for index, belief in known.items() if index not in left_out))
         self._drop_idle_faults()
-        steady = rewrites.without_surges(self._run)
-        if steady is not None and len(self._best.plan.faults) > FEW_FAULTS:
-            self._best.take_first(replace(steady, seed=seed) for seed in itertools.islice(self._seeds(), 4))
+        while len(self._best.plan.faults) > FEW_FAULTS:
+            if self._best.take_first(self._combinations()) is None:
+                break
 
-    def _without(self, run: FailedRun, offered: list[Removal]) -> Iterator[Plan]:
-        """A removal is first tried under the same seed, which keeps the luck of the run up to the first missing fault."""
-        seen = set()
-        warm_up_ns = min([LONG_WARM_UP_NS, *map(start_ns, run.plan.faults)])
+    @property
+    def _assumed_rate(self) -> float:
+        """An estimate from a few runs is not trusted near 0 or 1."""
+        return min(0.8, max(0.3, self._rate))
+
+    def _is_refuted(self, plan: Plan, certainty: float) -> bool:
+        """Whether plans like this one have passed too often to be tried again."""
+        return (1 - self._assumed_rate) ** self._passes[_outline(plan)] < 1 - certainty
+
+    def _without(self, run: FailedRun, offered: list[Removal], certainty: float) -> Iterator[Plan]:
+        """Yield a plan for each removal; for a refuted one the best plan, which is not run again.
+
+        The first try keeps the times, and so the luck of the run up to the first missing fault.
+        """
+        seen: set[str] = set()
+        starts_ns = [start_ns(fault) for fault in run.plan.faults if start_ns(fault)]
+        warm_up_ns = min([LONG_WARM_UP_NS, *starts_ns])
         for removal, seed in zip(offered, self._seeds(), strict=False):
             kept = [index for index in removal.beliefs if index not in removal.left_out]
-            if removal.left_out in seen or not self._deterministic:
-                plan = replace(run.excerpt(kept, warm_up_ns=warm_up_ns), seed=seed)
-            else:
-                plan = run.excerpt(kept)
-            seen.add(removal.left_out)
-            yield replace(plan, final_power_cut=run.needs_final_cut)
+            plan = run.excerpt(kept)
+            outline = _outline(plan)
+            if outline in seen or self._passes[outline] or not self._deterministic:
+                plan = run.excerpt(kept, warm_up_ns=warm_up_ns + nudge_ns(seed))
+                if seed % 2:
+                    plan = replace(plan, seed=seed)
+            seen.add(outline)
+            yield run.plan if self._is_refuted(plan, certainty) else replace(plan, final_power_cut=run.needs_final_cut)
+
+    def _combinations(self) -> Iterator[Plan]:
+        """Yield plans in which the steady load or one fault does the work of several faults, each under two seeds."""
+        run = self._run
+        seeds = self._seeds()
+        for plan in (*rewrites.merged_plans(run), rewrites.without_surges(run)):
+            if plan is not None:
+                yield plan
+                yield replace(plan, seed=next(seeds))
 
     # -- raising the failure rate
 
     def _tune(self, goal: float) -> None:
         self._rate, _ = self._sample(self._best.plan, goal, is_patient=True)
+        if self._rate < WORKABLE_RATE:
+            self._passes.clear()  # they were likely even with all the necessary faults
         for _ in range(CHALLENGERS):
             if self._rate >= goal:
                 return
@@ -234,7 +249,9 @@ class _Reduction:
         goal = max(WORKABLE_RATE, self._rate / 2)
         has_changed = False
         while True:
-            moves = itertools.chain(self._single_removals(), rewrites.simpler_plans(self._run))
+            moves = itertools.chain(
+                self._single_removals(0.95 if is_patient else 0.8), rewrites.simpler_plans(self._run)
+            )
             name, plan = next((move for move in moves if move[0] not in self._simplified), ("", None))
             if plan is None:
                 return has_changed
@@ -244,51 +261,32 @@ class _Reduction:
                 self._earlier.append(before)
                 has_changed = True
 
-    def _single_removals(self) -> Iterable[tuple[str, Plan]]:
+    def _single_removals(self, certainty: float) -> Iterable[tuple[str, Plan]]:
         run = self._run
         if len(run.suspects) < len(run.plan.faults):
             yield f"only {run.suspects}", run.excerpt(run.suspects)
         for index in run.suspects:
             plan = run.excerpt([other for other in run.suspects if other != index])
             # Named by what remains: a fault may have been needed only for a site that is no longer waited for.
-            yield repr([(fault.kind, fault.target, fault.trigger, fault.at_ns) for fault in plan.faults]), plan
+            if not self._is_refuted(plan, certainty):
+                yield _outline(plan), plan
 
 
-def _isolated(run: FailedRun, group: list[int], repeats: int) -> Plan:
-    """The plan for a group of faults that has been tried ``repeats`` times before."""
-    source = run
-    if repeats % 4 == 3:
-        anchors = [(index, anchor) for index in reversed(group) for anchor in run.begun[index].anchors[:1]]
-        timed = [(index, anchor) for index, anchor in anchors if run.plan.faults[index].trigger is None]
-        if timed:
-            index, anchor = timed[repeats // 4 % len(timed)]
-            source = FailedRun(rewrites.anchored(run, index, anchor), run.attempt)
-    same_nodes = repeats % 2 == 0
-    if repeats % 8 == 4:
-        plan = source.excerpt(group, warm_up_ns=LONG_WARM_UP_NS, same_nodes=same_nodes)
-        return rewrites.busier(plan, rewrites.RACING_RATE)
-    if repeats % 4 == 1:
-        plan = rewrites.busier(source.excerpt(group, warm_up_ns=LONG_WARM_UP_NS, same_nodes=same_nodes))
-    else:
-        plan = source.excerpt(group, warm_up_ns=WARM_UP_NS, same_nodes=same_nodes)
-    return plan if repeats % 5 >= 2 else rewrites.on_plain_machines(plan)
+def _priors(run: FailedRun) -> Beliefs:
+    """How likely each fault is to be necessary, before any removal has been tried."""
+    faults = {index: run.plan.faults[index] for index in run.suspects}
+    siblings = Counter((fault.kind, fault.name) for fault in faults.values())
+    weights = {}
+    for index, fault in faults.items():
+        weights[index] = 1 / math.sqrt(siblings[fault.kind, fault.name])
+        if fault.name == BACKGROUND:
+            weights[index] /= 2
+        if not run.begun[index].landed:
+            weights[index] /= 4
+    total = sum(weights.values())
+    return {index: min(0.5, USUAL_FAULTS * weight / total) for index, weight in weights.items()}
 
 
-def _episode_groups(run: FailedRun) -> Iterator[list[int]]:
-    """Yield the faults of ever more distant episodes, and between them those of the likeliest episodes again."""
-    episodes = run.episodes()
-    if not episodes:
-        return
-    last = len(episodes) - 1
-    first = run.first_suspect_episode()
-    for turn in itertools.count():
-        other = last - 1 - turn % max(1, last)
-        groups = [{first}, {last}, {other, last}, {first - 1, first, first + 1} if turn % 2 else {other}]
-        if turn == 0:
-            groups[2:2] = [{first, last}, {last}]
-        if turn % 3 == 2:
-            groups.append(set(range(first - turn - 1, last + 1)))
-        for places in groups:
-            faults = [index for place in sorted(places) if 0 <= place <= last for index in episodes[place]]
-            if faults:
-                yield faults
+def _outline(plan: Plan) -> str:
+    """What a plan has in common with its variations."""
+    return repr([(fault.kind, fault.target, fault.trigger) for fault in plan.faults])
