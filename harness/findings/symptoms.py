@@ -1,13 +1,17 @@
 """Extracts the symptoms of a failed run, and compares them."""
 
+import itertools
+import operator
 import re
 from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.record.log_lines import Logs
 from harness.record.results import Violation, times_ns
+from nemesis.plan import SECOND
 from nemesis.reproducer import Symptom
 
 CRASH = "crash"
@@ -23,6 +27,10 @@ _KIND_OF_FAMILY = {
     "agreement": DISAGREEMENT,
 }
 LATE_EXIT = "recovery/node-ended"
+STALE_READ = "Stale read"
+TOGETHER_NS = SECOND
+SHARED_WORDS = 0.85
+"""Two lines differ only at their end if this share of their words comes before the first difference."""
 TRACE_LINES = 40
 """A stack trace is looked for within this many lines of a crash's message."""
 
@@ -49,6 +57,8 @@ class Failure(msgspec.Struct, frozen=True):
     """When it became detectable; 0 if unknown."""
     since_ns: int = 0
     """The time of its earliest evidence, such as the write that was lost. The cause usually lies between the two times."""
+    consequences: tuple[Symptom, ...] = ()
+    """Later anomalies of the same damage. In another run, one of them may come first."""
 
 
 def failures_in(violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
@@ -64,10 +74,26 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
         known_ns = [time_ns for time_ns in (violation.time_ns, *evidence_ns) if time_ns] or [0]
         found.append(Failure(_symptom(violation, logs), violation.sentence, max(known_ns), min(known_ns)))
     distinct: list[Failure] = []
-    for failure in sorted(found, key=lambda one: one.time_ns):
-        if not any(_follows_from(earlier.symptom, failure.symptom) for earlier in distinct):
+    for failure in sorted(found, key=lambda one: _rank_ns(one, found)):
+        symptom = failure.symptom
+        origins = [place for place, earlier in enumerate(distinct) if _follows_from(earlier.symptom, symptom)]
+        if not origins:
             distinct.append(failure)
+            continue
+        origin = distinct[origins[0]]
+        if are_wrong_data(origin.symptom, symptom) and symptom not in (origin.symptom, *origin.consequences):
+            time_ns = min(origin.time_ns, failure.time_ns)
+            distinct[origins[0]] = replace(origin, time_ns=time_ns, consequences=(*origin.consequences, symptom))
     return tuple(distinct)
+
+
+def _rank_ns(failure: Failure, failures: Sequence[Failure]) -> int:
+    """When the failure became detectable. A lost write first looks like a stale read, which is sorted after it."""
+    if failure.symptom.anomaly != STALE_READ:
+        return failure.time_ns
+    damage = (one for one in failures if is_damage(one.symptom))
+    together_ns = [one.time_ns + 1 for one in damage if abs(one.since_ns - failure.since_ns) <= TOGETHER_NS]
+    return max(failure.time_ns, min(together_ns, default=0))
 
 
 def _follows_from(earlier: Symptom, later: Symptom) -> bool:
@@ -80,7 +106,7 @@ def _follows_from(earlier: Symptom, later: Symptom) -> bool:
 
 def is_damage(symptom: Symptom) -> bool:
     """Whether the nodes' state is wrong, which goes on to cause all kinds of anomaly. A stale read damages nothing."""
-    return symptom.kind in (WRONG_DATA, DISAGREEMENT) and symptom.anomaly != "Stale read"
+    return symptom.kind in (WRONG_DATA, DISAGREEMENT) and symptom.anomaly != STALE_READ
 
 
 def are_wrong_data(one: Symptom, other: Symptom) -> bool:
@@ -132,7 +158,21 @@ def _symptom(violation: Violation, logs: Logs | None) -> Symptom:
     error = str(violation.details.get("error") or "")
     if kind == OUTAGE and not _COMMON_ERROR.search(error):
         message = masked(error)
-    return Symptom(rule, kind, violation.anomaly, message, str(violation.details.get("pattern", "")))
+    return Symptom(rule, kind, violation.anomaly, message, _invariant(violation))
+
+
+def _invariant(violation: Violation) -> str:
+    """The name of the broken invariant. Lines that differ only towards their end usually show one command with two
+    results, which has other causes than two commands in one place."""
+    name = str(violation.details.get("pattern", ""))
+    lines = [event["text"] for event in violation.events if event["kind"] == "log"]
+    if violation.rule != "agreement/two-values" or len(lines) != 2:
+        return name
+    key = re.escape(str(violation.details.get("key", "")))
+    values = [re.split(rf"(?<![\w:.]){key}\b", line, maxsplit=1)[-1].split() for line in lines]
+    matches = map(operator.eq, *values)
+    shared = sum(itertools.takewhile(bool, matches))
+    return f"end of {name}" if shared >= SHARED_WORDS * min(map(len, values)) else name
 
 
 def _crash(violation: Violation, logs: Logs | None) -> Symptom:

@@ -15,6 +15,7 @@ from harness.backends.startup import SetUp
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
+from harness.runs.early_end import have_diverged
 from harness.runs.run import Run
 from harness.runs.scheduling import check_targets, unavailable_kinds
 from harness.runs.start_order import ServiceHost, StartOrder
@@ -68,6 +69,7 @@ class BlackBoxProcedure:
             self._start_order = StartOrder(run, cast(ServiceHost, run.backend), self._set_up)
         self._silence = Silence()
         self._final_fault = ""
+        self._has_diverged = False
         self._quiet_s = self._system.quiet_s
         """How long the final reads may take to converge."""
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
@@ -210,6 +212,11 @@ class BlackBoxProcedure:
         disks that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
         """
         run, backend = self._run, self._backend
+        if run.ends_early and self._system.agreement:
+            with run.watchdog.paused():
+                self._has_diverged = have_diverged(run.directory, run.plan)
+        if self._has_diverged:
+            return
         self._await_consumers()
         totals = backend.client_totals()
         if not run.plan.final_power_cut or (totals is not None and not totals["progressed"]):
@@ -246,7 +253,7 @@ class BlackBoxProcedure:
             if back and self.verify() and isinstance(run.backend, ClientHost):
                 # The verification made writes, so read again: the history must end with complete reads.
                 self._final_reads("read_back" if self._quiet_s else "read_back probed")
-        elif not run.plan.final_power_cut:
+        elif not run.plan.final_power_cut and not self._has_diverged:
             run.note("last_reads", run.names, self._final_reads())
             if run.plan.heal == "majority":  # some nodes were still broken at the first verification
                 self.verify()

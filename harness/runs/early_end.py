@@ -45,13 +45,23 @@ class EarlyChecks:
         due = [check for check in self._checks if check.due_ns <= now_ns]
         if not due:
             return None
-        case = Case(RecordedRun(self._directory), plan)
-        case.healed_ns = (
-            case.ended_ns
-        )  # the verification has restarted the nodes that were down, as the final heal does
+        case = _so_far(self._directory, plan)
         for check in due:
             check.due_ns = int(now_ns * check.growth)
             result = guarded("", "", check.function, case)  # an error is reported when the whole record is checked
             if result is not None and result.violations:
                 return result.violations[0]
         return None
+
+
+def have_diverged(directory: Path, plan: Plan) -> bool:
+    """Whether the nodes' logs contradict each other. Final reads would then take long, and show only consequences."""
+    result = guarded("", "", log_agreement.check, _so_far(directory, plan))
+    return result is not None and bool(result.violations)
+
+
+def _so_far(directory: Path, plan: Plan) -> Case:
+    case = Case(RecordedRun(directory), plan)
+    # The verification has restarted the nodes that were down, as the final heal does.
+    case.healed_ns = case.ended_ns
+    return case

@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.findings.symptoms import Failure, is_damage, is_similar
+from harness.findings.symptoms import Failure, is_same, is_similar
 from harness.plugins.registry import plugin_deployed_as
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Results, Verdict, Violation
@@ -104,8 +104,9 @@ class Attempt(msgspec.Struct, frozen=True):
     def showing(self, symptom: Symptom) -> Attempt | None:
         """The attempt reduced to its failure with that symptom, or else a similar one; None if it has neither."""
         similar = [one for one in self.failures if is_similar(symptom, one.symptom)]
-        if not similar and is_damage(symptom):  # which anomaly comes first is a matter of luck
-            similar = [one for one in self.failures if is_damage(one.symptom)]
+        similar = similar or [
+            one for one in self.failures if any(is_same(symptom, later) for later in one.consequences)
+        ]
         if not similar:
             return None
         failure = min(similar, key=lambda one: one.symptom != symptom)

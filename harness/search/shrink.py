@@ -18,7 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
-from harness.findings.symptoms import is_same
+from harness.findings.symptoms import is_damage, is_same
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.runner import Attempt, Runner, Tactics, discard_record, runner_for
@@ -130,6 +130,7 @@ class Shrinker:
         self._jobs = jobs
         self._trials: Trials
         self._symptom = Symptom("", "")
+        self._consequences: tuple[Symptom, ...] = ()
         self._measures = measure
         self._enough = enough
         self._is_other_bug = is_other_bug
@@ -231,6 +232,7 @@ class Shrinker:
 
     def _start_from(self, plan: Plan, attempt: Attempt) -> None:
         self._symptom = attempt.failures[0].symptom
+        self._consequences = tuple(filter(is_damage, attempt.failures[0].consequences))
         self.plan = plan
         self.last = attempt.showing(self._symptom) or attempt
         self.rule = self.last.rule
@@ -248,7 +250,7 @@ class Shrinker:
                 return
             for attempt in self._run(batch):
                 discard_record(attempt.directory)
-                self._measured = _counted(self._reproducer(), self.plan, attempt)
+                self._measured = _counted(self._reproducer(), self.plan, attempt, self._showing(attempt))
 
     def _repeat(self) -> int:
         """How many further runs of the result fail as well. They are not charged to the budget."""
@@ -257,7 +259,7 @@ class Shrinker:
         while batch := list(itertools.islice(plans, self._trials.jobs)):
             self.replays += len(batch)
             for attempt in self._run(batch):
-                failure = attempt.showing(self._symptom)
+                failure = self._showing(attempt)
                 if failure is not None and not self.last.directory:  # the result has no record yet
                     self.last = failure
                 else:
@@ -310,10 +312,16 @@ class Shrinker:
 
     def _failure(self, plan: Plan, attempt: Attempt) -> Attempt | None:
         """The attempt reduced to the failure that is being shrunk; None if that did not recur."""
-        failure = attempt.showing(self._symptom)
+        failure = self._showing(attempt)
         if failure and self._is_other_bug and self._is_other_bug(plan, failure):
             return None
         return failure
+
+    def _showing(self, attempt: Attempt) -> Attempt | None:
+        for one in attempt.failures:
+            if any(is_same(one.symptom, later) for later in self._consequences):
+                return attempt.showing(self._symptom) or attempt.showing(one.symptom)
+        return attempt.showing(self._symptom)
 
     def _runs_of(self, candidates: Iterable[Plan]) -> Iterator[tuple[int, Plan]]:
         """Yield (position, plan) for each new and valid candidate, once per try."""
@@ -337,9 +345,8 @@ class Shrinker:
         return attempts
 
 
-def _counted(so_far: Reproducer, plan: Plan, attempt: Attempt) -> Reproducer:
-    """Add one variation's outcome."""
-    failure = attempt.showing(so_far.symptoms[0])
+def _counted(so_far: Reproducer, plan: Plan, attempt: Attempt, failure: Attempt | None) -> Reproducer:
+    """Add one variation's outcome. ``failure``: the attempt, if it failed in the same way."""
     symptoms = so_far.symptoms
     if failure and not any(is_same(one, failure.failures[0].symptom) for one in symptoms):
         symptoms += (failure.failures[0].symptom,)

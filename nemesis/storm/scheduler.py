@@ -197,10 +197,12 @@ class StormScheduler(LivePlan):
         limit_ns = self._offer.failover_ns
         kind = scene.kind("partition") or scene.kind(*OUTAGES)
         script = Script(scene, STIMULUS)
-        script.take_away(LEADER, limit_ns, kind, ISOLATE, until=FAILOVER, linger_ns=scene.dice.time(WITHIN_FAILOVER))
+        linger_ns = scene.dice.time(WITHIN_FAILOVER)
+        script.take_away(LEADER, limit_ns, kind, ISOLATE, until=FAILOVER, linger_ns=linger_ns)
+        script.probe_all(linger_ns, on=FAILOVER)
         episode = Episode(("first failover",), script.opening(), tuple(script.faults), context=ELECTION)
         player = self._start(scene, episode)
-        (outage,) = player.indexes
+        outage = player.indexes[0]
         self._survey.begin(ELECTION, all_lines=True)
 
         def undecided() -> bool:

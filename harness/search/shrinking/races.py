@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from harness.findings.symptoms import is_damage
 from harness.search.shrinking import rewrites
 from harness.search.shrinking.excerpt import WARM_UP_NS, FailedRun, start_ns
 from nemesis.aliases import LEADER
@@ -25,7 +26,8 @@ _NAME = "race"
 
 
 def provoked_races(run: FailedRun) -> Iterator[Plan]:
-    if run.attempt.concurrent_sites.get(run.attempt.cause_ns) and rewrites.may_add(run.plan, STALL):
+    has_sites = bool(run.attempt.concurrent_sites.get(run.attempt.cause_ns))
+    if has_sites and is_damage(run.attempt.failures[0].symptom) and rewrites.may_add(run.plan, STALL):
         yield _stalled_at_evidence(run)
     stalls = [index for index in run.suspects if run.plan.faults[index].kind == STALL]
     recent = [index for index in stalls if run.begun[index].time_ns >= run.attempt.cause_ns - WAIT_NS]

@@ -89,7 +89,7 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
         yield "final cut", replace(plan, final_power_cut=False)
     for index in run.suspects:
         fault = plan.faults[index]
-        name = f"{fault.kind} {fault.target} {fault.at_ns} {fault.trigger}:"
+        name = f"{index} of {len(plan.faults)}:"
         for kind in _milder_kinds(fault):
             if may_add(plan, kind):
                 yield f"{name} {kind}", with_fault(plan, index, _as_kind(kind, fault))
@@ -98,6 +98,10 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
         if event_of(fault.trigger).startswith(CODE) and fault.kind != "stall":  # boxes cannot wait for a source line
             for anchor in run.begun[index].anchors[:1]:
                 yield f"{name} anchored", anchored(run, index, anchor)
+
+
+def mildest_kind(kind: str) -> str:
+    return MILDER_KINDS.get(kind, (kind,))[0]
 
 
 def _milder_kinds(fault: Fault) -> tuple[str, ...]:

@@ -21,6 +21,7 @@ from harness.backends.virtual.code_sites import known_coverage
 from harness.search.runner import Attempt, Best, Runner
 from harness.search.shrinking import isolation, rewrites
 from harness.search.shrinking.excerpt import LONG_WARM_UP_NS, WARM_UP_NS, FailedRun, nudge_ns, start_ns
+from harness.search.shrinking.races import provoked_races
 from harness.search.shrinking.removal import Beliefs, Removal, removals
 from harness.search.shrinking.rewrites import FEW_FAULTS
 from nemesis.plan import SECOND, Plan
@@ -32,6 +33,8 @@ USUAL_FAULTS = 2.5
 """How many faults a failure is assumed to need."""
 ROUNDS = 6
 ISOLATION_RUNS = 56
+PATIENCE = 6
+"""After this many removals have passed in a row, the failure may be a race."""
 GOOD_RATE = 0.6
 """A plan that fails this often needs no tuning."""
 WORKABLE_RATE = 0.3
@@ -71,6 +74,7 @@ class _Reduction:
         self._original_load = best.plan.workload
         self._rate = 0.5
         """The estimated share of the best plan's variations that fail."""
+        self._has_provoked = False
         self._steps = itertools.count()
         self._earlier: list[Plan] = []
         """Failing plans of few faults. One may be better than the smallest, if a removal succeeded by luck."""
@@ -141,7 +145,12 @@ class _Reduction:
             beliefs = {index: belief for index, belief in beliefs.items() if index in run.suspects}
             offered = list(removals(beliefs, self._assumed_rate, certainty))
             candidates = list(self._without(run, offered, certainty))
-            taken = self._best.take_first(candidates)
+            taken = self._best.take_first(candidates[:PATIENCE])
+            if taken is None and self._provoke_race():
+                beliefs = _priors(self._run)
+                continue
+            if taken is None:
+                taken = self._best.take_first(candidates)  # those that have passed are not run again
             self._passes.update(_outline(plan) for plan in candidates[:taken] if plan is not run.plan)
             if taken is None:
                 break
@@ -151,6 +160,15 @@ class _Reduction:
         while len(self._best.plan.faults) > FEW_FAULTS:
             if self._best.take_first(self._combinations()) is None:
                 break
+
+    def _provoke_race(self) -> bool:
+        """If removals keep passing, the plan may have failed by luck. Returns whether a provoked race fails too."""
+        if self._has_provoked or not self._deterministic or len(self._best.plan.faults) <= FEW_FAULTS:
+            return False
+        self._has_provoked = True
+        races = list(provoked_races(self._run))
+        plans = (replace(race, seed=seed) for race, seed in zip(races[:1] + races, self._seeds(), strict=False))
+        return self._best.take_first(plans) is not None
 
     @property
     def _assumed_rate(self) -> float:
@@ -288,5 +306,6 @@ def _priors(run: FailedRun) -> Beliefs:
 
 
 def _outline(plan: Plan) -> str:
-    """What a plan has in common with its variations."""
-    return repr([(fault.kind, fault.target, fault.trigger) for fault in plan.faults])
+    """What a plan has in common with its variations, and with its forms that have milder faults."""
+    kinds = [rewrites.mildest_kind(fault.kind) for fault in plan.faults]
+    return repr([(kind, fault.target, fault.trigger) for kind, fault in zip(kinds, plan.faults, strict=True)])
