@@ -469,7 +469,8 @@ def test_follow_up_fault_spares_the_triggering_node_and_the_lagging_minority(cam
     for model, plan in zip(*campaign[1:], strict=True):
         begun = {row[2]: row for row in model.rows if row[1] == "begin"}
         for index, fault in enumerate(plan.faults):
-            if fault.name == "follow-up" and fault.target.startswith("others:") and index in begun:
+            is_fresh = "lagging minority" in fault.scenario  # a mutation may have dropped that background
+            if is_fresh and fault.name == "follow-up" and fault.target.startswith("others:") and index in begun:
                 episode = [one for one in begun if plan.faults[one].from_ns == fault.from_ns]
                 lagging = next(
                     begun[one][4]

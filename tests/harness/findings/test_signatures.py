@@ -9,6 +9,7 @@ from harness.findings.known import Known, add_known, read_known
 from harness.findings.signature import Signature, Step
 from harness.findings.symptoms import failures_in, is_same
 from harness.record.results import Violation
+from nemesis.plan import SECOND
 from nemesis.reproducer import Symptom
 from tests.harness.search.bug_model import LOST, PANIC
 
@@ -33,6 +34,25 @@ def test_crashes_differ_by_message_and_top_frame_but_not_by_numbers(tmp_path):
     assert is_same(first, crash(tmp_path, "panic: index -7 out of range", "db.(*Log).Get"))
     assert not is_same(first, crash(tmp_path, "panic: index 12 out of range", "db.restore"))
     assert not is_same(first, crash(tmp_path, "panic: term 12 out of range", "db.(*Log).Get"))
+
+
+def divergence(first, second):
+    events = tuple({"kind": "log", "time_ns": SECOND, "text": f"applied 7: {text}"} for text in (first, second))
+    details = {"pattern": "entry", "key": "7"}
+    return Violation("agreement/two-values", "", 9 * SECOND, anomaly="Divergence", events=events, details=details)
+
+
+def test_one_command_with_two_results_differs_from_two_commands(tmp_path):
+    (results,) = failures_in([divergence("cas a 1 2 ok", "cas a 1 2 ok unchanged")], tmp_path, 0)
+    (commands,) = failures_in([divergence("cas a 1 2 ok", "cas b 1 2 ok")], tmp_path, 0)
+    assert (results.symptom.place, commands.symptom.place) == ("end of entry", "entry")
+
+
+@pytest.mark.parametrize(("second", "anomalies"), [(1, ["Divergence"]), (5, ["Stale read", "Divergence"])])
+def test_stale_read_is_a_failure_of_its_own_unless_damage_began_with_it(tmp_path, second, anomalies):
+    stale = Violation("linearizability/chain-order", "", second * SECOND, anomaly="Stale read")
+    failures = failures_in([stale, divergence("a", "b")], tmp_path, 0)
+    assert [failure.symptom.anomaly for failure in failures] == anomalies
 
 
 def cause(text):

@@ -79,4 +79,4 @@ class BugModel(RecordedRunner):
 
 
 def _start_ns(fault):
-    return fault.at_ns or fault.from_ns + fault.wait_ns + fault.after_ns
+    return fault.at_ns or (fault.from_ns or 0) + fault.wait_ns + fault.after_ns

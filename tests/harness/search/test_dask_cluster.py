@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+import harness
 from harness.cli import main
 from harness.errors import HarnessFault, UserError
 from harness.search import dask_cluster
@@ -238,3 +239,12 @@ def test_call_lost_by_the_scheduler_fails_instead_of_hanging(monkeypatch: pytest
     with pytest.raises(BrokenExecutor, match="has lost a schedule"):
         call.result(timeout=30)
     losing.shutdown()
+
+
+@pytest.mark.nightly
+def test_finding_is_shrunk_and_retested_on_the_cluster(address, tmp_path):
+    options = {"cluster": address, "store": tmp_path}
+    limits = {"runs": 1, "time_limit": "10m"}
+    (finding,) = harness.simulate("raft_kv --bug read-without-quorum", duration="1s", **limits, **options).findings
+    assert 0 < finding.faults <= 2
+    assert harness.retest(finding.plan, **options).verdict == "FAIL"

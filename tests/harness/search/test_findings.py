@@ -10,6 +10,7 @@ import harness
 from harness.commands.campaign_output import campaign_summary
 from harness.findings.known import read_known
 from harness.findings.signature import Signature, Step
+from harness.findings.symptoms import Failure
 from harness.search.campaign import run_campaign
 from harness.search.pool import local_executor
 from harness.search.retest import Retest, chance_of_passing
@@ -18,7 +19,7 @@ from harness.search.tasks import Task
 from harness.search.triage import ShrinkBudget
 from harness.search.trials import Trials
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, Plan, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
 from nemesis.reproducer import Reproducer
 from reports.campaign import write_campaign_page
 from tests.harness.search.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of
@@ -111,6 +112,30 @@ def anchored():
 def test_fault_that_hit_its_window_by_luck_is_anchored_to_the_site(anchored):
     assert [(fault.kind, fault.trigger) for fault in anchored.faults] == [("kill", f"agent @leader {SITE}")]
     assert anchored.reproducer.failed == anchored.reproducer.variations > 0
+
+
+class RaceModel(BugModel):
+    """Loses a write if a thread stalls at ``SITE``, and once by luck."""
+
+    lucky = plan_of(*NOISE)
+
+    def attempt(self, plan, scratch, **_):
+        return replace(super().attempt(plan, scratch), concurrent_sites={20 * SECOND: ("file:create other", SITE)})
+
+    def _failures(self, plan):
+        if plan == self.lucky or any(fault.kind == "stall" and SITE in fault.trigger for fault in plan.faults):
+            yield Failure(LOST, "race", 20 * SECOND, 20 * SECOND)
+
+
+def test_race_that_no_fault_caused_is_provoked_with_a_stall():
+    plan = Shrinker(RaceModel.lucky, 400, runner=RaceModel()).shrink().plan
+    assert [(fault.kind, fault.trigger) for fault in plan.faults] == [("stall", f"agent @leader {SITE}")]
+
+
+def test_shrinking_adds_no_fault_that_the_system_excludes(monkeypatch):
+    monkeypatch.setattr("harness.systems.raft_kv.RaftKv.excluded_faults", ("stall",))
+    plan = Shrinker(RaceModel.lucky, 400, runner=RaceModel()).shrink().plan
+    assert plan.faults == RaceModel.lucky.faults
 
 
 def retest(plan, runner, scratch, most=100, known=()):
