@@ -29,6 +29,8 @@ class LongSyntax:
             return Replacement(written.value and self.service(written.value))
         rewriters: dict[str, Callable[[Any], Any]] = {
             "environment": self._environment,
+            "build": self._build,
+            "extra_hosts": _extra_hosts,
             "env_file": lambda value: [self._env_file(one) for one in as_list(value)],
             "volumes": lambda value: [self._volume(one) for one in as_list(value)],
             "configs": lambda value: [_file_reference(one, "/") for one in as_list(value)],
@@ -70,6 +72,12 @@ class LongSyntax:
                 environment[self._freeze(name)] = "=".join(value) if value else None
         return environment
 
+    def _build(self, written: Any) -> dict[str, Any]:
+        options = {"context": written} if isinstance(written, str) else as_mapping(written)
+        if isinstance(options.get("context"), str):
+            return options | {"context": self.path(options["context"])}
+        return options | {"default_context": self._folder}
+
     def _env_file(self, written: Any) -> dict[str, Any]:
         options = {"path": written} if isinstance(written, str) else as_mapping(written)
         return options | {"path": self.path(options.get("path", ""))}
@@ -100,6 +108,12 @@ class LongSyntax:
             "read_only": str("ro" in modes),
             "volume": {"nocopy": "true"} if "nocopy" in modes else {},
         }
+
+
+def _extra_hosts(written: Any) -> Any:
+    if isinstance(written, dict):
+        return [f"{name}={address}" for name, addresses in written.items() for address in as_list(addresses)]
+    return written
 
 
 def _file_reference(written: Any, directory: str) -> dict[str, Any]:

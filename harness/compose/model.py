@@ -58,6 +58,8 @@ class Definition(msgspec.Struct):
     hostname: str = ""
     container_name: str = ""
     links: list[str] = []
+    extra_hosts: list[str] = []
+    """Entries of the form NAME:ADDRESS or NAME=ADDRESS."""
     networks: dict[str, dict[str, Any] | None] = {}
     ports: list[Any] = []
     depends_on: dict[str, Dependency] = {}

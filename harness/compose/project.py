@@ -112,7 +112,7 @@ class Project:
 
     def _select_services(self, profiles: Sequence[str]) -> None:
         if not self.section("services"):
-            raise ValueError("it has no `services`, so it is not a Compose file")
+            raise ValueError("it has no `services`; if it is a Compose file of version 1, indent it below that key")
         for key in self.written:
             if key not in KNOWN_SECTIONS and not key.startswith("x-"):
                 self.note(key)

@@ -42,6 +42,17 @@ class Config(msgspec.Struct, frozen=True, rename="pascal"):
     volumes: dict[str, Any] | None = None
     stop_signal: str | msgspec.UnsetType | None = msgspec.UNSET
     """Left out of the encoding if unset, because the digests of directories in stored plans depend on the encoding."""
+    healthcheck: dict[str, Any] | msgspec.UnsetType | None = msgspec.UNSET
+    """Docker's extension of the specification."""
+
+    def health_command(self) -> str | list[str] | None:
+        """The image's HEALTHCHECK: a string for the shell, or the words of a command."""
+        match (self.healthcheck or {}).get("Test"):
+            case ["CMD-SHELL", str(script)]:
+                return script
+            case ["CMD", *words]:
+                return [str(word) for word in words]
+        return None
 
 
 class Source(NamedTuple):

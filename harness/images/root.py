@@ -22,6 +22,10 @@ class Root(msgspec.Struct, frozen=True):
     stop_signal: int = signal.SIGTERM.value
     texts: dict[str, str] = {}
     """Maps a path in the image to the text of a read-only file that is mounted there."""
+    writable_mounts: tuple[str, ...] = ()
+    """The keys of ``mounts`` at which the node changes a copy of its own."""
+    shared: dict[str, str] = {}
+    """Maps a path in the image to the name of a directory that the machines of a run share."""
 
     def fill(self, folder: Path) -> None:
         """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths,

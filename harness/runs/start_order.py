@@ -12,9 +12,10 @@ from harness.backends.startup import SetUp
 from harness.clients.health import HEALTHY, run_health_checks
 from harness.errors import UserError
 from harness.runs.run import Run
+from harness.systems.container import containers
 from harness.systems.placement import first_to_start, image_of, service_of
 from harness.systems.service import Condition
-from harness.systems.system import Node
+from harness.systems.system import Cluster, Node
 from nemesis.plan import SECOND
 from nemesis.port import Evidence
 
@@ -75,11 +76,27 @@ class StartOrder:
             raise self._timeout()
 
     def _start_health_checks(self) -> None:
-        images = {node: image_of(self._system, node) for node in self._backend.cluster.nodes}
-        checks = [(node, image.healthcheck) for node, image in images.items() if image and image.healthcheck]
+        commands = {node: self._health_command(node) for node in self._backend.cluster.nodes}
+        checks = [(node, command) for node, command in commands.items() if command]
         if checks:
             self._health = {node.name: "has not finished" for node, _ in checks}
             self._health_process = self._backend.run_in_clients_box(run_health_checks, checks)
+
+    def _health_command(self, node: Node) -> str | Sequence[str] | None:
+        """The image's own HEALTHCHECK applies only if a service waits for it. Raises UserError."""
+        image = image_of(self._system, node)
+        if image and image.healthcheck:
+            return image.healthcheck
+        waiting = [one.name for one in self._services.values() if one.depends_on.get(node.service) == "healthy"]
+        if not waiting:
+            return None
+        command = containers(self._run.plan, self._system, Cluster((node,)))[node.name].healthcheck
+        if not command:
+            raise UserError(
+                f"{self._set_up.name}: {waiting[0]} waits until {node.service} is healthy, but that service's image has "
+                "no HEALTHCHECK; give it a `healthcheck`"
+            )
+        return command
 
     def _unhealthy(self) -> list[Node]:
         """Read the latest results. Raises UserError if a node has exited."""

@@ -1,7 +1,6 @@
 """Translates a Compose project into the nodes of a system file. ``docs/compose.md`` is the manual."""
 
 import math
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from harness.systems.from_compose.deferred import todays_image
 from harness.systems.from_compose.guesses import client_services, runs_once
 from harness.systems.from_compose.networking import adapt_to_network
 from harness.systems.from_compose.roles import group_into_roles
+from harness.systems.from_compose.sharing import share_volumes
 from harness.systems.from_compose.source import assignment
 from harness.systems.from_compose.translation import Translation
 from harness.systems.service import Condition, invalid_services, role_of
@@ -47,6 +47,7 @@ class Compose:
         services = list(self._services.values())
         self._mark_jobs(once or {})
         self._connect_services()
+        share_volumes(project, services)
         adapt_to_network(project, services)
         self.images = {service.name: todays_image(service.image) for service in services}
         """Service -> its image, with today's values of the variables."""
@@ -114,25 +115,15 @@ class Compose:
                     self._project.note("restart: the harness decides when a node restarts")
 
     def _connect_services(self) -> None:
-        users = Counter[str]()
-        for service in self._services.values():
-            for source in (*service.storage.sources, *service.storage.mounts.values()):
-                users[source] += service.replicas
         for service in self._services.values():
             with self._project.about(service.name):
                 awaited = service.service.depends_on
                 conditions = {name: self._condition(name, awaited[name]) for name in awaited if name in self._services}
                 service.service = replace(service.service, depends_on=conditions)
-                for source in service.storage.sources:
-                    if users[source] > 1:
-                        self._project.note(f"sharing the volume {source}: each node has its own disk")
 
     def _condition(self, name: str, condition: Condition) -> Condition:
         other = self._services[name]
         if other.service.once and condition == "healthy":
             self._project.note(f"the health of {name}: it runs once, so only its start is awaited")
-            return "started"
-        if condition == "healthy" and not other.image.healthcheck:
-            self._project.note(f"the health of {name}: copy its image's HEALTHCHECK into `healthcheck`")
             return "started"
         return condition

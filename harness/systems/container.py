@@ -6,7 +6,7 @@ import os
 import posixpath
 import sys
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path, PurePosixPath
@@ -113,7 +113,18 @@ class Container:
         mounts = {_absolute(path): self._host_path(system, source) for path, source in image.mounts.items()}
         texts = {_absolute(path): text for path, text in image.files.items()}
         directory = _absolute(image.working_dir or config.working_dir or "/")
-        self.root = Root(str(self._files), volumes, mounts, directory, hostname, stop_signal, texts)
+        writable = tuple(map(_absolute, image.writable_mounts))
+        for path in sorted(set(writable) - mounts.keys()):
+            raise ImageError(f"image {self._name}: writable_mounts names {path}, so add that path to its mounts")
+        shared = {_absolute(path): name for path, name in image.shared.items()}
+        self._check_volume_paths(map(Path, shared))
+        self.root = Root(str(self._files), volumes, mounts, directory, hostname, stop_signal, texts, writable, shared)
+        self.healthcheck = image.healthcheck or config.health_command()
+
+    def _check_volume_paths(self, paths: Iterable[Path]) -> None:
+        for path in paths:
+            if any(path.is_relative_to(one) or Path(one).is_relative_to(path) for one in RESERVED):
+                raise ImageError(f"image {self._name}: {path} cannot be a volume; name the program's data directory")
 
     def _host_path(self, system: System, source: str) -> str:
         path = (folder_of(system) / os.path.expanduser(source)).resolve()  # noqa: PTH111
@@ -125,9 +136,7 @@ class Container:
         """Map each volume to a path in the node's folder: the folder itself for a single volume,
         else a subdirectory."""
         real = {"/" / resolve_in(self._files, path).relative_to(self._files) for path in paths}
-        for path in real:
-            if any(path.is_relative_to(one) or Path(one).is_relative_to(path) for one in RESERVED):
-                raise ImageError(f"image {self._name}: {path} cannot be a volume; name the program's data directory")
+        self._check_volume_paths(real)
         outer = sorted(str(path) for path in real if real.isdisjoint(path.parents))
         return {path: path.lstrip("/") if len(outer) > 1 else "." for path in outer}
 
@@ -153,7 +162,7 @@ class Container:
     def _has_program(self, name: str, search_path: str) -> bool:
         for directory in [""] if "/" in name else search_path.split(":"):
             path = PurePosixPath(posixpath.normpath(posixpath.join(self.root.working_directory, directory, name)))
-            if str(path) in self.root.texts:
+            if str(path) in self.root.texts or any(map(path.is_relative_to, self.root.shared)):
                 return True
             mounted = [Path(to, path.relative_to(at)) for at, to in self.root.mounts.items() if path.is_relative_to(at)]
             with suppress(OSError, ValueError):

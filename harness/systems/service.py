@@ -12,8 +12,8 @@ import msgspec
 from harness.systems.image import HOSTNAME, Image
 
 Condition = Literal["started", "healthy", "completed"]
-REPLACED_FIELDS = ("entrypoint", "cmd", "healthcheck", "more_volumes")
-EXTENDED_FIELDS = ("env", "mounts", "files")
+REPLACED_FIELDS = ("entrypoint", "cmd", "healthcheck", "more_volumes", "writable_mounts")
+EXTENDED_FIELDS = ("env", "mounts", "files", "shared")
 
 
 class Service(msgspec.Struct, frozen=True):
@@ -38,14 +38,17 @@ class Service(msgspec.Struct, frozen=True):
     depends_on: dict[str, Condition] = {}
     """Service -> what it must be before this one first starts: ``started``, ``healthy`` or ``completed``."""
     entrypoint: Sequence[str] | None = None
-    """Replaces that of the role's ``Image``, as do ``cmd``, ``healthcheck`` and ``more_volumes``."""
+    """Replaces that of the role's ``Image``, as do ``cmd``, ``healthcheck``, ``more_volumes`` and
+    ``writable_mounts``."""
     cmd: Sequence[str] | None = None
     healthcheck: str | Sequence[str] | None = None
     more_volumes: Sequence[str] | None = None
     env: dict[str, str] = {}
-    """Extends that of the role's ``Image``, as do ``mounts`` and ``files``."""
+    """Extends that of the role's ``Image``, as do ``mounts``, ``files`` and ``shared``."""
     mounts: dict[str, str] = {}
     files: dict[str, str] = {}
+    writable_mounts: Sequence[str] | None = None
+    shared: dict[str, str] = {}
 
 
 def role_of(service: Service) -> str:
@@ -76,7 +79,7 @@ def invalid_services(
     by_name = {service.name: service for service in services}
     for service in services:
         for name, condition in service.depends_on.items():
-            obstacle = _obstacle(by_name.get(name), condition, images)
+            obstacle = _obstacle(by_name.get(name), condition)
             if obstacle:
                 yield f"services: {service.name!r} waits until {name!r} is {condition}, but {obstacle}"
     try:
@@ -113,11 +116,11 @@ def _is_usable(text: str) -> bool:
     return not is_special and not text.endswith((".0", ".255"))  # each node's interface is in a /24 network
 
 
-def _obstacle(service: Service | None, condition: Condition, images: Mapping[str, Image]) -> str:
+def _obstacle(service: Service | None, condition: Condition) -> str:
     if service is None:
         return "there is no such service"
     if condition == "completed" and not service.once:
         return "that service does not run once"
-    if condition == "healthy" and (service.once or not customized(images[role_of(service)], service).healthcheck):
-        return "that is not a node with a healthcheck"
+    if condition == "healthy" and service.once:
+        return "that service runs once"
     return ""

@@ -4,16 +4,19 @@ The root is an overlay of the unpacked image, and the node's changes stay in its
 Of the host, the node sees only ``/proc``, ``/sys``, a few devices, and the directories that it is given.
 """
 
+import fcntl
 import os
+import shutil
 import stat
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
+from urllib.parse import quote, unquote
 
 from harness.backends.boxes import private_files
 from harness.backends.boxes.namespaces import mount, set_read_only
 from harness.backends.boxes.private_files import bind, overlay, pinned
-from harness.images.layers import resolve_in
+from harness.images.layers import copy_entry, resolve_in
 from harness.images.root import Root
 from harness.record import assertions
 
@@ -23,6 +26,8 @@ NOT_DATA = ("etc", "tmp", "run", "dev", "var/log", "var/run", "var/tmp", "var/ca
 """Directories without persistent data. Files written here are not reported as data kept outside the node's disk."""
 ROOT = Path("/")
 _MOVE = 8192
+_COPIES = "copies"
+"""The directory in a node's scratch directory that holds its changes to writable mounts."""
 
 
 def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: str, hosts: str) -> None:
@@ -52,13 +57,47 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
         target = _directory_without_links(top, inside) if inside.is_relative_to("/run") else _directory(top, inside)
         bind(source, target)
         set_read_only(target, False)
-    for number, host_path in enumerate(root.mounts.values()):  # ``mount_volumes`` moves them above the volumes
-        source = Path(host_path)
-        private_files.bind_read_only(source, _mount_point(top, f"/dev/.mount-{number}", source))
+    _stage_mounts(root, top, scratch)
     os.chdir(top)
     mount(".", ROOT, flags=_MOVE)
     os.chroot(".")
     _write_texts(root)
+
+
+def _stage_mounts(root: Root, top: Path, scratch: Path) -> None:
+    """Mount the host's files and the shared directories in /dev. ``mount_volumes`` moves them above the volumes."""
+    for number, (path, host_path) in enumerate(root.mounts.items()):
+        source = Path(host_path)
+        target = _mount_point(top, f"/dev/.mount-{number}", source)
+        private_files.bind_read_only(source, target)
+        if path in root.writable_mounts:
+            _cover_with_copy(target, _directory(scratch, _COPIES) / quote(path, safe=""))
+    for number, (path, name) in enumerate(root.shared.items(), len(root.mounts) + len(root.texts)):
+        source = _shared_directory(scratch.parent, name, resolve_in(Path(root.files), path))
+        bind(source, _directory(top, f"/dev/.mount-{number}"))
+
+
+def _cover_with_copy(target: Path, copy: Path) -> None:
+    """Make a read-only mount writable. The changes are kept at ``copy``, so they survive a restart."""
+    if target.is_dir():
+        copy.mkdir(exist_ok=True)
+        with pinned(target) as original, pinned(copy) as changes:
+            overlay(target, original, changes)
+        return
+    if not copy.exists():
+        shutil.copy2(target, copy)
+    bind(copy, target)
+
+
+def _shared_directory(all_scratch: Path, name: str, in_image: Path) -> Path:
+    """The first machine to use the directory fills it with its image's files, as Docker does."""
+    directory = all_scratch / f".shared-{quote(name, safe='')}"
+    with (all_scratch / ".shared.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if in_image.is_dir() and not directory.exists():
+            shutil.copytree(in_image, directory, symlinks=True, copy_function=copy_entry)
+        directory.mkdir(exist_ok=True)
+    return directory
 
 
 def _write_texts(root: Root) -> None:
@@ -99,7 +138,7 @@ def mount_volumes(root: Root, folder: Path) -> None:
     disk = resolve_in(ROOT, str(folder))
     for volume, place in root.volumes.items():
         bind(_directory(disk, place), _directory(ROOT, volume))
-    mounted = [*root.mounts, *root.texts]
+    mounted = [*root.mounts, *root.texts, *root.shared]
     sources = {path: resolve_in(ROOT, f"/dev/.mount-{number}") for number, path in enumerate(mounted)}
     for path, source in sorted(sources.items()):
         bind(source, _mount_point(ROOT, path, source))
@@ -139,13 +178,23 @@ def _mount_point(top: Path, path: str, like: Path) -> Path:
 def written_to_image(pid: int | None, scratch: Path) -> list[str]:
     """Return up to ten files that a node has written outside its disk and its temporary directories. Power cuts do not
     affect such files. ``pid`` is a process that can see ``scratch``."""
-    changes = Path(f"/proc/{pid}/root{scratch}/layer/written")
+    visible = Path(f"/proc/{pid}/root{scratch}")
+    found = _data_files(visible / "layer/written", Path())
+    with suppress(OSError):  # it has no writable mounts
+        for copy in sorted((visible / _COPIES).iterdir()):
+            mount_point = Path(unquote(copy.name)).relative_to(ROOT)
+            if not any(map(mount_point.is_relative_to, NOT_DATA)):
+                found += _data_files(copy / "written", mount_point)
+    return found[:10]
+
+
+def _data_files(changes: Path, mount_point: Path) -> list[str]:
     found = []
     for directory, below, names in os.walk(changes):
-        here = Path(directory).relative_to(changes)
+        here = mount_point / Path(directory).relative_to(changes)
         below[:] = sorted(name for name in below if str(here / name) not in NOT_DATA and name != "__pycache__")
         for name in sorted(names):
             with suppress(OSError):
                 if not name.endswith(".pid") and stat.S_ISREG(Path(directory, name).lstat().st_mode):
                     found.append(f"/{here / name}")
-    return found[:10]
+    return found

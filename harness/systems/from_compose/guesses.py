@@ -13,7 +13,7 @@ def _any_word(words: str) -> re.Pattern[str]:
 
 JOB_NAME = _any_word(
     r"\w*init init(db|iali[sz]\w+|iat\w+) \w*setup bootstrap\w* migrat\w+ creat\w+ configure\w* configurator "
-    r"provision\w* seeder gen generate wait job"
+    r"provision\w* seeder gen generate wait job build(er)?"
 )
 JOB_COMMAND = re.compile(
     r"^(\S*/)?((redis|valkey)-cli|etcdctl|mongo(sh)?|psql|mysql|cqlsh|curl|mc|kafka-topics\S*|chown|echo|true"

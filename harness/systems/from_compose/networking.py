@@ -7,15 +7,18 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from harness.compose.interpolation import split_template
 from harness.compose.long_syntax import as_mapping
 from harness.compose.project import Project
 from harness.compose.text_file import read_text
 from harness.errors import UserError
+from harness.systems.from_compose.deferred import deferred_text
 from harness.systems.from_compose.translation import Translation
 from harness.systems.image import HOSTNAME
 from harness.systems.service import names_of
 
 ADVERTISES_LOOPBACK = re.compile(r"(advertise|announce)\S{0,200}[= ]\S{0,200}(localhost|127\.0\.0\.1)", re.IGNORECASE)
+ADVERTISED_ADDRESS = re.compile(r"(?:advertise|announce)[\w.-]{0,50}[= ](?:\w+://)?(\d+(?:\.\d+){3})", re.IGNORECASE)
 DOCKER_HOST = re.compile(r"\b(host|gateway)\.docker\.internal\b|\b172\.17\.0\.1\b|\b127\.0\.0\.11\b")
 
 
@@ -27,6 +30,10 @@ def adapt_to_network(project: Project, services: Sequence[Translation]) -> None:
     for service in services:
         with project.about(service.name):
             _add_derived_names(project, service, words)
+            _add_extra_hosts(project, service, services)
+            advertised = set(ADVERTISED_ADDRESS.findall(settings[service.name]))
+            if advertised - {service.service.address, "127.0.0.1", "0.0.0.0"}:
+                project.note("it advertises an address that is not its own; use its service name instead")
             if DOCKER_HOST.search(settings[service.name]):
                 project.note("the address of Docker's host or resolver: nodes reach only each other, by service name")
             if ADVERTISES_LOOPBACK.search(settings[service.name]):
@@ -49,6 +56,19 @@ def _settings(project: Project, service: Translation) -> str:
         with suppress(UserError):  # a directory, or not text
             texts.append(read_text(project.target / source))
     return " ".join(texts)
+
+
+def _add_extra_hosts(project: Project, service: Translation, everyone: Sequence[Translation]) -> None:
+    """An entry for the static address of a service becomes an alias of that service."""
+    owners = {one.service.address: one for one in everyone if one.service.address}
+    for entry in service.definition.extra_hosts:
+        template, *address = split_template(entry, "=" if "=" in entry else ":")
+        name = deferred_text(project, template)
+        owner = owners.get(project.expand(":".join(address)))
+        if owner is None or not re.match(HOSTNAME, name):
+            project.note(f"extra_hosts: {entry} names no service's address; add the name to a service's `aliases`")
+        elif name not in names_of(owner.service):
+            owner.service = replace(owner.service, aliases=[*owner.service.aliases, name])
 
 
 def _add_derived_names(project: Project, translation: Translation, words: set[str]) -> None:

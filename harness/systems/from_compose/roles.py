@@ -6,6 +6,7 @@ Values are compared by their ``repr``, because two variables that are equal toda
 import os
 import re
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -32,7 +33,7 @@ def group_into_roles(services: Sequence[Translation]) -> list[Role]:
     for key, group in by_name.items():
         first = group[0]
         settings = re.sub(rf"\b{re.escape(first.name)}\b|\d+", "", repr(first.image))
-        groups.setdefault(key if group[1:] else _fixed_part(first) + settings, []).extend(group)
+        groups.setdefault(key if group[1:] else _fixed_part(first) + _subcommand(first) + settings, []).extend(group)
     taken = {service.name for service in services}
     roles = []
     for group in groups.values():
@@ -44,6 +45,11 @@ def group_into_roles(services: Sequence[Translation]) -> list[Role]:
 
 def _stem(name: str) -> str:
     return re.sub(r"[-_.]?\d+$|[-_.][a-z]$", "", name)
+
+
+def _subcommand(service: Translation) -> str:
+    """Services that are named after their subcommands, as in ``dgraph zero``, differ in more than their names."""
+    return " ".join(takewhile(str.isalpha, service.image.cmd or ()))
 
 
 def _fixed_part(service: Translation) -> str:

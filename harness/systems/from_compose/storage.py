@@ -1,8 +1,9 @@
-"""Sorts a service's volumes, configs and secrets into the simulated disk, read-only mounts and generated files."""
+"""Sorts a service's volumes, configs and secrets into the simulated disk, mounts and generated files."""
 
 import os
 import re
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.compose.long_syntax import as_mapping
 from harness.compose.model import Definition, FileReference, Volume
@@ -10,12 +11,25 @@ from harness.compose.project import Project
 from harness.systems.container import RESERVED, SCRATCH_VOLUMES
 from harness.systems.from_compose.deferred import DeferredText, deferred_text
 
-DATA = re.compile(r"data|db|var/lib|stor|state|wal|raft|log|snap|bitnami|persist", re.IGNORECASE)
+DATA = re.compile(r"data|db|var/lib|stor|state|wal|raft|log|snap|bitnami|persist|disk", re.IGNORECASE)
 CONFIGURATION = re.compile(
     r"^/etc/|initdb|entrypoint|\.d$|[/_-](conf|config|cert|ssl|tls|script|init|plugin|secret|migration|bin|sql)s?(/|$)"
 )
 """Paths in the container. A writable directory of the host holds data if only ``DATA`` matches, or if it is empty."""
+DATA_SOURCE = re.compile(r"(?<![a-z])data(?![a-z])")
 HOST_INTERNALS = re.compile(r"/|/(proc|sys|dev|run|var/run|var/lib/docker)(/.*)?")
+
+
+class Attachment(NamedTuple):
+    """A named volume, or a directory of the host whose content is not used. Services that name it may share it."""
+
+    source: str
+    target: str
+    read_only: bool
+    note: str = ""
+    """What to note if it is not shared."""
+    is_missing: bool = False
+    """It should hold the user's files, but has none."""
 
 
 class Storage:
@@ -24,9 +38,8 @@ class Storage:
         self.volumes: list[str] = []
         self.mounts: dict[str, str] = {}
         self.files: dict[str, str] = {}
-        self.sources: list[str] = []
-        """The names and host directories behind ``volumes``.
-        Under Compose, services that name the same one share it."""
+        self.writable_mounts: list[str] = []
+        self.attachments: list[Attachment] = []
         for volume in service.volumes:
             self._add_volume(volume)
         for reference in service.configs:
@@ -55,12 +68,13 @@ class Storage:
             if project.is_true(volume.read_only):
                 options.append("read_only")
             if options:
-                project.note(f"{', '.join(options)} of the volume {target}: it is a new disk with the image's files")
+                project.note(f"{', '.join(options)} of the volume {target}: it is new, and has the image's files")
 
-    def _add_disk(self, volume: Volume) -> None:
+    def _add_disk(self, volume: Volume, note: str = "") -> None:
         self.volumes.append(volume.target)
         if volume.source:
-            self.sources.append(volume.source)
+            read_only = self._project.is_true(volume.read_only)
+            self.attachments.append(Attachment(volume.source, volume.target, read_only, note))
 
     def _add_bind(self, volume: Volume) -> None:
         project = self._project
@@ -70,15 +84,26 @@ class Storage:
         read_only = project.is_true(volume.read_only)
         if HOST_INTERNALS.fullmatch(os.path.normpath(source)):
             project.note(f"the mount at {target}: nodes do not get the host's {volume.source}")
-        elif not read_only and _holds_data(path, target):
-            self._add_disk(volume)
-            project.note(f"the host's directory at {target}: the node gets a new simulated disk there instead")
+        elif not read_only and _holds_data(path, volume):
+            self._add_disk(
+                volume, f"the host's directory at {target}: the node gets a new simulated disk there instead"
+            )
         elif os.access(path, os.R_OK) and (path.is_file() or path.is_dir()):
             self.mounts[target] = source
+            note = ""
             if not read_only:
-                project.note(f"writing to {target}: the host's files are mounted read-only")
+                self.writable_mounts.append(target)
+                note = f"writing to {target}: the node changes its own copy, which disk faults do not affect"
+            if path.is_dir() and _is_empty(path):
+                self.attachments.append(Attachment(volume.source, target, read_only, note, is_missing=True))
+            elif note:
+                project.note(note)
         else:
-            project.note(f"the mount at {target}: {volume.source} is not a readable file or directory here")
+            note = f"the mount at {target}: {volume.source} is not a readable file or directory here"
+            if _looks_like_file(target):
+                project.note(note)
+            else:
+                self.attachments.append(Attachment(volume.source, target, read_only, note, is_missing=True))
 
     def _add_file(self, section: str, reference: FileReference) -> None:
         project = self._project
@@ -107,9 +132,23 @@ class Storage:
         return self._project.target / os.path.expanduser(source)  # noqa: PTH111 (it accepts an unknown user)
 
 
-def _holds_data(path: Path, target: str) -> bool:
+def looks_like_data(source: str, target: str) -> bool:
     if CONFIGURATION.search(target):
         return False
+    return bool(DATA.search(target) or DATA_SOURCE.search("/".join(Path(source).parts[-2:])))
+
+
+def _holds_data(path: Path, volume: Volume) -> bool:
+    if CONFIGURATION.search(volume.target):
+        return False
     if not os.access(path, os.R_OK):  # Compose would create it, or a container has taken it over
-        return not Path(target).suffix[1:].isalpha()
-    return path.is_dir() and (bool(DATA.search(target)) or not any(path.iterdir()))
+        return not _looks_like_file(volume.target)
+    return path.is_dir() and (looks_like_data(volume.source, volume.target) or _is_empty(path))
+
+
+def _looks_like_file(target: str) -> bool:
+    return Path(target).suffix[1:].isalpha()
+
+
+def _is_empty(directory: Path) -> bool:
+    return all(entry.name in (".gitkeep", ".gitignore", ".keep") for entry in directory.iterdir())

@@ -19,7 +19,6 @@ WITHOUT_EFFECT = ("labels", "annotations", "logging", "expose", "pull_policy", "
 REASONS = {
     "build": "build the image first, under the name in the system file",
     "network_mode": "each node has its own address, so use service names instead of localhost",
-    "extra_hosts": "only the names of services resolve; add `aliases` to them",
     "tmpfs": "these are ordinary directories, and a restart does not empty them",
     "volumes_from": "each node has its own disk",
     "post_start": "call node.exec in setup() and after_restart()",
@@ -52,6 +51,7 @@ class Translation:
             stop_signal=self._text(definition.stop_signal),
             more_volumes=self.storage.volumes or (),
             mounts=self.storage.mounts,
+            writable_mounts=self.storage.writable_mounts or (),
             files=self.storage.files,
             healthcheck=self._healthcheck(),
         )
@@ -84,7 +84,7 @@ class Translation:
         template = self.definition.image
         if not template and "build" not in project.written["services"][self.name]:
             raise ValueError("it has neither `image` nor `build`")
-        name = deferred_text(project, template or f"{project.name}-{self.name}".lower())
+        name = deferred_text(project, template or self._built_image_name())
         if not name:
             raise ValueError(f"its image {template} is empty; set that variable in your shell or in .env")
         folder = project.relative(project.folder)
@@ -98,6 +98,14 @@ class Translation:
         if folder == "." or name.startswith(("/", "~")):
             return name
         return deferred_text(project, f"{escaped(folder)}/{template.removeprefix('./')}")
+
+    def _built_image_name(self) -> str:
+        """Services that build the same image all use the first one's, so that they can form a role."""
+        project = self._project
+        written = project.written["services"]
+        unnamed = [name for name, service in project.services.items() if not service.image]
+        first = next(name for name in unnamed if written[name].get("build") == written[self.name]["build"])
+        return f"{project.name}-{first}".lower()
 
     def _environment(self) -> dict[str, str]:
         listed = {name: self._text(value) for name, value in self.definition.environment.items()}

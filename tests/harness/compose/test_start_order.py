@@ -92,3 +92,40 @@ def test_job_with_a_restart_policy_is_retried(run, backend):
     job = "{image: shell.tar, restart: on-failure, command: 'sh -c \"cat /mark || { : >/mark; exit 1; }\"'}"
     done = run(backend, f"services: {{a: {{image: shell.tar, command: sleep 999}}, init: {job}}}")
     assert len(list((done.directory / "logs").glob("job-init.*"))) == 2
+
+
+EXCHANGE = """
+services:
+  setup: {image: shell.tar, command: sh -c "echo signed >/out/key", volumes: ["certs:/out"]}
+  store:
+    image: shell.tar
+    user: kv
+    command: >
+      sh -ec "echo starts: $$(cat /data/certs/key /store.conf /conf/old); echo again >>/store.conf;
+      echo new >/conf/new; mv /conf/new /conf/old; sleep 0.7; echo up >/data/certs/state; exec sleep 999"
+    volumes: ["certs:/data/certs", "./store.conf:/store.conf", "./conf:/conf"]
+    depends_on: {setup: {condition: service_completed_successfully}}
+  init:
+    image: shell.tar
+    command: cat /certs/state
+    volumes: ["certs:/certs"]
+    depends_on: {store: {condition: service_healthy}}
+"""
+
+
+@pytest.mark.parametrize("backend", [VIRTUAL, BOXES])
+def test_shared_volume_writable_mounts_and_image_healthcheck(run, backend, tmp_path):
+    write_image(tmp_path, Healthcheck={"Test": ["CMD-SHELL", "cat /data/certs/state"]})
+    files = {"store.conf": "first\n", "conf/old": "old\n"}
+    write(tmp_path, files)
+    logs = run(backend, EXCHANGE).directory / "logs"
+    assert "starts: signed first old" in (logs / "n1.1.log").read_text()
+    assert "starts: signed first again new" in (logs / "n1.2.log").read_text()
+    assert "up" in (logs / "job-init.1.log").read_text()
+    assert {name: (tmp_path / name).read_text() for name in files} == files
+
+
+@pytest.mark.parametrize("backend", [VIRTUAL])
+def test_waiting_for_a_missing_healthcheck_is_refused(run, backend):
+    with pytest.raises(UserError, match=r"init waits until store is healthy.*no HEALTHCHECK"):
+        run(backend, EXCHANGE)

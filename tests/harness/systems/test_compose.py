@@ -221,4 +221,46 @@ def test_options_correct_the_guesses_and_choose_profiles(tmp_path):
 def test_init_scripts_are_mounted_and_their_directory_is_not_taken_for_the_image(tmp_path):
     write(tmp_path, {"postgres/1.sql": ""})
     system, _ = init(tmp_path, "services: {a: {image: postgres, volumes: ['./postgres:/docker-entrypoint-initdb.d']}}")
-    assert system.image["a"] == Image("postgres:latest", mounts={"/docker-entrypoint-initdb.d": "postgres"})
+    scripts = "/docker-entrypoint-initdb.d"
+    assert system.image["a"] == Image("postgres:latest", mounts={scripts: "postgres"}, writable_mounts=[scripts])
+
+
+@pytest.mark.parametrize(
+    ("volume", "other", "is_shared"),
+    [
+        ("certs:/db/certs", "peer", True),
+        ("./certs:/certs", "setup", True),
+        ("out:/out", "setup", True),
+        ("./certs:/certs", "peer", False),
+        ("files:/var/lib/kv", "setup", False),
+        ("./data:/kv", "setup", False),
+        ("files:/kv", "peer", False),
+    ],
+)
+def test_volumes_are_shared_unless_they_may_hold_data(tmp_path, volume, other, is_shared):
+    services = {name: {"image": name, "volumes": [volume]} for name in ("kv", other)}
+    system, facts = init(tmp_path, json.dumps({"services": services}))
+    assert bool(system.image["kv"].shared) == is_shared
+    assert system.image["kv"].shared == system.image[other].shared
+    assert facts["not_translated"]
+
+
+def test_roles_follow_builds_and_subcommands(tmp_path):
+    write(tmp_path, {"other/more.yaml": "services: {kv3: {build: .}}"})
+    services = {"kv1": {"build": "."}, "kv2": {"build": {"context": "./"}}}
+    services |= {name: {"image": "fs", "command": f"fs {name}"} for name in ("index", "blocks")}
+    system, _ = init(tmp_path, json.dumps({"include": ["other/more.yaml"], "services": services}))
+    assert system.roles == {"kv": 2, "kv3": 1, "index": 1, "blocks": 1}
+
+
+@pytest.mark.parametrize("hosts", [["db:10.1.1.2", "far=10.9.9.9"], {"db": "10.1.1.2", "far": "10.9.9.9"}])
+def test_addresses_belong_to_a_service_or_are_noted(tmp_path, hosts):
+    services = {
+        "a": {"image": "a", "command": "--advertise 10.1.1.2", "networks": {"default": {"ipv4_address": "10.1.1.2"}}},
+        "b": {"image": "b", "command": "--advertise 10.9.9.9", "extra_hosts": hosts},
+    }
+    system, facts = init(tmp_path, json.dumps({"services": services}))
+    assert system.services[0].aliases == ["db"]
+    unknown_host, advertised = facts["not_translated"]
+    assert unknown_host.startswith("b: extra_hosts: far")
+    assert advertised.startswith("b: it advertises")
