@@ -79,7 +79,10 @@ class LivePlan(ChainedScheduler):
         for index in indexes:
             fault = faults[index]
             if index in waiting:
-                faults[index] = replace(fault, within_ns=time_ns - (fault.from_ns or 0))
+                within_ns = time_ns - (fault.from_ns or 0)
+                if 0 < fault.within_ns <= within_ns:
+                    continue  # it expires earlier in this run, so it must do so in a replay too
+                faults[index] = replace(fault, within_ns=within_ns)
                 heapq.heappush(self._windows, (time_ns, EXPIRE, index))
             elif index in open_ended:
                 faults[index] = replace(fault, duration_ns=time_ns - self._active[index].begun_ns)
