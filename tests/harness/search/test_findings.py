@@ -1,6 +1,7 @@
 """From a campaign's failures to findings, shrunk plans and retests."""
 
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -133,7 +134,8 @@ def test_race_that_no_fault_caused_is_provoked_with_a_stall():
 
 
 def test_shrinking_adds_no_fault_that_the_system_excludes(monkeypatch):
-    monkeypatch.setattr("harness.systems.raft_kv.RaftKv.excluded_faults", ("stall",))
+    system = SimpleNamespace(excluded_faults=("stall",))
+    monkeypatch.setattr("harness.search.shrinking.rewrites.system_of", lambda _: system)
     plan = Shrinker(RaceModel.lucky, 400, runner=RaceModel()).shrink().plan
     assert plan.faults == RaceModel.lucky.faults
 
