@@ -53,6 +53,8 @@ def outcome(tmp_path, records, **options):
         ("auto", [A, B, DELETE, ("watch", 0, ALL[:2]), ("watch", 2, []), ("watch", 2, ALL[2:])], "PASS"),
         ("auto", [A, B, DELETE, ("watch", 0, {"compacted": 2}), ("watch", 2, ALL[2:])], "PASS"),
         ("auto", [A, B, ("watch", 0, {"compacted": 2})], "INCONCLUSIVE"),
+        ("auto", [A, ("watch", 0, {"compacted": 2}), B, DELETE, ("watch", 2, ALL[2:])], "PASS"),
+        ("auto", [A, ("watch", 0, {"compacted": 9}), B], "event-missed"),
         ("auto", [A, B, DELETE, ("watch", 0, ALL[1:])], "event-missed"),
         ("coalesced-watch", [A, B, DELETE, ("watch", 0, ALL[2:])], "PASS"),
         ("coalesced-watch", [A, B, DELETE, ("watch", 0, ALL[:2])], "watcher-behind"),

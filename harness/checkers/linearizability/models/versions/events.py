@@ -4,11 +4,12 @@ Rules
 -----
 * linearizability/event-repeated, linearizability/event-order: each event has a higher version than the one before it,
   and than the version after which the watch began.
-* linearizability/event-missed: a watch skips no change, unless the store coalesces events.
+* linearizability/event-missed: a watch skips no change, unless the store coalesces events. Nor does a store
+  report a change as compacted before it is requested.
 * linearizability/watcher-behind: in the end, every watcher reaches the last change.
 """
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
 
 from harness.checkers.linearizability.models.versions.changes import Change, describe, violation
@@ -41,6 +42,22 @@ def check_gaps(watches: Iterable[Access], changes: dict[int, Change]) -> set[int
             followed.add(position or None)
             position = event.version
     return followed
+
+
+def check_compactions(watches: Iterable[Access], changes: dict[int, Change]) -> None:
+    """A watcher resumes after the compacted version, so a later change below it would never be delivered.
+
+    A change at exactly that version is tolerated, because many stores name the first version that they keep.
+    """
+    versions = sorted(changes)
+    for watch in watches:
+        below = 0 if watch.compacted is None else bisect_left(versions, watch.compacted)
+        if not below:
+            continue
+        skipped = changes[versions[below - 1]]
+        if skipped.version > watch.version and skipped.request.call > watch.op.ret:
+            why = f"a watcher was told that version {watch.compacted} is compacted, before {skipped} was requested"
+            raise violation("event-missed", why, watch.op, skipped.witness)
 
 
 def check_final_watches(watches: Iterable[Access], changes: dict[int, Change]) -> None:

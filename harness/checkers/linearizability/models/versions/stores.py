@@ -87,6 +87,7 @@ class VersionedWatch(Versions):
         for watch in watches:
             events.check_order(watch)
         followed = set() if self.coalesces else events.check_gaps(watches, changes)
+        events.check_compactions(watches, changes)
         events.check_final_watches(watches, changes)
         if not is_run:
             events.check_last_watches(accesses, changes)
