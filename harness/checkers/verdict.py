@@ -138,8 +138,8 @@ def sentence(
     worst_checks = [check for check in checks if check.verdict is verdict and not check.not_tested]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
-        begun = sum(fault.begin_ns is not None for fault in faults)
-        conditions = {0: "no fault", 1: "one fault"}.get(begun, f"{begun} faults") + failovers.mention(checks)
+        effective = sum(fault.landed for fault in faults)
+        conditions = {0: "no fault", 1: "one fault"}.get(effective, f"{effective} faults") + failovers.mention(checks)
         return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded under {conditions}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."

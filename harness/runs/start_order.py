@@ -93,7 +93,7 @@ class StartOrder:
         command = containers(self._run.plan, self._system, Cluster((node,)))[node.name].healthcheck
         if not command:
             raise UserError(
-                f"{self._set_up.name}: {waiting[0]} waits until {node.service} is healthy, but that service's image has "
+                f"{self._set_up.name}: {waiting[0]} waits until {node.service} is healthy, but its image has "
                 "no HEALTHCHECK; give it a `healthcheck`"
             )
         return command

@@ -39,6 +39,6 @@ class Image(msgspec.Struct, frozen=True):
     healthcheck: str | Sequence[str] | None = None
     """A command that must succeed on the node before the load begins. A string runs in ``/bin/sh``."""
     writable_mounts: Sequence[str] = ()
-    """The paths in ``mounts`` that the node may change. Only it sees the changes, and disk faults do not affect them."""
+    """Paths in ``mounts`` that the node may change. Only it sees the changes, and disk faults do not affect them."""
     shared: dict[str, str] = {}
     """Path in the image -> the name of a directory that nodes and jobs share. Disk faults do not affect it."""

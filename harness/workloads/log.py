@@ -71,10 +71,11 @@ class Logs(Workload):
         if not behind:
             return None
         topic = behind[0]
+        position = positions[topic]
         return Backlog(
-            Request("poll", topic, (positions[topic],)),
+            Request("poll", topic, (position,)),
             size=sum(ends[one] + 1 - positions[one] for one in behind),
-            description=f"still polls {topic} at offset {positions[topic]}, although the log reaches offset {ends[topic]}",
+            description=f"still polls {topic} at offset {position}, although the log reaches offset {ends[topic]}",
         )
 
     def next_page(self, request: Request, received: Any) -> Request | None:

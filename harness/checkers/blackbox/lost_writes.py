@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
-from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers
+from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers, lost_versions
 from harness.checkers.blackbox.facts import final_fault, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
 from harness.checkers.coverage import derive_verdict
@@ -27,7 +27,6 @@ from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.workloads.version_replies import CAS, DELETE, READ, WRITE
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
@@ -54,6 +53,10 @@ def check(case: Case) -> CheckResult | None:
         find_lost = lost_transactions.find_lost if "txn" in functions else lost_transfers.find_lost
         violations, coverage = find_lost(case.calls, final_ops)
         return _result(case, violations, "the final reads show no lost transaction", coverage, len(final_ops))
+    if functions & lost_versions.CHANGES:
+        violations, coverage = lost_versions.find_lost(case.calls, final_ops)
+        reads = sum(call.f in READS for call in final_ops)
+        return _result(case, violations, "the final reads show no lost write or delete", coverage, reads)
     if not any(written_value(call) is not None for call in case.calls):
         return _left_to_model(case, final_ops)
     return _check_values(case, final_ops, since_ns)
@@ -82,13 +85,7 @@ def _left_to_model(case: Case, final_ops: list[Call]) -> CheckResult:
     """For a workload whose writes only its model can compare with the final reads."""
     reads = sum(call.f in READS for call in final_ops)
     why = BY_MODEL if reads else "the workload writes nothing that can be read back"
-    versioned = [call for call in case.calls if call.f in (WRITE, CAS, DELETE) and call.type == "ok" and call.result]
-    if not versioned:
-        return _result(case, [], why, Coverage(0, 0, UNIT, why=why), reads)
-    read_keys = {call.key for call in final_ops if call.f == READ}
-    covered = sum(call.key in read_keys for call in versioned)
-    why = "no final read was answered for their keys" if covered < len(versioned) else ""
-    return _result(case, [], BY_MODEL, Coverage(covered, len(versioned), UNIT, why=why), reads)
+    return _result(case, [], why, Coverage(0, 0, UNIT, why=why), reads)
 
 
 def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResult:

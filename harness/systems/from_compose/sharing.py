@@ -1,7 +1,7 @@
 """Decides what becomes of a volume that several services name.
 
-Services exchange certificates and configuration through some, so those stay shared. Others hold data, and each node gets
-its own, because disk faults affect only a node's own disk.
+Services exchange certificates and configuration through some, so those stay shared. Others hold data, and each node
+gets its own, because disk faults affect only a node's own disk.
 """
 
 import re
