@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import gc
 import importlib
 import os
 import signal
@@ -24,6 +25,8 @@ EXIT_OUTPUT_CLOSED = 141
 """The shell's code for SIGPIPE: the reader of the output, such as ``head``, has closed the pipe."""
 USER_DISK_ERRORS = {errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENAMETOOLONG}
 """Disk errors that only the user can fix: full, read-only, no permission."""
+COLLECT_AFTER = 20_000
+"""Allocations between two garbage collections. Python's default makes it scan the imported modules again and again."""
 
 GROUPS = {
     "Test your system": {
@@ -117,6 +120,8 @@ def torture() -> None:
 def main(args: list[str] | None = None) -> None:
     """Run the command line; a user error never shows a traceback. With ``--json``, errors are printed as JSON too."""
     install_ascii_fallback()
+    if args is None:  # otherwise the process belongs to the caller
+        gc.set_threshold(COLLECT_AFTER)
     arguments = sys.argv[1:] if args is None else args
     try:
         with _sigterm_as_interrupt():

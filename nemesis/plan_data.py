@@ -351,9 +351,10 @@ def changes_members(plan: Plan) -> bool:
 def fault_key(plan: Plan, index: int) -> str:
     """The key of a fault's random stream. It stays the same when other faults are removed from the plan, or when the
     fault's own target, duration or parameters are simplified."""
-    keys = [_key(fault) for fault in plan.faults[: index + 1]]
-    duplicates = keys[:-1].count(keys[-1])
-    return f"{keys[-1]}#{duplicates}" if duplicates else keys[-1]
+    fault = plan.faults[index]
+    key = _key(fault)
+    duplicates = sum(_key(other) == key for other in plan.faults[:index] if other.kind == fault.kind)
+    return f"{key}#{duplicates}" if duplicates else key
 
 
 def _key(fault: Fault) -> str:

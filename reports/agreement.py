@@ -1,20 +1,24 @@
 """The agreement view: each node's value per slot (or per key matched in its log), where nodes differ,
 and who led when."""
 
+from __future__ import annotations
+
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
-import pandas as pd
 
 from harness.checkers.blackbox.log_agreement import claims
 from harness.record.rows import Ballot
 from reports.model import RunModel, takes_down
 from reports.wording import ballot_name, joined, value_text
+
+if TYPE_CHECKING:
+    import pandas as pd
 
 WIDTH = 900
 GUTTER = 84
@@ -99,6 +103,8 @@ def slots(model: RunModel) -> Slots | None:
 
 def log_grids(model: RunModel) -> list[Slots]:
     """A grid like that of ``slots`` for each ``agreement`` log pattern of the system file that matched a line."""
+    import pandas as pd
+
     grids = []
     for name, pattern in model.declared.agreement.items():
         found = claims(model.logs, pattern)

@@ -7,17 +7,18 @@ Rules
 * Nothing is checked here. The verdict comes from ``results.json``; without that file there is none.
 """
 
+from __future__ import annotations
+
 import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 import numpy as np
 import numpy.typing as npt
-import pandas as pd
 
 from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
 from harness.record.log_lines import LogLine, Logs
@@ -38,6 +39,9 @@ from nemesis.faults import KINDS
 from reports.palette import DEVICE_COLOURS
 from reports.statistics import Floats, windowed_counts
 from reports.wording import joined, shown
+
+if TYPE_CHECKING:
+    import pandas as pd  # slow to import, and the report of a campaign does not need it
 
 OUTCOMES = ("ok", "fail", "info")
 OUTCOME_WORDS = {"ok": "succeeded", "fail": "failed", "info": "unknown"}
@@ -318,6 +322,8 @@ def _first_time(history: list[Operation], faults: list[FaultEvent], events: list
 
 
 def _operations_table(history: list[Operation], started: int, duration: int, warnings: list[str]) -> pd.DataFrame:
+    import pandas as pd
+
     begun: dict[tuple[int, int], Operation] = {}
     ended: dict[tuple[int, int], Operation] = {}
     for row in history:
@@ -416,6 +422,8 @@ def _time_to_next(times: Any, since: int | None) -> int | None:
 
 
 def _learned_table(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:
+    import pandas as pd
+
     ids: dict[bytes, int] = {}
     values: list[tuple[Command, ...]] = []
     encode = msgspec.msgpack.Encoder().encode

@@ -23,7 +23,7 @@ from urllib.parse import quote
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
-from harness.files import write_atomically
+from harness.files import cache_directory, write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
@@ -37,6 +37,7 @@ from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.spacetime import Diagram, diagram, run_time
 from reports.statistics import censored_quantile
 from reports.tables import PAGE_STYLE, coverage, environment_rows, fault_rows, file_rows
+from reports.template_cache import TemplateCache
 from reports.timeline import sample, timeline_data
 from reports.wire import wire_diagram
 
@@ -156,6 +157,7 @@ def asset(name: str) -> str:
 def _environment() -> Environment:
     made = Environment(
         loader=FileSystemLoader(HERE / "templates"),
+        bytecode_cache=TemplateCache(cache_directory("templates"), settings=Path(__file__).read_text(encoding="utf-8")),
         autoescape=True,
         undefined=StrictUndefined,
         trim_blocks=True,

@@ -20,7 +20,10 @@ from harness.errors import HarnessFault
 from harness.ipc.children import Children, die_with_parent, print_to
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real import messages
+from harness.paxos.backends.real.agent_process import client_log, log_path, run_agent
 from harness.paxos.backends.real.messages import Exited, Failed, Notice, Setup, Spawn, Started
+from harness.paxos.backends.real.switchboard import Switchboard
+from harness.paxos.clients.process import run_client
 from nemesis.plan import decode_plan
 
 DEATH_S = 30.0
@@ -90,16 +93,10 @@ class _Server:
         directory = Path(self.setup.directory)
         if request.role == "switchboard":
             print_to(directory / "logs" / "switchboard.log")
-            from harness.paxos.backends.real.switchboard import Switchboard
-
             Switchboard(queue, self.attach_far, plan.seed).run()
             return 0
-        from harness.paxos.backends.real.agent_process import client_log, log_path, run_agent
-
         if request.role == "client":
             print_to(client_log(directory, request.address))
-            from harness.paxos.clients.process import run_client
-
             return run_client(plan, directory, queue, request.address, self.setup.client_processes)
         print_to(log_path(plan, directory, request.address, request.incarnation))
         data = Path(self.setup.data_directory)
