@@ -78,7 +78,8 @@ def gate(
         elif deepest is not None and rows[name].schedules_mean > deepest:
             deep.append(name)
         else:
-            tasks.append(Task(name, "portfolio", GATE_BASE, math.ceil(factor * _expected(rows[name]))))
+            budget = math.ceil(factor * _expected(rows[name]))
+            tasks.append(Task(name, "portfolio", GATE_BASE, budget, with_client_view=False))
     result = run_tasks(tasks, jobs=jobs, state=state, progress=progress)
     failures = [
         f"survived {factor} times as many runs as it usually takes to detect it: {label}" for label in result.survivors

@@ -11,7 +11,7 @@
 
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 import msgspec
@@ -24,7 +24,7 @@ from harness.record.results import Violation
 from harness.search.pool import WorkerDied, call_in_new_worker
 from harness.search.tasks import LITTLE_MEMORY, code_hash
 from harness.search.time_limit import Hang, time_limit
-from nemesis.plan import Plan
+from nemesis.plan import Plan, decode_plan, encode_plan
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from paxos_impl.mutants.registry import DEPLOYMENTS, Mutant, MutantError, find, hash_of, plant
@@ -83,6 +83,8 @@ class Task(msgspec.Struct, frozen=True):
     budget: int
     skip: int = 0
     """Seeds to skip, because they have already run."""
+    with_client_view: bool = True
+    """Whether to find out if clients would notice the bug, which takes one more run."""
 
 
 def plan_for(strategy: str, seed: int, mutants: Sequence[Mutant]) -> Plan:
@@ -120,17 +122,24 @@ def run_trial(task: Task) -> Trial:
             trial = replace(trial, schedules=trial.schedules + 1, events=trial.events + steps)
             if found is None:
                 continue
-            if mutants and (without_bug := first_violation(plan, CORRECT)[0]):
+            if mutants and (without_bug := violation_without_bug(encode_plan(plan))):
                 trial = replace(trial, clean_violations=(*trial.clean_violations, (seed, without_bug.rule)))
                 continue
             trial = replace(trial, calls=counter.result())
             if mutants and (difference := _second_run(plan, parts, found, steps)):
                 return replace(trial, unsteady=difference)
             # Skip ``client_view`` for a run that hangs or raises: its rerun would do the same.
-            if mutants and not found.rule.startswith("harness/"):
+            if mutants and task.with_client_view and not found.rule.startswith("harness/"):
                 trial = replace(trial, client_rule=client_view(plan, parts))
             return replace(trial, killed=True, rule=found.rule, sentence=found.sentence, seed=seed, drawn=plan.strategy)
         return replace(trial, calls=counter.result())
+
+
+@lru_cache(maxsize=1024)
+def violation_without_bug(encoded_plan: bytes) -> Violation | None:
+    """Cached, because the trials of all bugs use the same seeds, and one plan kills many bugs."""
+    found, _ = first_violation(decode_plan(encoded_plan), CORRECT)
+    return found
 
 
 def _second_run(plan: Plan, parts: Parts, found: Violation, steps: int) -> str:

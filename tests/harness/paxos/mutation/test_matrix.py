@@ -15,7 +15,15 @@ from harness.paxos.mutation import matrix
 from harness.paxos.mutation.matrix import Round, round_levels, run_matrix, run_tasks
 from harness.paxos.mutation.state import bare, read_trials
 from harness.paxos.mutation.summary import summarise
-from harness.paxos.mutation.trial import Task, Trial, plan_of, run_trial, run_trial_apart, short_code
+from harness.paxos.mutation.trial import (
+    Task,
+    Trial,
+    plan_of,
+    run_trial,
+    run_trial_apart,
+    short_code,
+    violation_without_bug,
+)
 from harness.record.results import Violation
 from harness.record.state_file import append
 from harness.search.pool import local_executor
@@ -24,6 +32,13 @@ from paxos_impl.parts import CORRECT
 from tests.harness.trials import row, trial
 
 EASY = ["A02", "P28", "P04", "L04"]
+
+
+@pytest.fixture(autouse=True)
+def _forget_faked_runs():
+    violation_without_bug.cache_clear()
+    yield
+    violation_without_bug.cache_clear()
 
 
 @pytest.mark.parametrize("name", EASY)
@@ -76,7 +91,8 @@ def test_a_damaged_state_file_is_refused(tmp_path: Path) -> None:
         read_trials(state)
 
 
-def test_incomplete_last_line_is_removed_before_appending(tmp_path: Path) -> None:
+def test_incomplete_last_line_is_removed_before_appending(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(matrix, "run_trial", lambda task: trial(task.mutant, task.base))
     state = tmp_path / "state.jsonl"
     for bases in (1, 2):
         with state.open("ab") as file:
