@@ -2,8 +2,8 @@
 
 BIN := .venv/bin
 JOBS ?= $(shell n=$$(nproc 2>/dev/null || echo 2); echo $$((n < 8 ? n : 8)))
-# One more worker than cores, because some tests mostly wait for other processes.
-WORKERS = $(shell echo $$(($(JOBS) + 1)))
+# More workers than cores, because many tests mostly wait for other processes.
+WORKERS = $(shell echo $$(($(JOBS) + 2)))
 UV_COMPILE = $(BIN)/pip install --quiet uv && $(BIN)/uv pip compile pyproject.toml --quiet --all-extras --no-annotate \
 	--no-emit-index-url
 UV_EVERY_PYTHON := --universal --python-version 3.11 --upgrade
@@ -33,7 +33,7 @@ torture: set-up ## test the built-in Paxos on real processes and in the simulato
 	[ $$run = 130 ] || $(BIN)/torture simulate --for 20s --lockstep 5; simulated=$$?; echo; \
 	$(BIN)/python -m harness.commands.make_summary $$run $$simulated
 
-test: set-up ## run the tests (about eight minutes on two cores)
+test: set-up ## run the tests (limit: five minutes on two cores)
 	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)"
 
 test-slow: set-up ## run the slow tests (thousands of simulated runs)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import gc
+import importlib
 import os
 import shutil
 import signal
 import sys
+from contextlib import suppress
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -25,11 +27,26 @@ os.environ["TORTURE_PICTURES"] = "0"  # they take seconds for each run; tests/re
 os.environ["OPENBLAS_NUM_THREADS"] = "1"  # or each process that imports numpy starts threads that spin
 
 
+def pytest_collection(session):
+    gc.disable()  # nearly everything that collection creates stays alive
+    worker = getattr(session.config, "workerinput", None)
+    if worker and session.config.args == session.config.getini("testpaths"):
+        _import_share(session.config.rootpath, int(worker["workerid"].removeprefix("gw")), worker["workercount"])
+
+
+def _import_share(root, worker, workers):
+    """All workers collect the same files in the same order, so in a fresh clone each would compile every file.
+    If each imports a different share first, it finds the rest in the bytecode cache."""
+    for path in sorted(root.glob("tests/**/test_*.py"))[worker::workers]:
+        with suppress(Exception, pytest.skip.Exception):  # collection reports it
+            importlib.import_module(".".join(path.relative_to(root).with_suffix("").parts))
+
+
 def pytest_collection_finish():
     """Keep the garbage collector from scanning all modules and test items again and again."""
-    gc.collect()
     gc.freeze()
     gc.set_threshold(20_000)
+    gc.enable()
 
 
 @pytest.fixture(scope="module", autouse=True)

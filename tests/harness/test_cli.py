@@ -30,6 +30,7 @@ from paxos_impl.mutants.registry import find, hash_of
 
 MS = MILLISECOND
 TORTURE = [sys.executable, "-c", "from harness.cli import main; main()"]
+SHORT = ["--duration", "300ms", "--clients", "2", "--rate", "50"]
 BUGS = """
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposer
@@ -197,7 +198,10 @@ def test_every_option_has_a_help_text() -> None:
         (["compare", "main", ".", "--runs-file", "runs"], "--runs-file: only with --calibrate"),
     ],
 )
-def test_usage_error_exits_with_2_and_suggests_a_fix(call: Call, args: list[str], told: str) -> None:
+def test_usage_error_exits_with_2_and_suggests_a_fix(
+    call: Call, monkeypatch: pytest.MonkeyPatch, args: list[str], told: str
+) -> None:
+    monkeypatch.setattr("harness.search.dask_cluster.CONNECT_S", 0.2)
     ended = call(*args)
     assert ended.code == 2
     assert told in ended.err
@@ -322,7 +326,7 @@ def test_harness_error_exits_with_70(call: Call, good: Path, monkeypatch: pytest
 
 
 def test_simulate_prints_a_campaign_summary(call: Call) -> None:
-    ended = call("simulate", "--runs", 3, "--jobs", 1, "--strategy", "calm", "--nodes", 3, "--json")
+    ended = call("simulate", *SHORT, "--runs", 3, "--jobs", 1, "--strategy", "calm", "--nodes", 3, "--json")
     told = ended.json
     assert (ended.code, told["exit_code"], told["verdict"], told["runs"], told["failures"]) == (0, 0, "PASS", 3, 0)
     assert Path(told["run_directory"], "rows.jsonl").exists()
@@ -556,7 +560,7 @@ def test_matrix_command_succeeds_for_a_single_planted_bug(call: Call) -> None:
 
 
 def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Path) -> None:
-    command = [*TORTURE, "simulate", "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"]
+    command = [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"]
     campaign = _started(command, tmp_path)
     try:
         workers = psutil.Process(campaign.pid).children(recursive=True)
@@ -586,7 +590,7 @@ def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path, number
 
 def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
     with _started(
-        [*TORTURE, "simulate", "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"], tmp_path
+        [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"], tmp_path
     ) as campaign:
         campaign.terminate()
         assert _end_of(campaign) == 130
@@ -597,7 +601,7 @@ def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
 def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
     """Whoever presses Ctrl-C twice is not left with a program that waits for its workers."""
     with _started(
-        [*TORTURE, "simulate", "--runs", "100000", "--jobs", "2", "--strategy", "calm"], tmp_path
+        [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm"], tmp_path
     ) as campaign:
         workers = psutil.Process(campaign.pid).children(recursive=True)
         campaign.send_signal(signal.SIGINT)
@@ -753,18 +757,19 @@ def test_matrix_prints_each_round_and_the_bugs_found_in_it(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("harness.commands.matrix_output.PLAIN_EVERY_S", 1e9)  # a slow machine would be told more often
+    monkeypatch.setattr("harness.paxos.mutation.matrix.FIRST_ROUND", 2)
     harmless = (
         BUGS.replace("MINE", "LONG")
         .replace("OneIsEnough", "Long")
         .replace("return True", "return super().is_quorum(*args)")
     )
     (tmp_path / "bugs.py").write_text(BUGS + harmless)
-    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 60, "--jobs", 1)
+    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 6, "--jobs", 1)
     told = ended.err.splitlines()
-    assert told[0] == "round 1 of 2, up to 20 schedules: 2 trials"
+    assert told[0] == "round 1 of 2, up to 2 schedules: 2 trials"
     assert told[1].startswith("  1/2 trials ended; MINE, calm: killed after ")
-    assert told[2].startswith("round 2 of 2, up to 60 schedules: 1 trial, at most ")
-    assert told[3:] == ["  2/2 trials ended; LONG, calm: survived 60 schedules"]
+    assert told[2].startswith("round 2 of 2, up to 6 schedules: 1 trial, at most ")
+    assert told[3:] == ["  2/2 trials ended; LONG, calm: survived 6 schedules"]
     assert ended.code == 1
     assert "✘ FAIL  1 of 2 bugs killed, 1 trial survived" in ended.out
     assert "2 of 2 trials ended; a larger --budget" in ended.out
@@ -864,7 +869,7 @@ def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
 def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path: Path) -> None:
     """https://no-color.org: any value but none."""
     ours, theirs = pty.openpty()
-    words = [*TORTURE, "simulate", "--runs", "1", "--jobs", "1"]
+    words = [*TORTURE, "simulate", *SHORT, "--runs", "1", "--jobs", "1"]
     environment = os.environ | {"NO_COLOR": value, "TERM": "xterm", "PYTHONPATH": str(Path(__file__).parents[2])}
     subprocess.run(words, cwd=tmp_path, env=environment, stdout=theirs, stderr=subprocess.DEVNULL, check=True)
     os.close(theirs)

@@ -115,6 +115,8 @@ class Model:
             scheduler.observe(node, "replica", site, 0, self.now)
 
     def _healthy(self, node: int) -> bool:
+        if not (self.cuts or self.down or self.paused):
+            return True
         cut = set().union(*self.cuts.values())
         running = set(range(self.nodes)) - self.down - self.paused
         return node in running and 2 * sum((node, one) not in cut for one in running) > self.nodes

@@ -104,7 +104,7 @@ def test_failure_replays_elsewhere_without_its_secrets(tmp_path, monkeypatch, ca
 
 
 def test_bundle_of_the_built_in_paxos_prefers_the_shrunk_plan(capsys):
-    run = harness.run(backend="simulator", faults="none", duration="200ms", seed=1)
+    run = harness.run(backend="simulator", faults="none", duration="200ms", rate=30, seed=1)
     assert read_plan(Path(harness.bundle(run))) == run.plan
     shrunk = json.loads((run.directory / "plan.json").read_text()) | {"seed": 77}
     (run.directory / "shrunk.json").write_text(json.dumps(shrunk))

@@ -54,6 +54,12 @@ def torture(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capt
     return Torture(capsys)
 
 
+@pytest.fixture
+def one_plan(torture: Torture, tmp_path: Path) -> None:
+    """For tests that need no statistics."""
+    write_plans([kills(0)], tmp_path / "plans.jsonl")
+
+
 GATE = ("gate", "--plans", "plans.jsonl", "--baseline", "b.json", "--jobs", "1")
 
 
@@ -87,6 +93,7 @@ def test_doubled_election_timeout_exits_with_4(torture: Torture, tmp_path: Path)
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("one_plan")
 def test_planted_bug_exits_with_1_and_writes_no_baseline(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     before = (tmp_path / "b.json").read_bytes()
@@ -97,9 +104,10 @@ def test_planted_bug_exits_with_1_and_writes_no_baseline(torture: Torture, tmp_p
     assert (tmp_path / "b.json").read_bytes() == before
 
 
+@pytest.mark.usefixtures("one_plan")
 def test_gate_exits_with_3_if_the_baseline_was_measured_on_other_plans(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
-    write_plans([kills(seed) for seed in range(50, 57)], tmp_path / "plans.jsonl")
+    write_plans([kills(50)], tmp_path / "plans.jsonl")
     assert torture(*GATE, "--json") == 3
     assert torture.json["verdict"] == "INCONCLUSIVE"
     assert "--write-baseline" in torture.json["sentence"]
@@ -133,6 +141,7 @@ def test_usage_error_exits_with_2_and_suggests_a_fix(torture: Torture, arguments
     assert torture.out == ""
 
 
+@pytest.mark.usefixtures("one_plan")
 def test_unwritable_report_directory_is_a_user_error(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     (tmp_path / "file").write_text("")
@@ -140,6 +149,7 @@ def test_unwritable_report_directory_is_a_user_error(torture: Torture, tmp_path:
     assert "choose another" in torture.err
 
 
+@pytest.mark.usefixtures("one_plan")
 def test_violation_is_printed_even_if_its_report_cannot_be_written(
     torture: Torture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -57,7 +57,7 @@ def test_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
 )
 def test_export_of_built_in_paxos_run_can_be_read_back(tmp_path, mix):
     faults = (Fault("kill", "leader", at_ns=400 * MILLISECOND, duration_ns=100 * MILLISECOND),)
-    plan = Plan(duration_ns=800 * MILLISECOND, faults=faults, workload=Workload(mix=mix, keys=2))
+    plan = Plan(duration_ns=800 * MILLISECOND, faults=faults, workload=Workload(mix=mix, keys=2, settle_rate=0.1))
     directory = execute(plan, tmp_path, backend="simulator", report=False).directory
     for suffix in WRITERS:
         path = tmp_path / f"history{suffix}"

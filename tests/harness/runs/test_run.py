@@ -44,7 +44,7 @@ def plan_of(*faults: Fault, seconds: float = 1.5, **fields: Any) -> Plan:
         "duration_ns": int(seconds * SECOND),
         "settle_ns": 20 * SECOND,
         "timing": TIMING,
-        "workload": Workload(clients=6, rate=300.0),
+        "workload": Workload(clients=6, rate=100.0),
         "disk": Disk(kind="memory"),
         "faults": faults,
     }
@@ -380,7 +380,8 @@ def test_killed_harness_leaves_no_running_or_paused_process(tmp_path: Path) -> N
 
 def test_full_store_ends_the_run_with_an_error_and_keeps_the_partial_record(tmp_path: Path) -> None:
     limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (200_000, 200_000))"
-    harness = HarnessProcess(plan_of(seconds=60), tmp_path / "run", before=limit)
+    plan = plan_of(seconds=60, workload=Workload(clients=6, rate=1000.0))
+    harness = HarnessProcess(plan, tmp_path / "run", before=limit)
     interrupted, error, *_ = harness.result()
     assert interrupted == "False"
     assert "disk space" in error

@@ -11,11 +11,11 @@ from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.checking import check_run
-from nemesis.plan import Plan, Plant
+from nemesis.plan import Plan, Plant, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
-SMALL = Frame(nodes=3, duration_ns=400_000_000, settle_ns=1_500_000_000)
+SMALL = Frame(nodes=3, duration_ns=400_000_000, settle_ns=1_500_000_000, workload=Workload(clients=3, rate=60.0))
 
 
 def planted(bug: str) -> Plan:

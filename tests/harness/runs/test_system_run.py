@@ -130,6 +130,7 @@ def test_example_store_survives_a_crash_and_a_power_cut(tmp_path: Path) -> None:
         settle_ns=20 * SECOND,
         cluster=Cluster("system", 3),
         timing=timing,
+        workload=Workload(clients=4, rate=100),
         system=system,
         faults=faults,
     )

@@ -6,6 +6,7 @@ import json
 import os
 import random
 import signal
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -139,11 +140,12 @@ def test_campaign_stores_one_row_per_run_and_a_summary(tmp_path: Path) -> None:
 
 
 def test_campaign_counts_the_runs_that_reach_each_coverage_point(tmp_path: Path) -> None:
-    result = run_campaign(seeds("portfolio", 0, 6), store=tmp_path, jobs=1)
+    frame = Frame(duration_ns=600 * MILLISECOND, workload=Workload(clients=3, rate=60.0))
+    result = run_campaign(seeds("portfolio", 0, 6, frame), store=tmp_path, jobs=1)
     assert list(result.situations) == list(SITUATIONS)
     assert max(result.situations.values()) <= 6
     assert result.situations["value inherited"] > 0
-    calm = run_campaign(seeds("calm", 0, 1), store=tmp_path, jobs=1)
+    calm = run_campaign(seeds("calm", 0, 1, frame), store=tmp_path, jobs=1)
     assert calm.situations == dict.fromkeys(SITUATIONS, 0)
     assert all(not row.situations for row in rows_of(result.directory))
 
@@ -293,8 +295,11 @@ def test_an_interrupted_campaign_without_failures_is_inconclusive(tmp_path: Path
     result = run_campaign(iter(small(seed) for seed in range(100_000)), store=tmp_path, jobs=2, progress=interrupt)
     assert (result.verdict, result.exit_code) == (Verdict.INCONCLUSIVE, 130)
     assert result.runs > 0
-    _gone, alive = psutil.wait_procs(set(psutil.Process().children()) - before, timeout=30)
-    assert not alive
+    # Not psutil.wait_procs: if that reaps a worker, the executor's thread takes it for alive and can spin forever.
+    deadline_s = time.monotonic() + 30
+    while set(psutil.Process().children()) - before:
+        assert time.monotonic() < deadline_s, "workers outlive their campaign"
+        time.sleep(0.02)
 
 
 def test_a_time_limit_ends_an_endless_campaign(tmp_path: Path) -> None:
@@ -320,7 +325,10 @@ def test_planted_bug_from_a_file_is_sent_as_source_text(planted: Callable[[str],
     path = tmp_path / "planted.py"
     task = small(0, msgspec.structs.replace(plant, texts={str(path): PLANTED}))
     for text in (None, "raise RuntimeError"):
-        path.unlink() if text is None else path.write_text(text)
+        if text is None:
+            path.unlink()
+        else:
+            path.write_text(text)
         assert [row.rule for row in run_batch([task])] == ["crash/SystemExit"]
     other = msgspec.structs.replace(plant, texts={str(path): PLANTED.replace("SystemExit(5)", "SystemExit(6)")})
     with pytest.raises(MutantError, match=f"the source of {path}:EXITS is not the one"):

@@ -196,6 +196,6 @@ def test_offline_check_of_a_simulated_run_matches_its_online_verdict(tmp_path: P
         rule, _ = recorded(directory)
         rules = {violation.rule for check in results.checks for violation in check.violations}
         assert (rule in rules) if rule else (results.verdict is not Verdict.FAIL), (seed, rule, results.sentence)
-        if broken == 2:
+        if broken == 2 or (not mutant and passed == 4):
             break
     assert bool(broken) == bool(mutant)

@@ -35,9 +35,9 @@ def commit_some(pragmas: list[str], said: int) -> Callable[[], None]:
 
 
 def prepare(folder: Path) -> None:
-    database = sqlite3.connect(folder / "database")
-    database.executescript("CREATE TABLE one (number, text); CREATE TABLE two (number, text);")
-    database.close()
+    with contextlib.closing(sqlite3.connect(":memory:")) as database:
+        database.executescript("CREATE TABLE one (number, text); CREATE TABLE two (number, text);")
+        (folder / "database").write_bytes(database.serialize())
     for name in ("database", "."):
         file = os.open(folder / name, os.O_RDONLY)
         os.fsync(file)

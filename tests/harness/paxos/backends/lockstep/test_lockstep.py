@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -50,10 +51,11 @@ def of_portfolio(seed: int) -> Plan:
 
 
 @pytest.fixture
-def memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Where logs live while a test runs."""
-    monkeypatch.setattr(memory_directories, "MEMORY", tmp_path)
-    return tmp_path
+def memory(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Where logs live while a test runs. On a real disk, their syncs would take most of the time."""
+    with memory_directories.memory_directory() as directory, tempfile.TemporaryDirectory(dir=directory) as empty:
+        monkeypatch.setattr(memory_directories, "MEMORY", Path(empty))
+        yield Path(empty)
 
 
 @pytest.fixture(autouse=True)
@@ -120,7 +122,7 @@ def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(seed: int) ->
 @pytest.mark.parametrize(
     "seeds",
     [
-        pytest.param(range(4, 44), marks=pytest.mark.slow),
+        *(pytest.param(range(start, start + 10), marks=pytest.mark.slow) for start in range(4, 44, 10)),
         *(pytest.param(range(start, start + 40), marks=pytest.mark.nightly) for start in range(44, 204, 40)),
     ],
     ids=str,

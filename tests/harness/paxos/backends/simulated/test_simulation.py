@@ -19,7 +19,7 @@ BASE = Plan(
     seed=7,
     duration_ns=800 * MILLISECOND,
     settle_ns=1500 * MILLISECOND,
-    workload=Workload(clients=3, rate=100.0, keys=2),
+    workload=Workload(clients=3, rate=100.0, keys=2, settle_rate=0.3),
     limits=Limits(snapshot_every=10, keep_slots=2),
 )
 
