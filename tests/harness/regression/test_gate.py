@@ -34,7 +34,6 @@ from paxos_impl.mutants.registry import find, hash_of
 
 MS = MILLISECOND
 PLAN_COUNT = 8
-STORED_COUNT = 3
 
 
 def kills(seed: int) -> Plan:
@@ -61,10 +60,9 @@ def measured(plans: list[Plan]) -> Measurement:
 
 @pytest.fixture
 def stored(plans: list[Plan], measured: Measurement, tmp_path: Path) -> tuple[Path, Path]:
-    """A file of the first few plans, and their baseline."""
-    write_plans(plans[:STORED_COUNT], tmp_path / "plans.jsonl")
-    figures = measured.figures[:STORED_COUNT]
-    write_baseline(tmp_path / "metrics.json", hash_of_plans(tmp_path / "plans.jsonl"), 2, figures)
+    """A file of plans, and their baseline."""
+    write_plans(plans, tmp_path / "plans.jsonl")
+    write_baseline(tmp_path / "metrics.json", hash_of_plans(tmp_path / "plans.jsonl"), 2, measured.figures)
     return tmp_path / "plans.jsonl", tmp_path / "metrics.json"
 
 
@@ -136,8 +134,8 @@ def test_a_bad_baseline_says_how_to_write_one(tmp_path: Path, text: str | None, 
 
 def test_unchanged_code_gives_identical_measurements(stored: tuple[Path, Path]) -> None:
     result = gate(*stored)
-    assert (result.exit_code, result.schedules) == (0, 2 * STORED_COUNT)
-    assert result.comparisons[0].notes == (f"{STORED_COUNT} of {STORED_COUNT} plans ran exactly as in the base",)
+    assert (result.exit_code, result.schedules) == (0, 2 * PLAN_COUNT)
+    assert result.comparisons[0].notes == (f"{PLAN_COUNT} of {PLAN_COUNT} plans ran exactly as in the base",)
 
 
 def test_parallel_measurement_equals_sequential(plans: list[Plan], measured: Measurement) -> None:
@@ -169,7 +167,7 @@ def test_violation_exits_with_1_and_its_run_is_saved(stored: tuple[Path, Path], 
 
 
 def test_baseline_recorded_for_different_plans_is_inconclusive(stored: tuple[Path, Path], plans: list[Plan]) -> None:
-    write_plans([replace(plan, seed=plan.seed + 100) for plan in plans[:STORED_COUNT]], stored[0])
+    write_plans([replace(plan, seed=plan.seed + 100) for plan in plans], stored[0])
     result = gate(*stored)
     assert result.exit_code == 3
     assert "renew it with --write-baseline" in result.sentence

@@ -175,7 +175,8 @@ def test_workers_with_different_code_are_rejected(
 
 
 @pytest.mark.slow
-def test_unreachable_scheduler_is_a_user_error() -> None:
+def test_unreachable_scheduler_is_a_user_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dask_cluster, "CONNECT_S", 0.2)
     with pytest.raises(UserError, match=r"no Dask scheduler answers at tcp://127.0.0.1:1: .*`dask scheduler`"):
         DaskExecutor("tcp://127.0.0.1:1")
 

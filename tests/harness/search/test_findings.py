@@ -20,7 +20,7 @@ from harness.search.tasks import Task
 from harness.search.triage import ShrinkBudget
 from harness.search.trials import Trials
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Plan, Workload, load_plan
 from nemesis.reproducer import Reproducer
 from reports.campaign import write_campaign_page
 from tests.harness.search.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of
@@ -177,7 +177,11 @@ def test_chance_of_a_lucky_pass_is_the_average_over_plausible_failure_rates():
 
 
 def test_paxos_bug_is_shrunk_known_and_retested(tmp_path, torture):
-    plan = Plan(duration_ns=500 * MILLISECOND, faults=(Fault("kill", "all", at_ns=400 * MILLISECOND),))
+    plan = Plan(
+        duration_ns=500 * MILLISECOND,
+        workload=Workload(rate=60.0),
+        faults=(Fault("kill", "all", at_ns=400 * MILLISECOND),),
+    )
     shrunk = harness.shrink(plan, mutant="A02", out=tmp_path / "plans")
     assert shrunk.variations_failed > 0
     harness.add_known(tmp_path / "known.toml", shrunk.plan_file)

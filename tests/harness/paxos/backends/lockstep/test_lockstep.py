@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -53,9 +52,9 @@ def of_portfolio(seed: int) -> Plan:
 @pytest.fixture
 def memory(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Where logs live while a test runs. On a real disk, their syncs would take most of the time."""
-    with memory_directories.memory_directory() as directory, tempfile.TemporaryDirectory(dir=directory) as empty:
-        monkeypatch.setattr(memory_directories, "MEMORY", Path(empty))
-        yield Path(empty)
+    with memory_directories.memory_directory() as directory:
+        monkeypatch.setattr(memory_directories, "MEMORY", directory)
+        yield directory
 
 
 @pytest.fixture(autouse=True)
