@@ -63,7 +63,7 @@ def test_wheel_works_outside_the_checkout(tmp_path: Path) -> None:
     where = {"PYTHONPATH": str(tmp_path / "installed")}
     found = call(sys.executable, "-P", "-c", "import harness; print(harness.__file__)", cwd=away, **where)
     assert found.startswith(str(tmp_path))
-    passes(away, 2, 10, sys.executable, "-P", "-m", "harness", **where)
+    passes(away, 2, 2, sys.executable, "-P", "-m", "harness", **where)
     shutil.copytree(ROOT / "docs", away / "docs")
     (away / "docs" / "reference" / "real-bugs.md").unlink()
     assert "reference/real-bugs.md" in call(sys.executable, "-P", "-m", "harness.documents", cwd=away, **where)

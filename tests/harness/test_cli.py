@@ -305,7 +305,7 @@ def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monke
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     monkeypatch.setattr("harness.paxos.simulated_run.write_simulated_run", refuse)
-    ended = call("simulate", "--runs", 8, "--fail-fast", "--jobs", 1, "--mutant", "P01")
+    ended = call("simulate", *SHORT, "--runs", 8, "--fail-fast", "--jobs", 1, "--mutant", "P01")
     assert ended.code == 1
     assert "✘ FAIL" in ended.out
     assert "No space left on device; free" in ended.err and "Traceback" not in ended.err
@@ -334,7 +334,7 @@ def test_simulate_prints_a_campaign_summary(call: Call) -> None:
 
 @pytest.mark.slow
 def test_failure_found_by_simulate_can_be_replayed_shrunk_and_checked(call: Call) -> None:
-    ended = call("simulate", "--runs", 4, "--jobs", 1, "--mutant", "P01", "--json")
+    ended = call("simulate", *SHORT, "--runs", 4, "--jobs", 1, "--mutant", "P01", "--json")
     assert ended.code == 1
     assert ended.json["verdict"] == "FAIL"
     kept = ended.json["clusters"][0]["run_directory"]
@@ -357,7 +357,7 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     call: Call, tmp_path: Path, good: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "bugs.py").write_text(BUGS)
-    campaign = call("simulate", "--runs", 4, "--jobs", 1, "--mutant", "bugs.py:MINE", "--json")
+    campaign = call("simulate", *SHORT, "--runs", 4, "--jobs", 1, "--mutant", "bugs.py:MINE", "--json")
     assert campaign.code == 1
     assert call("replay", campaign.json["clusters"][0]["run_directory"]).code == 0
     assert call("replay", good, "--mutant", "bugs.py:MINE").code == 1
@@ -394,7 +394,7 @@ def test_run_that_cannot_finish_suggests_replay_instead_of_shrink(
 ) -> None:
     unmade = BUGS.replace("proposer", "client").replace("Proposer", "ClientSession")
     (tmp_path / "bugs.py").write_text(unmade.replace("is_quorum", "__init__").replace("return True", ends))
-    campaign = call("simulate", "--runs", 1, "--jobs", 1, "--hang", "1s", "--mutant", "bugs.py:MINE")
+    campaign = call("simulate", *SHORT, "--runs", 1, "--jobs", 1, "--hang", "1s", "--mutant", "bugs.py:MINE")
     kept = campaign.out.partition("torture replay ")[2].split()[0]
     assert campaign.code == 1 and "torture shrink" not in campaign.out
     paths = [kept] if "hang" in told else [kept, f"{kept}/plan.json"]

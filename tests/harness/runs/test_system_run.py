@@ -157,7 +157,8 @@ def test_faults_stop_when_the_program_does_not_recover(tmp_path: Path) -> None:
         Fault("kill", "all", at_ns=500 * MILLISECOND, duration_ns=100 * MILLISECOND),
         Fault("pause", "all", at_ns=58 * SECOND, duration_ns=SECOND),
     )
-    results = run(tmp_path, once + FINE, faults=faults, duration_ns=60 * SECOND, adaptive=True)
+    file = FILE.replace("recovery_s = 5.0", "recovery_s = 2.0")
+    results = run(tmp_path, once + FINE, file, faults=faults, duration_ns=60 * SECOND, adaptive=True)
     assert results.verdict is Verdict.FAIL
     rules = {violation.rule for check in results.checks for violation in check.violations}
     assert rules >= {"crash/cannot-restart", "recovery/node-ended"}

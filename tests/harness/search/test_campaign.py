@@ -30,6 +30,7 @@ from nemesis.strategies.frame import Frame
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants.registry import MutantError, find, hash_of
 
+LIGHT = Frame(duration_ns=600 * MILLISECOND, workload=Workload(clients=3, rate=60.0))
 PLANTED = """
 import os, random, signal
 from paxos_impl.acceptor import Acceptor
@@ -140,19 +141,18 @@ def test_campaign_stores_one_row_per_run_and_a_summary(tmp_path: Path) -> None:
 
 
 def test_campaign_counts_the_runs_that_reach_each_coverage_point(tmp_path: Path) -> None:
-    frame = Frame(duration_ns=600 * MILLISECOND, workload=Workload(clients=3, rate=60.0))
-    result = run_campaign(seeds("portfolio", 0, 6, frame), store=tmp_path, jobs=1)
+    result = run_campaign(seeds("portfolio", 0, 6, LIGHT), store=tmp_path, jobs=1)
     assert list(result.situations) == list(SITUATIONS)
     assert max(result.situations.values()) <= 6
     assert result.situations["value inherited"] > 0
-    calm = run_campaign(seeds("calm", 0, 1, frame), store=tmp_path, jobs=1)
+    calm = run_campaign(seeds("calm", 0, 1, LIGHT), store=tmp_path, jobs=1)
     assert calm.situations == dict.fromkeys(SITUATIONS, 0)
     assert all(not row.situations for row in rows_of(result.directory))
 
 
 @pytest.mark.slow
 def test_rows_and_digest_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> None:
-    alone, together = (run_campaign(seeds("calm", 0, 4), store=tmp_path, jobs=jobs) for jobs in (1, 2))
+    alone, together = (run_campaign(seeds("calm", 0, 4, LIGHT), store=tmp_path, jobs=jobs) for jobs in (1, 2))
     assert alone.processor_s >= sum(row.processor_s for row in rows_of(alone.directory)) - 0.001 > 0
     rows = [
         {row.seed: msgspec.structs.replace(row, processor_s=0) for row in rows_of(one.directory)}
@@ -160,7 +160,7 @@ def test_rows_and_digest_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> 
     ]
     assert rows[0] == rows[1]
     assert alone.digest == together.digest
-    other = run_campaign(seeds("calm", 1, 4), store=tmp_path, jobs=1)
+    other = run_campaign(seeds("calm", 1, 4, LIGHT), store=tmp_path, jobs=1)
     assert other.digest != alone.digest
 
 

@@ -6,19 +6,24 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import msgspec
 import psutil
 import pytest
 
 from harness.backends import memory as memory_directories
+from harness.backends.python_command import ROOT
 from harness.errors import HarnessFault
 from harness.paxos.backends.lockstep.simulation import LockstepProcess, LockstepSimulation, run_in_lockstep
-from harness.paxos.backends.simulated.simulation import simulate
+from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
+from harness.search import own_process
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Workload, encode_plan
 from nemesis.strategies import generate
@@ -64,6 +69,24 @@ def _no_process_is_left() -> Iterator[None]:
     assert set(psutil.Process().children(recursive=True)) <= before
 
 
+def run_and_check_cleanup(plan: Plan) -> SimulatedRun:
+    with memory_directories.memory_directory() as directory, mock.patch.object(memory_directories, "MEMORY", directory):
+        run = run_in_lockstep(plan)
+        assert list(directory.iterdir()) == []
+    return run
+
+
+@pytest.fixture(scope="module")
+def lockstep():
+    """Runs a plan from a small process. A run forks often, and forking pytest would cost more than all the rest."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", str(ROOT))
+        patch.setattr(own_process, "_thread", threading.local())
+        own_process.call_in_own_process(os.getpid)
+        with own_process._thread.child:
+            yield partial(own_process.call_in_own_process, run_and_check_cleanup)
+
+
 POWER = [
     Fault("power", target, at_ns=200 * MS, duration_ns=40 * MS, params={"unsynced": unsynced})
     for target, unsynced in (
@@ -92,30 +115,29 @@ OTHERS = [
 @pytest.mark.parametrize(
     "fault", [*POWER, *AT_A_POINT, *DISK, *OTHERS], ids=lambda fault: f"{fault.kind}-{fault.target}"
 )
-def test_lockstep_digest_matches_the_simulator_under_every_process_and_disk_fault(memory: Path, fault: Fault) -> None:
+def test_lockstep_digest_matches_the_simulator_under_every_process_and_disk_fault(lockstep, fault: Fault) -> None:
     plan = plan_of(fault)
-    here, there = simulate(plan), run_in_lockstep(plan)
+    here, there = simulate(plan), lockstep(plan)
     assert there.digest == here.digest
     assert there.faults == here.faults
     assert there.steps == here.steps
     assert there.violations == here.violations
-    assert list(memory.iterdir()) == []
 
 
 @pytest.mark.parametrize("fault", [*AT_A_POINT, *OTHERS], ids=lambda fault: f"{fault.kind}-{fault.trigger}")
-def test_lockstep_digest_matches_the_simulator_when_syncs_block(memory: Path, fault: Fault) -> None:
+def test_lockstep_digest_matches_the_simulator_when_syncs_block(lockstep, fault: Fault) -> None:
     """Then a batch of several messages is one order."""
     disk = Disk(sync_ns=8 * MS, jitter_ns=4 * MS, sync_blocks=True)
     plan = plan_of(fault, disk=disk, workload=Workload(clients=3, rate=0.0, keys=2))
-    here, there = simulate(plan), run_in_lockstep(plan)
+    here, there = simulate(plan), lockstep(plan)
     assert there.digest == here.digest
     assert there.violations == here.violations == []
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(seed: int) -> None:
+def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(lockstep, seed: int) -> None:
     plan = of_portfolio(seed)
-    assert run_in_lockstep(plan).digest == simulate(plan).digest
+    assert lockstep(plan).digest == simulate(plan).digest
 
 
 @pytest.mark.parametrize(
@@ -126,18 +148,18 @@ def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(seed: int) ->
     ],
     ids=str,
 )
-def test_lockstep_digest_matches_the_simulator_for_many_portfolio_plans(seeds: range) -> None:
+def test_lockstep_digest_matches_the_simulator_for_many_portfolio_plans(lockstep, seeds: range) -> None:
     different = []
     for seed in seeds:
         plan = of_portfolio(seed)
-        if run_in_lockstep(plan).digest != simulate(plan).digest:
+        if lockstep(plan).digest != simulate(plan).digest:
             different.append(seed)
     assert different == []
 
 
-def test_lockstep_reproduces_a_simulated_violation_on_real_processes() -> None:
+def test_lockstep_reproduces_a_simulated_violation_on_real_processes(lockstep) -> None:
     plan = plan_of(mutant=Plant("P01", hash_of(find("P01"))), duration_ns=200 * MS)
-    here, there = simulate(plan), run_in_lockstep(plan)
+    here, there = simulate(plan), lockstep(plan)
     assert here.violations
     assert there.violations == here.violations
     assert there.digest == here.digest
