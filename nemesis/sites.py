@@ -35,7 +35,11 @@ SITE_BYTES_MAX = 200
 SCANNED_CHARACTERS = 1000
 """Only this much of a log line is used to learn its template."""
 
-_MESSAGE = re.compile(r'"(?:msg|message|@message)": ?"((?:[^"\\]|\\.)+)"|\b(?:msg|message)="((?:[^"\\]|\\.)+)"')
+_MESSAGE = re.compile(
+    r'"(?:msg|message|@message)": ?"(?P<json>(?:[^"\\]|\\.)+)"'
+    r'|\b(?:msg|message)="(?P<logfmt>(?:[^"\\]|\\.)+)"'
+)
+_THREE_LETTERS = re.compile(r"[^\W\d]{3}")
 _WORD = re.compile(r"[^\W_]+")
 _UNPRINTABLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x1f\x7f-\x9f\ufffd]")
 _WILDCARDS = re.compile(r"\*(?:[\W_]*\*)+")
@@ -67,7 +71,9 @@ def site_problem(site: str) -> str:
 
 
 def _masked(text: str) -> str:
-    masked = _WORD.sub(lambda word: word[0] if word[0].isalpha() else "*", _UNPRINTABLE.sub("*", text))
+    """Replace each word that is not purely alphabetic with ``*``, and merge neighbouring wildcards."""
+    printable = _UNPRINTABLE.sub("*", text)
+    masked = _WORD.sub(lambda word: word[0] if word[0].isalpha() else "*", printable)
     return _WILDCARDS.sub("*", masked)
 
 
@@ -76,12 +82,14 @@ def log_site(line: str) -> str:
     if line.startswith(("\t", "    ")):
         return ""
     text = " ".join(line[:SCANNED_CHARACTERS].split())
-    if structured := _MESSAGE.search(text):
-        text = structured[1] or structured[2]
-    elif (payload := text.find("{")) > 0 and re.search(r"[^\W\d]{3}", text[:payload]):
-        text = text[:payload]
+    structured = _MESSAGE.search(text)
+    before_payload, _, _ = text.partition("{")
+    if structured:
+        text = structured["json"] or structured["logfmt"]
+    elif _THREE_LETTERS.search(before_payload):
+        text = before_payload
     template = _masked(text)[:LONGEST_TEMPLATE].lstrip("* ").rstrip('* ="([:,')
-    return LOG + template if re.search(r"[^\W\d]{3}", template) else ""
+    return LOG + template if _THREE_LETTERS.search(template) else ""
 
 
 @lru_cache(maxsize=4096)
@@ -110,9 +118,12 @@ class SiteWatcher:
 
     def __init__(self) -> None:
         self._seen: dict[tuple[int, str], int] | None = None
+        """(node, site) -> how often it was reached. None until counting starts."""
         self._watched: frozenset[str] = frozenset()
         self._logs: list[tuple[str, str]] = []
+        """(site, pattern) of the watched log sites."""
         self._files: list[tuple[str, str, str]] = []
+        """(site, operation, pattern) of the watched file sites."""
 
     @property
     def idle(self) -> bool:
@@ -124,8 +135,12 @@ class SiteWatcher:
             return
         self._watched = watched
         self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sorted(watched) if site.startswith(LOG)]
-        files = ((site, *site.removeprefix(FILE).partition(" ")) for site in sorted(watched) if site.startswith(FILE))
-        self._files = [(site, operation, pattern or "*") for site, operation, _, pattern in files]
+        files = []
+        for site in sorted(watched):
+            if site.startswith(FILE):
+                operation, _, pattern = site.removeprefix(FILE).partition(" ")
+                files.append((site, operation, pattern or "*"))
+        self._files = files
 
     def log_lines(self, node: int, lines: bytes) -> list[str]:
         """Returns the watched sites that these lines match, in order."""
@@ -144,18 +159,21 @@ class SiteWatcher:
         """Return the watched sites that this operation matches. A rename matches by either name or both."""
         if self._seen is not None:
             self.count(node, file_site(operation, paths))
-        return [
-            site
-            for site, wanted, pattern in self._files
-            if wanted == operation
-            and any(matches(pattern, " ".join(text.split())) for text in (RENAMED_TO.join(paths), *paths))
-        ]
+        reached = []
+        for site, watched_operation, pattern in self._files:
+            if watched_operation == operation:
+                names = (RENAMED_TO.join(paths), *paths)
+                if any(matches(pattern, " ".join(name.split())) for name in names):
+                    reached.append(site)
+        return reached
 
     def count(self, node: int, site: str) -> None:
         seen = self._seen
-        if seen is not None and (node, site) in seen:
+        if seen is None:
+            return
+        if (node, site) in seen:
             seen[node, site] += 1
-        elif seen is not None and len(seen) < SIGHTINGS_MAX and 0 < len(site.encode()) <= SITE_BYTES_MAX:
+        elif len(seen) < SIGHTINGS_MAX and 0 < len(site.encode()) <= SITE_BYTES_MAX:
             seen[node, site] = 1
 
     def sites_seen(self) -> list[Sighting]:

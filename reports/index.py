@@ -47,11 +47,11 @@ def write_index(store: Path) -> Path:
         raise NotADirectoryError(
             f"{store} is not a directory of runs; pass the one that `torture run --store` wrote to"
         )
-    found = entries(store)
-    totals = Counter(entry.verdict for entry in found)
+    runs = entries(store)
+    totals = Counter(entry.verdict for entry in runs)
     worst_first = [*map(str, sorted(Verdict, key=RANK.__getitem__, reverse=True)), "NONE"]
     counts = [(verdict, VERDICT_WORDS[verdict], totals[verdict]) for verdict in worst_first if totals[verdict]]
-    context = {"store": store.name, "entries": found[:MAX_RUNS], "total": len(found), "counts": counts}
+    context = {"store": store.name, "entries": runs[:MAX_RUNS], "total": len(runs), "counts": counts}
     path = store / "index.html"
     write_page(path, render("index.html.j2", context, scripts=("report.js",)))
     return path
@@ -59,12 +59,12 @@ def write_index(store: Path) -> Path:
 
 def entries(store: Path) -> list[Entry]:
     """The runs of a store, newest first: directories two levels down; links such as ``latest`` are skipped."""
-    found = []
+    runs = []
     for run in store.glob("*/*"):
         is_link = run.is_symlink() or run.parent.is_symlink()
         if run.is_dir() and not is_link:
-            found.append(_entry(run.parent.name, run))
-    return sorted(found, key=lambda entry: (entry.run, entry.test), reverse=True)
+            runs.append(_entry(run.parent.name, run))
+    return sorted(runs, key=lambda entry: (entry.run, entry.test), reverse=True)
 
 
 def _entry(test: str, run: Path) -> Entry:
@@ -81,15 +81,18 @@ def _entry(test: str, run: Path) -> Entry:
 
 
 def _campaign(test: str, run: Path) -> RunSummary:
-    found = read_campaign(run)
-    seed = run.name.split("-", 1)[-1].split(".")[0]
+    campaign = read_campaign(run)
+    seed = run.name.split("-", 1)[-1].split(".")[0]  # the name is TIME-SEED, perhaps with a suffix
+    sentence = campaign.sentence
+    if campaign.clusters:
+        sentence += ": " + ", ".join(cluster.rule for cluster in campaign.clusters[:4])
     return RunSummary(
         name=test,
-        verdict=Verdict(found.verdict),
-        sentence=f"{found.sentence}{': ' if found.clusters else ''}{', '.join(one.rule for one in found.clusters[:4])}",
+        verdict=Verdict(campaign.verdict),
+        sentence=sentence,
         seed=int(seed) if seed.isdecimal() else 0,
         world="simulated",
-        deployment=f"{found.runs:,} runs",
-        duration_ns=int(found.wall_s * 1e9),
-        interrupted=found.interrupted,
+        deployment=f"{campaign.runs:,} runs",
+        duration_ns=int(campaign.wall_s * 1e9),
+        interrupted=campaign.interrupted,
     )

@@ -76,7 +76,9 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
         "quantiles": _latency_quantiles(model),
         "throughput": {outcome: _rounded(model.throughput(outcome), 2) for outcome in OUTCOMES},
         "windows": len(model.availability.tried),
-        "availability": [_availability_data(kind, one) for kind, one in model.availability_by_kind.items()],
+        "availability": [
+            _availability_data(kind, availability) for kind, availability in model.availability_by_kind.items()
+        ],
         "lanes": [_lane_data(lane) for lane in (*lanes, *event_lanes(model))],
         "shaded": {name: (np.array(spans) // 1000).tolist() for name, spans in shaded(lanes).items()},
     }
@@ -124,11 +126,11 @@ def _lane_data(lane: Lane) -> dict[str, Any]:
     return {"kind": shown(lane.kind, 16), "device": lane.device, "bars": [_bar_data(bar) for bar in lane.bars]}
 
 
-def _availability_data(kind: str, found: Availability) -> dict[str, Any]:
+def _availability_data(kind: str, availability: Availability) -> dict[str, Any]:
     """A window is 1 if an operation succeeded in it, 0 if all failed, and None if none was tried."""
-    counts = zip(found.tried, found.succeeded, strict=True)
+    counts = zip(availability.tried, availability.succeeded, strict=True)
     windows = [int(ok > 0) if ok or tried else None for tried, ok in counts]
-    return {"kind": kind, "window_s": found.width_ns / 1e9, "windows": windows}
+    return {"kind": kind, "window_s": availability.width_ns / 1e9, "windows": windows}
 
 
 def _bar_data(bar: Bar) -> dict[str, Any]:

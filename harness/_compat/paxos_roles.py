@@ -1,5 +1,4 @@
-"""Runs planted bugs that were written when ``Proposer`` and ``Learner`` (the *roles*) were each a chain of base
-classes.
+"""Runs planted bugs written for the old ``Proposer`` and ``Learner`` (the *roles*), each a chain of base classes.
 
 Such a bug overrides a method that has since moved from the role to one of its components (*parts*); see
 ``old_members.py``. The role then builds that part from a subclass that calls the override. This module also replaces
@@ -36,13 +35,11 @@ def make(role: Any, part: type, *args: Any, **kwargs: Any) -> Any:
 def _hooked(role: type, part: type) -> type:
     """A subclass of ``part`` whose methods call the role's overrides."""
     overridden = overridden_old_members(Proposer if issubclass(role, Proposer) else Learner, role)
-    hooks: dict[str, Any] = {
-        member.name: _hook(old)
-        for old, member in overridden.items()
-        if isinstance(member, MovedMember)
-        and issubclass(part, getattr(CORRECT, member.field))
-        and callable(getattr(part, member.name, None))
-    }
+    hooks: dict[str, Any] = {}
+    for old_name, member in overridden.items():
+        moved_here = isinstance(member, MovedMember) and issubclass(part, getattr(CORRECT, member.field))
+        if moved_here and callable(getattr(part, member.name, None)):
+            hooks[member.name] = _hook(old_name)
     if issubclass(part, NewQuorums):
         hooks |= {"is_quorum": _is_quorum, "counts_vote": _counts_vote, "is_ready_for": _is_ready_for}
     return type(part.__name__, (part,), {**hooks, "hooked_methods": frozenset(hooks)})

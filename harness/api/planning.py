@@ -40,7 +40,7 @@ def task_maker(
     simulated: bool = False,
     campaign: bool = False,
 ) -> TaskMaker:
-    """``given`` holds the normalized options. A system file is read once, so editing it does not affect a running campaign."""
+    """``given`` holds the normalized options. A system file is read once, so edits do not affect a running campaign."""
     named = _system_spec(system)
     if "plan" in given or "faults" in given:
         # In a campaign, the seed option is the first of many seeds, which replace that of the plan.
@@ -59,7 +59,7 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
     def task(seed: int | None) -> Task:
         with loading(system_used(asked).name):
             plan = plan_for(replace(asked, seed=seed))
-        # Generated plans are adapted by the scheduler during the run. Avoid that in virtual time, where replays must be exact.
+        # The scheduler adapts generated plans during the run. Avoid that in virtual time, where replays must be exact.
         return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=not virtual)
 
     return task
@@ -69,8 +69,10 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
     """Return the plan that the option ``plan`` or ``faults`` gives, completed from the system and the other options."""
     named = _system_spec(system)
     source = given.get("plan")
-    decided = ("strategy", "kinds", "settle_ns", *(() if source is None else ("faults",)))
-    refuse(given, decided, SET_BY_PLAN)
+    conflicting = ["strategy", "kinds", "settle_ns"]
+    if source is not None:
+        conflicting.append("faults")
+    refuse(given, conflicting, SET_BY_PLAN)
     asked = _plan_options(named, given)
     with loading("the system file"):
         if source is None:
@@ -94,13 +96,12 @@ def check_black_box_options(plan: Plan, given: dict[str, Any], note: Callable[[s
 
 def _plan_of_faults(given: dict[str, Any], named: object) -> dict[str, Any]:
     """Return a partial plan. For a user's system, the other options complete it later."""
-    return {
-        name: given[name] for name in (("faults",) if named else ("faults", "duration_ns", "seed")) if name in given
-    }
+    fields = ("faults",) if named else ("faults", "duration_ns", "seed")
+    return {name: given[name] for name in fields if name in given}
 
 
 def _explicit_fields(plan: Plan, named: object) -> dict[str, Any]:
-    """Return the plan's fields. If only the caller names a system, omit default values, so that the system's defaults apply."""
+    """The plan's fields. If only the caller names a system, omit default values, so that the system's own apply."""
     fields: dict[str, Any] = msgspec.to_builtins(plan)
     return without_defaults(fields, msgspec.to_builtins(Plan())) if named and not fields.get("system") else fields
 
@@ -127,5 +128,7 @@ def _task(plan: Plan, *, generated: bool) -> Task:
 
 
 def refuse(given: dict[str, Any], names: Any, why: str) -> None:
-    if refused := [name for name in names if name in given]:
+    """Raise UserError if any of these options was given."""
+    refused = [name for name in names if name in given]
+    if refused:
         raise UserError(f"{flags(refused)}: {why}")

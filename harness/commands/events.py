@@ -44,23 +44,22 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
                 f"{unknown[0]!r} has no events in this run; use a client's number, or one of: {', '.join(others)}"
             )
         events = [event for event in events if event.who.removeprefix("client ") in names]
-    chosen = [
-        event
-        for event in events
-        if (since is None or event.time_ns - begin_ns >= since)
-        and (until is None or event.time_ns - begin_ns <= until)
-        and (slot is None or event.slot == slot)
-    ]
+    if since is not None:
+        events = [event for event in events if event.time_ns - begin_ns >= since]
+    if until is not None:
+        events = [event for event in events if event.time_ns - begin_ns <= until]
+    if slot is not None:
+        events = [event for event in events if event.slot == slot]
+
     warnings = [str(torn) for torn in record.torn]
     if as_json:
-        rows = [
-            {"who": event.who, "what": event.what}
-            | msgspec.structs.asdict(event.row)
-            | {"time_ns": event.time_ns - begin_ns}
-            for event in chosen
-        ]
+        rows = []
+        for event in events:
+            fields = msgspec.structs.asdict(event.row)
+            rows.append({"who": event.who, "what": event.what, **fields, "time_ns": event.time_ns - begin_ns})
         return emit_result(0, verdict=None, run_directory=str(directory), events=rows, warnings=warnings)
     print_warnings(warnings)
-    for event in chosen:
-        click.echo(f"{(event.time_ns - begin_ns) / 1e9:11.6f}  {event.who:<10} {printable(event.what, LONGEST_LINE)}")
+    for event in events:
+        seconds = (event.time_ns - begin_ns) / 1e9
+        click.echo(f"{seconds:11.6f}  {event.who:<10} {printable(event.what, LONGEST_LINE)}")
     return 0

@@ -68,10 +68,10 @@ def ask(revision: Revision, arguments: Sequence[str], timeout_s: float) -> Answe
     except subprocess.TimeoutExpired:
         raise HarnessFault(f"{revision.name}: `torture {' '.join(arguments)}` did not end in {timeout_s:g} s") from None
     try:
-        told = json.loads(done.stdout)
+        output = json.loads(done.stdout)
     except ValueError:
-        told = {}
-    return Answer(done.returncode, told if isinstance(told, dict) else {}, done.stderr[-2000:])
+        output = {}
+    return Answer(done.returncode, output if isinstance(output, dict) else {}, done.stderr[-2000:])
 
 
 def _check_import_path(revision: Revision) -> None:
@@ -79,9 +79,9 @@ def _check_import_path(revision: Revision) -> None:
     done = _python(revision.tree, ["-c", PROBE], PROBE_TIMEOUT_S)
     if done.returncode:
         raise UserError(f"{revision.name} ({revision.commit}) is not a runnable version of this project")
-    found = done.stdout.strip()
-    if found != str(revision.tree.resolve()):
-        raise HarnessFault(f"{revision.name} would run the code in {found}, not its own in {revision.tree}")
+    imported_from = done.stdout.strip()
+    if imported_from != str(revision.tree.resolve()):
+        raise HarnessFault(f"{revision.name} would run the code in {imported_from}, not its own in {revision.tree}")
 
 
 def _python(tree: Path, arguments: Sequence[str], timeout_s: float) -> subprocess.CompletedProcess[str]:

@@ -6,11 +6,12 @@ inferred.
 """
 
 import re
+from collections.abc import Collection
 from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.checkers.case import pair
+from harness.checkers.case import Call, pair
 from harness.checkers.linearizability.history import UNKNOWN, History
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.recorded import history_of
@@ -23,7 +24,10 @@ from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operat
 
 PAXOS_MODEL = "multi-paxos"
 """The model name of a history of the built-in Paxos, whose operations belong to several models."""
-_START = re.compile(rb'\{"type":"invoke","process":\d{13}|\{:type :invoke, :f :\S+, :value \[".*, :process \d{13}')
+_START = re.compile(
+    rb'\{"type":"invoke","process":\d{13}'  # JSON lines
+    rb'|\{:type :invoke, :f :\S+, :value \[".*, :process \d{13}'  # EDN
+)
 
 
 class _Exported(NativeEvent, forbid_unknown_fields=True):
@@ -53,25 +57,30 @@ def read_export(part: Part) -> Export | None:
     if problems:
         return None
     first = events[0]
-    swaps = (call for call in calls.values() if call.f == "cas" and call.type == "ok")
-    functions = {call.f for call in calls.values()}
-    looks_like_paxos = functions <= {*KNOWN, "multi"} and (
-        not functions <= {"read", "write", "cas"} or any(call.result == call.value for call in swaps)
-    )
-    if first.model == PAXOS_MODEL or (first.model is None and looks_like_paxos):
-        return Export(list(histories_of(calls.values())), None, None)
+    if first.model == PAXOS_MODEL or (first.model is None and _looks_like_paxos(calls.values())):
+        return Export(list(histories_of(calls.values())), model=None, level=None)
     history = history_of(rows)
     history.final_from = first.final_reads_ns
     return Export([(history, None)], first.model, first.level, first.init)
 
 
+def _looks_like_paxos(calls: Collection[Call]) -> bool:
+    functions = {call.f for call in calls}
+    if functions <= {"read", "write", "cas"}:
+        # Other systems have these too, but their compare-and-set does not return its own arguments.
+        return any(call.result == call.value for call in calls if call.f == "cas" and call.type == "ok")
+    return functions <= {*KNOWN, "multi"}
+
+
 def _from_edn(line: bytes) -> _Exported:
-    fields: dict[str, Any] = {
-        name[1:].removeprefix("torture/").replace("-", "_"): one for name, one in edn.read_value(line.decode()).items()
-    }
+    fields: dict[str, Any] = {}
+    for keyword, value in edn.read_value(line.decode()).items():
+        name = keyword[1:].removeprefix("torture/").replace("-", "_")
+        fields[name] = value
     fields["key"], fields["value"] = fields["value"]
-    if fields.get("applied") is not None:
-        fields["type"], fields["applied"] = ":ok", False
+    if fields.get("applied") is not None:  # a compare-and-set that found another value
+        fields["type"] = ":ok"
+        fields["applied"] = False
     named = {"type": fields["type"][1:], "f": fields["f"][1:], "time_ns": fields.pop("time")}
     return msgspec.convert(fields | named, _Exported)
 

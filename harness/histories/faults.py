@@ -1,5 +1,4 @@
-"""When faults were active, according to a history's nemesis events: ``:start`` to ``:stop``, ``:kill`` to ``:start``,
-…"""
+"""Derives when faults were active from a history's nemesis events, such as from ``:kill`` to ``:start``."""
 
 import re
 from bisect import bisect_left, bisect_right
@@ -17,7 +16,7 @@ _ENDING_EVENT = {
     "bump": "reset",
 }
 """Maps the event that starts a fault to the event that ends it. Faults that are not listed end with ``stop``."""
-_STOPS = re.compile(r"^(stop|heal|recover|resume|reset|fast|repair|end)(-|$)")
+_STOPS = re.compile(r"^(?P<verb>stop|heal|recover|resume|reset|fast|repair|end)(-|$)")
 _HARMLESS = re.compile(r"^(check|read|noop|final|log|sleep|wait|shrink|grow|join|compact|defrag)")
 """Nemesis events that are ignored, because they inject no fault or have no matching end event."""
 
@@ -33,32 +32,32 @@ class Faults:
 
     def windows(self) -> list[tuple[int, int, str]]:
         """(begin, end, name) of each fault."""
-        kills = any(name.startswith("kill") for _, name in self._events)
-        found: list[tuple[int, int, str]] = []
+        has_kills = any(name.startswith("kill") for _, name in self._events)
+        windows: list[tuple[int, int, str]] = []
         active: dict[str, int] = {}
         for at, name in self._events:
             if _HARMLESS.match(name):
                 continue
-            ended = self._faults_ended_by(name, active, kills)
+            ended = self._faults_ended_by(name, active, has_kills)
             if ended is None:
                 active.setdefault(name, at)
             else:
-                found += [(active.pop(kind), at, kind) for kind in ended]
-        found += [(begin, NEVER, kind) for kind, begin in active.items()]
-        return sorted(found)
+                windows += [(active.pop(kind), at, kind) for kind in ended]
+        windows += [(begin, NEVER, kind) for kind, begin in active.items()]
+        return sorted(windows)
 
     @staticmethod
-    def _faults_ended_by(name: str, active: dict[str, int], kills: bool) -> list[str] | None:
+    def _faults_ended_by(name: str, active: dict[str, int], has_kills: bool) -> list[str] | None:
         """The faults that this event ends; None if it begins one."""
-        if name == "start" and kills:
+        if name == "start" and has_kills:
             return [kind for kind in active if kind.startswith("kill")]
         stop = _STOPS.match(name)
         if stop is None:
             return None
-        rest = name[stop.end(1) :].strip("-")
+        verb = stop["verb"]
+        rest = name.removeprefix(verb).strip("-")
         if rest:  # stop-partition ends start-partition and partition
             return [kind for kind in active if kind.endswith(rest)]
-        verb = stop[1]
         ends = [kind for kind in active if _ENDING_EVENT.get(kind.split("-")[0], "stop") == verb]
         if not ends and verb in ("stop", "heal", "recover"):
             return list(active)

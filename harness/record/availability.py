@@ -14,6 +14,7 @@ import msgspec
 
 MAX_WINDOWS = 120
 GAPS_PER_WINDOW = 7
+"""A window should span this many typical gaps between two successes."""
 READ_ONLY_TXN = "read-only txn"
 READS = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN})
 """The kinds of operation that change nothing."""
@@ -66,27 +67,39 @@ def availability(
 
     Windows that begin after ``until_ns``, the final heal, do not count.
     """
-    windows = max(1, -(-duration_ns // width_ns))
-    change = [0] * (windows + 1)
+    windows = max(1, (duration_ns + width_ns - 1) // width_ns)
+    pending_change = [0] * (windows + 1)  # its running sum is the number of operations pending in each window
     succeeded = [False] * windows
-    last = 0
+    last_ns = 0
     for intended_ns, ended_ns, ok in operations:
-        last = max(last, intended_ns)
+        last_ns = max(last_ns, intended_ns)
         ended = _window(ended_ns, width_ns, windows)
-        change[_window(intended_ns, width_ns, windows)] += 1
-        change[ended + 1] -= 1
+        pending_change[_window(intended_ns, width_ns, windows)] += 1
+        pending_change[ended + 1] -= 1
         if ok:
             succeeded[ended] = True
-    counting = (last if until_ns is None else min(last, until_ns)) // width_ns
-    tried = [waiting > 0 and at <= counting for at, waiting in enumerate(accumulate(change[:-1]))]
-    outages: list[tuple[int, int]] = []
-    for at in range(windows):
-        if tried[at] and not succeeded[at]:
-            begin = outages.pop()[0] if outages and outages[-1][1] == at * width_ns else at * width_ns
-            outages.append((begin, min((at + 1) * width_ns, duration_ns)))
+    if until_ns is not None:
+        last_ns = min(last_ns, until_ns)
+    last_window = last_ns // width_ns
+    tried = [pending > 0 and window <= last_window for window, pending in enumerate(accumulate(pending_change[:-1]))]
     counted = sum(tried)
-    share = sum(map(all, zip(tried, succeeded, strict=True))) / counted if counted else None
-    return Availability(width_ns, tuple(tried), tuple(succeeded), share, tuple(outages))
+    unavailable = [window for window in range(windows) if tried[window] and not succeeded[window]]
+    share = (counted - len(unavailable)) / counted if counted else None
+    return Availability(width_ns, tuple(tried), tuple(succeeded), share, _outages(unavailable, width_ns, duration_ns))
+
+
+def _outages(unavailable: list[int], width_ns: int, duration_ns: int) -> tuple[tuple[int, int], ...]:
+    """Merge consecutive windows into periods."""
+    outages: list[tuple[int, int]] = []
+    previous = None
+    for window in unavailable:
+        begin_ns = window * width_ns
+        end_ns = min(begin_ns + width_ns, duration_ns)
+        if previous == window - 1:
+            begin_ns, _ = outages.pop()
+        outages.append((begin_ns, end_ns))
+        previous = window
+    return tuple(outages)
 
 
 def by_kind(
@@ -101,18 +114,20 @@ def by_kind(
     for intended_ns, ended_ns, ok, reads in operations:
         kinds["reads" if reads else "writes"].append((intended_ns, ended_ns, ok))
     span_ns = duration_ns
-    for found in kinds.values():
-        served_ns = sorted(ended_ns for _, ended_ns, ok in found if ok and ended_ns <= (until_ns or duration_ns))
-        if gaps_ns := [after - before for before, after in pairwise(served_ns)]:
-            span_ns = max(span_ns, min(GAPS_PER_WINDOW * median_low(gaps_ns), duration_ns // 20) * MAX_WINDOWS)
+    for ops in kinds.values():
+        served_ns = sorted(ended_ns for _, ended_ns, ok in ops if ok and ended_ns <= (until_ns or duration_ns))
+        gaps_ns = [after - before for before, after in pairwise(served_ns)]
+        if gaps_ns:
+            wanted_width_ns = min(GAPS_PER_WINDOW * median_low(gaps_ns), duration_ns // 20)
+            span_ns = max(span_ns, wanted_width_ns * MAX_WINDOWS)
     width_ns = window_width_ns(span_ns)
 
-    def measure(found: list[tuple[int, int, bool]]) -> Availability:
+    def measure(ops: list[tuple[int, int, bool]]) -> Availability:
         """Count windows up to the first success after the final heal, so that a lasting outage is measured in full."""
-        served_ns = (ended_ns for _, ended_ns, ok in found if ok and until_ns is not None and ended_ns >= until_ns)
-        return availability(found, duration_ns, width_ns, min(served_ns, default=None))
+        served_ns = (ended_ns for _, ended_ns, ok in ops if ok and until_ns is not None and ended_ns >= until_ns)
+        return availability(ops, duration_ns, width_ns, min(served_ns, default=None))
 
-    return {kind: measure(found) for kind, found in kinds.items() if found}
+    return {kind: measure(ops) for kind, ops in kinds.items() if ops}
 
 
 def _window(time_ns: int, width_ns: int, windows: int) -> int:

@@ -23,10 +23,10 @@ def lines(result: GateResult) -> Iterator[str]:
         yield f"  {DECISION_SIGNS['unknown']} {unknown}"
     for comparison in result.comparisons:
         yield f"  {title(comparison)}"
-        for one in comparison.findings:
+        for finding in comparison.findings:
             yield (
-                f"    {DECISION_SIGNS[one.decision]} {one.metric:32} {one.base:>12} → {one.head:>12}  "
-                f"{DECISION_WORDS[one.decision]}: {one.sentence}"
+                f"    {DECISION_SIGNS[finding.decision]} {finding.metric:32} {finding.base:>12} → {finding.head:>12}  "
+                f"{DECISION_WORDS[finding.decision]}: {finding.sentence}"
             )
         for note in comparison.notes:
             yield f"    {note}"
@@ -52,29 +52,31 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} {text(unknown, 400)}"
     for comparison in result.comparisons:
         yield f"### {text(title(comparison), 80)}"
-        rows = [
-            (
-                DECISION_SIGNS[one.decision],
-                text(one.metric, 60),
-                text(one.base, 30),
-                text(one.head, 30),
-                text(DECISION_WORDS[one.decision], 30),
-                text(one.sentence, 200),
-            )
-            for one in comparison.findings
-        ]
+        rows = [_markdown_row(finding) for finding in comparison.findings]
         yield table(("", "metric", "base", "head", "decision", "change and interval"), rows)
         if comparison.notes:
             yield "\n".join(f"- {text(note, 300)}" for note in comparison.notes)
 
 
+def _markdown_row(finding: Finding) -> tuple[str, ...]:
+    return (
+        DECISION_SIGNS[finding.decision],
+        text(finding.metric, 60),
+        text(finding.base, 30),
+        text(finding.head, 30),
+        text(DECISION_WORDS[finding.decision], 30),
+        text(finding.sentence, 200),
+    )
+
+
 def junit_xml(result: GateResult) -> str:
     """One case for safety and one for each metric. A regression in an advisory metric is reported, but passes."""
     cases = [_safety(result)]
-    cases += [_case(comparison, one) for comparison in result.comparisons for one in comparison.findings]
+    cases += [_case(comparison, finding) for comparison in result.comparisons for finding in comparison.findings]
     cases += [_unknown(number, why) for number, why in enumerate(result.unknown, 1)]
-    failures, errors = (str(sum(case.find(tag) is not None for case in cases)) for tag in ("failure", "error"))
-    totals = {"tests": str(len(cases)), "failures": failures, "errors": errors}
+    failures = sum(case.find("failure") is not None for case in cases)
+    errors = sum(case.find("error") is not None for case in cases)
+    totals = {"tests": str(len(cases)), "failures": str(failures), "errors": str(errors)}
     root = ET.Element("testsuites", totals)
     suite = ET.SubElement(root, "testsuite", {"name": "torture gate", **totals}, skipped="0")
     suite.extend(cases)
@@ -88,20 +90,20 @@ def _safety(result: GateResult) -> ET.Element:
         first = result.broken[0]
         failure = ET.SubElement(case, "failure", type=shown(first.rule, 120), message=shown(first.sentence, 500))
         failure.text = "\n".join(
-            f"{shown(one.what, 80)}: {shown(one.rule, 120)}: {shown(one.sentence, 400)}"
-            for one in result.broken[:MAX_VIOLATIONS]
+            f"{shown(broken.what, 80)}: {shown(broken.rule, 120)}: {shown(broken.sentence, 400)}"
+            for broken in result.broken[:MAX_VIOLATIONS]
         )
     elif result.interrupted:
         ET.SubElement(case, "error", type="interrupted", message=result.sentence)
     return case
 
 
-def _case(comparison: Comparison, one: Finding) -> ET.Element:
-    case = ET.Element("testcase", classname=f"gate.{comparison.kind.replace(' ', '-')}", name=one.metric)
-    message = f"{one.base} to {one.head}: {DECISION_WORDS[one.decision]}: {one.sentence}"
-    if one.decision == "worse" and comparison.hard:
+def _case(comparison: Comparison, finding: Finding) -> ET.Element:
+    case = ET.Element("testcase", classname=f"gate.{comparison.kind.replace(' ', '-')}", name=finding.metric)
+    message = f"{finding.base} to {finding.head}: {DECISION_WORDS[finding.decision]}: {finding.sentence}"
+    if finding.decision == "worse" and comparison.hard:
         ET.SubElement(case, "failure", type="regression", message=shown(message, 500))
-    elif one.decision == "unknown" and comparison.hard:
+    elif finding.decision == "unknown" and comparison.hard:
         ET.SubElement(case, "error", type="cannot tell", message=shown(message, 500))
     else:
         ET.SubElement(case, "system-out").text = shown(message, 500)

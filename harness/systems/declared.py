@@ -1,5 +1,4 @@
-"""What a system file declares for the checkers.
-A run records it, so that it can be checked without the system's code."""
+"""A system file's declarations for the checkers. A run records them, so that checking needs none of its code."""
 
 import inspect
 import re
@@ -34,7 +33,7 @@ def declared_by(system: System) -> Declared:
         never_decreases_until_restart=dict(system.never_decreases_until_restart),
         log_events=dict(system.log_events),
         expected_errors=system.expected_errors,
-        checkers=tuple(checker_name(one) for one in system.checkers),
+        checkers=tuple(checker_name(checker) for checker in system.checkers),
         digest=type(system).digest is not System.digest,
         read_only_after=tuple(system.read_only_after),
     )
@@ -63,7 +62,8 @@ def _invalid_patterns(system: System) -> Iterator[str]:
     for attribute in ("agreement", "never_decreases", "never_decreases_until_restart", "log_events"):
         patterns = getattr(system, attribute)
         if not isinstance(patterns, dict):
-            yield f'{attribute} must be a dict from names to regular expressions, such as {{"term": r"term (?P<value>\\d+)"}}'
+            example = r'{"term": r"term (?P<value>\d+)"}'
+            yield f"{attribute} must be a dict from names to regular expressions, such as {example}"
             continue
         for name, pattern in patterns.items():
             if mistake := _pattern_mistake(attribute, pattern):

@@ -43,6 +43,7 @@ class Client(TcpClient):
                 return True, None
 
     def _get(self, key: str) -> tuple[str | None, str]:
+        """Return the value and its version. The reply is ``VALUE key flags length version``, the data, and ``END``."""
         self._socket.sendall(f"gets {key}\r\n".encode())
         words = self._read_line().split()
         if words == ["END"]:

@@ -18,8 +18,10 @@ def search_path() -> str:
 def find_program(name: str, *folders: str) -> str:
     """The path of a program on ``PATH`` or else in one of ``folders``, which may have wildcards; the highest version
     wins. Returns ``name`` if there is none, so that the run reports it as missing."""
-    found = [one for pattern in folders for one in sorted(glob.glob(pattern), key=_version, reverse=True)]  # noqa: PTH207
-    return shutil.which(name, path=os.pathsep.join([search_path(), *found])) or name
+    path = [search_path()]
+    for pattern in folders:
+        path += sorted(glob.glob(pattern), key=_version, reverse=True)  # noqa: PTH207
+    return shutil.which(name, path=os.pathsep.join(path)) or name
 
 
 def _version(path: str) -> list[int]:

@@ -14,7 +14,8 @@ class ChangeMembers(Steps):
 
     def candidates(self, params: Mapping[str, Parameter], agents: list[AgentView]) -> list[AgentView]:
         """Only a node that is not a member can be added; the other changes target members."""
-        return [view for view in agents if view.votes == (params["change"] != "add")]
+        adding = params["change"] == "add"
+        return [view for view in agents if view.votes != adding]
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         change = str(active.params["change"])
@@ -52,10 +53,10 @@ def changes(
 ) -> list[MemberChange]:
     """The changes that the operator requests, in order. A target is skipped if no spare is left to replace it."""
     if change == "add":
-        return [MemberChange(add=one) for one in targets]
+        return [MemberChange(add=node) for node in targets]
     if change == "remove":
-        return [MemberChange(remove=one) for one in targets]
+        return [MemberChange(remove=node) for node in targets]
     spares = [view.id for view in agents if not view.votes and by in ("", view.name)]
     up = {view.id for view in agents if view.up}
-    available = [one for one in spares if one in up] or spares
+    available = [node for node in spares if node in up] or spares
     return [MemberChange(new, old) for new, old in zip(sample(draw, available, len(targets)), targets, strict=False)]

@@ -9,11 +9,11 @@ from nemesis.port import Evidence
 class Pause(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         alive, evidence = nodes.running(active)
-        fresh = [one for one in alive if not nodes.paused.get(one)]
+        fresh = [node for node in alive if not nodes.paused.get(node)]
         if len(fresh) < len(alive):
             evidence["already_paused"] = nodes.names(set(alive) - set(fresh))
-        for one in alive:
-            nodes.paused.setdefault(one, set()).add(active.index)
+        for node in alive:
+            nodes.paused.setdefault(node, set()).add(active.index)
         return evidence | (nodes.backend.pause(fresh) if fresh else {})
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -21,7 +21,7 @@ class Pause(Steps):
         or were already down when it began."""
         released = held_only_by(nodes.paused, active)
         evidence = nodes.backend.resume(released)
-        gone = {one for one in active.targets if active.index not in nodes.paused.get(one, ())}
+        gone = {node for node in active.targets if active.index not in nodes.paused.get(node, ())}
         others = {"still_paused": nodes.names(set(active.targets) - set(released) - gone), "gone": nodes.names(gone)}
         return evidence | {key: names for key, names in others.items() if names}
 

@@ -62,35 +62,35 @@ class Nodes:
         up = {view.id for view in self.backend.agents() if view.up}
         away = set(active.targets) - up
         evidence = {"already_down": self.names(away)} if away else {}
-        return [one for one in active.targets if one in up], evidence
+        return [node for node in active.targets if node in up], evidence
 
     def hold_down(self, active: Active) -> tuple[list[int], Evidence]:
         """Record that the fault keeps its targets down; the caller must kill them. Returns the same as ``running``."""
         running = self.running(active)
-        for one in active.targets:
-            self.down.setdefault(one, set()).add(active.index)
-            self.paused.pop(one, None)
+        for node in active.targets:
+            self.down.setdefault(node, set()).add(active.index)
+            self.paused.pop(node, None)
         return running
 
     def restart(self, nodes: Sequence[int], active: Active) -> Evidence:
-        for one in nodes:
-            self._restarting(one)
+        for node in nodes:
+            self._restarting(node)
         evidence: Evidence = self.backend.restart(list(nodes)) if nodes else {}
-        held = [one for one in active.targets if self.down.get(one, set()) - {active.index}]
+        held = [node for node in active.targets if self.down.get(node, set()) - {active.index}]
         return evidence | ({"still_down": self.names(held)} if held else {})
 
     def release(self, active: Active) -> None:
         for holds in (self.down, self.paused):
-            for one in active.targets:
-                if one in holds:
-                    holds[one].discard(active.index)
-                    if not holds[one]:
-                        del holds[one]
+            for node in active.targets:
+                if node in holds:
+                    holds[node].discard(active.index)
+                    if not holds[node]:
+                        del holds[node]
 
 
 def held_only_by(holds: Mapping[int, set[int]], active: Active) -> list[int]:
     """The targets that no other fault keeps down, or paused."""
-    return [one for one in active.targets if holds.get(one) == {active.index}]
+    return [node for node in active.targets if holds.get(node) == {active.index}]
 
 
 class Steps:

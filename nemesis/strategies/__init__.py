@@ -5,6 +5,7 @@ plug-in. Its module is imported on first use. Equal seeds and frames (fixed sett
 and Python version.
 """
 
+from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 
@@ -30,27 +31,32 @@ def _module_of(name: str, package: str) -> str:
     """A strategy's module. The file is named after the strategy's descriptive name,
     in this package or in the plug-in's."""
     file = descriptive(name).replace("-", "_")
-    return f"{__name__ if Path(__file__).with_name(f'{file}.py').exists() else package}.{file}"
+    if Path(__file__).with_name(f"{file}.py").exists():
+        return f"{__name__}.{file}"
+    return f"{package}.{file}"
 
 
 _FOR_ANY_SYSTEM = {
     "storm": "the default with --system: overlapping and chained faults, sized by the measured failover time. For "
     "the built-in Paxos, the same as fixed-scenarios",
     "fixed-scenarios": "for a system file: a fixed sequence of crashes, pauses, lossy links, partitions and power cuts",
-    "crash-at-each-write": "for a system file: all nodes lose power at the 1st write after a start, at the 2nd write after a "
-    "later start, and so on; odd seeds count syncs instead of writes",
-    "rolling_upgrade": "for a system file: the default faults, while one node after the other is upgraded. The built-in "
-    "Paxos has one version, and gets only the faults",
+    "crash-at-each-write": "for a system file: all nodes lose power at the 1st write after a start, at the 2nd write "
+    "after a later start, and so on; odd seeds count syncs instead of writes",
+    "rolling_upgrade": "for a system file: the default faults, while one node after the other is upgraded. The "
+    "built-in Paxos has one version, and gets only the faults",
     "lost_disks": "for a system file: one node after the other loses its disk, and a new one takes its place",
 }
-STRATEGIES: dict[str, Strategy] = {
-    released(name): Strategy(released(name), entry.about, _module_of(name, plugin.strategy_package), entry.weight)
-    for plugin in PLUGINS
-    for name, entry in plugin.strategies.items()
-} | {
-    released(name): Strategy(released(name), about, _module_of(name, __name__), 0.0)
-    for name, about in _FOR_ANY_SYSTEM.items()
-}
+
+
+def _all_strategies() -> Iterator[Strategy]:
+    for plugin in PLUGINS:
+        for name, entry in plugin.strategies.items():
+            yield Strategy(released(name), entry.about, _module_of(name, plugin.strategy_package), entry.weight)
+    for name, about in _FOR_ANY_SYSTEM.items():
+        yield Strategy(released(name), about, _module_of(name, __name__), weight=0.0)
+
+
+STRATEGIES: dict[str, Strategy] = {strategy.name: strategy for strategy in _all_strategies()}
 WITH_OWN_LOAD = frozenset({"sizes", "heavy", "malformed", "epochs", "multi_ops"})
 """Strategies that test a specific workload, which a default workload must not replace."""
 

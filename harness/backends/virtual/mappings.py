@@ -28,6 +28,7 @@ class Region(NamedTuple):
     """The part of a file that is mapped."""
 
     number: int
+    """The inode number."""
     start: int
     end: int
 
@@ -70,13 +71,17 @@ class Mappings:
         copy = self.copies.get(inode)
         if copy is None:
             return
-        for at, now in self._chunks(inode, start, end):
-            if now != (before := os.pread(copy, len(now), at)):
-                for page in range(0, len(now), PAGE):
-                    old = before[page : page + PAGE]
-                    if old != (new := now[page : page + PAGE]):
-                        self._volume.note_write(inode, at + page, len(new), b"" if old == _ZEROS else old, inode.size)
-                        os.pwrite(copy, new, at + page)
+        for chunk_at, current in self._chunks(inode, start, end):
+            recorded = os.pread(copy, len(current), chunk_at)
+            if current == recorded:
+                continue
+            for page_at in range(0, len(current), PAGE):
+                old = recorded[page_at : page_at + PAGE]
+                new = current[page_at : page_at + PAGE]
+                if old != new:
+                    offset = chunk_at + page_at
+                    self._volume.note_write(inode, offset, len(new), b"" if old == _ZEROS else old, inode.size)
+                    os.pwrite(copy, new, offset)
 
     def collect_all(self) -> None:
         for inode in self.copies:
@@ -96,7 +101,8 @@ class Mappings:
         """Collect all writes and drop the copies. No program may be running."""
         self.collect_all()
         while self.copies:
-            os.close(self.copies.popitem()[1])
+            _, copy = self.copies.popitem()
+            os.close(copy)
 
     def _copy(self, inode: Inode, start: int, end: int) -> None:
         copy = self.copies[inode]
@@ -109,23 +115,27 @@ class Mappings:
     def _chunks(self, inode: Inode, start: int, end: int) -> Iterator[tuple[int, bytes]]:
         """The offsets and bytes of these pages, without large holes.
         Yields nothing for a file that is permanently deleted."""
+        if _is_deleted(inode):
+            return
+        # Round outwards to whole pages.
         start = start - start % PAGE
         end = min(end + -end % PAGE, inode.size)
-        if inode.links or inode.undo_links:
-            for low, high in [(start, end)] if end - start <= CHUNK else self._volume.written(inode, start, end):
-                for at in range(low, high, CHUNK):
-                    yield at, self._volume.read(inode, at, min(CHUNK, high - at))
+        ranges = [(start, end)] if end - start <= CHUNK else self._volume.written(inode, start, end)
+        for low, high in ranges:
+            for at in range(low, high, CHUNK):
+                yield at, self._volume.read(inode, at, min(CHUNK, high - at))
 
     def _set_timer(self) -> None:
         if self.copies and not self._timer_is_set:
-            self._timer_is_set, scheduler = True, self._machine.scheduler
+            self._timer_is_set = True
+            scheduler = self._machine.scheduler
             scheduler.at(scheduler.now + WRITEBACK_NS, self._on_timer)
 
     def forget_unmapped(self) -> None:
         threads = [process.threads[0] for process in self._machine.processes] if self.copies else []
         mapped = {region.number for thread in threads for region in shared_regions(thread, self._device)}
         for inode in list(self.copies):
-            if not (inode.links or inode.undo_links) or self._volume.path(inode).stat().st_ino not in mapped:
+            if _is_deleted(inode) or self._volume.path(inode).stat().st_ino not in mapped:
                 self.collect(inode)
                 os.close(self.copies.pop(inode))
 
@@ -134,3 +144,8 @@ class Mappings:
         self.collect_all()
         self._timer_is_set = False
         self._set_timer()
+
+
+def _is_deleted(inode: Inode) -> bool:
+    """Whether the file has no name, and no power cut can restore one."""
+    return not (inode.links or inode.undo_links)

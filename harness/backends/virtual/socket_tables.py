@@ -28,20 +28,20 @@ class Diagnostics(KernelSocket):
 def table(family: int, kind: int, thread: Thread) -> str:
     machine = thread.machine
     lines = [_HEADING.format("rem" if family == socket.AF_INET else "remote")]
-    sockets = [one for one in machine.network.sockets if one.machine is machine]
-    for one in sockets:
-        if (one.family, one.kind) != (family, kind):
+    sockets = [sock for sock in machine.network.sockets if sock.machine is machine]
+    for sock in sockets:
+        if (sock.family, sock.kind) != (family, kind):
             continue
-        one.notice_close()
-        state = one.linux_state()
-        unsent, unread = one.queued()
-        _, port = one.local
+        sock.notice_close()
+        state = sock.linux_state()
+        unsent, unread = sock.queued()
         in_use = state != CLOSE or kind == socket.SOCK_DGRAM
-        if one in machine.network.sockets and port and in_use:
-            inode = 0 if one.identity is None else machine.stable_number(*one.identity)
+        if sock in machine.network.sockets and sock.local_port and in_use:
+            inode = 0 if sock.identity is None else machine.stable_number(*sock.identity)
             lines.append(
-                f"{len(lines) - 1:4}: {_hexadecimal(one, one.local)} {_hexadecimal(one, one.remote)} {state:02X} "
-                f"{unsent:08X}:{unread:08X} 00:00000000 00000000     0        0 {inode} 1 0000000000000000 100 0 0 10 0\n"
+                f"{len(lines) - 1:4}: {_hexadecimal(sock, sock.local)} {_hexadecimal(sock, sock.remote)} {state:02X} "
+                f"{unsent:08X}:{unread:08X} 00:00000000 00000000     0        0 "
+                f"{inode} 1 0000000000000000 100 0 0 10 0\n"
             )
     return "".join(lines)
 

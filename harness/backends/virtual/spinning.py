@@ -16,6 +16,7 @@ from harness.backends.virtual.x86_64 import CALL_NUMBER, INSTRUCTION
 SPINS = -1
 """Returned instead of the status of a ptrace stop when the thread spins."""
 HARMLESS_STOP = (INTERRUPTED << 8 | signal.SIGTRAP) << 8 | 0x7F
+"""The wait status after PTRACE_INTERRUPT."""
 _GETFPREGS = 14
 
 
@@ -28,27 +29,36 @@ def detect_spin(thread: Thread, longest: int) -> int:
 
     Returns SPINS and sets ``thread.loop`` to its length, or else returns the status of the thread's ptrace stop."""
     ptrace(INTERRUPT, thread.tid, None, None)
-    status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
+    _, status = os.waitpid(thread.tid, ALL_CHILDREN)
     thread.load_registers()
     in_call = thread.registers[CALL_NUMBER] >= 0
     if status != HARMLESS_STOP or in_call or thread.signal_state().pending & bit(signal.SIGTRAP):
         return status
     try:
-        states = [_step(thread)]
-        while len(states) <= 2 * longest:
-            states.append(_step(thread))
-            half = len(states) // 2
-            if states[0] == states[half] and states[:half] == states[half:]:
-                place = min(states)  # always stop the thread at the same point in the loop
-                while _step(thread) != place:
-                    half = half - 1
-                    if half < 0:
-                        return HARMLESS_STOP
-                thread.loop = len(states) // 2
-                return SPINS
+        loop = _find_loop(thread, longest)
+        # Always leave the thread at the same point in the loop.
+        if loop and _step_to(thread, min(loop), max_steps=len(loop) + 1):
+            thread.loop = len(loop)
+            return SPINS
     except _Stopped as stop:
         return int(stop.args[0])
     return HARMLESS_STOP
+
+
+def _find_loop(thread: Thread, longest: int) -> list[tuple[int, ...]]:
+    """Step until the thread has made two identical rounds, and return the registers of one. Empty if it does not."""
+    states = [_step(thread)]
+    while len(states) <= 2 * longest:
+        states.append(_step(thread))
+        half = len(states) // 2
+        if states[0] == states[half] and states[:half] == states[half:]:
+            return states[:half]
+    return []
+
+
+def _step_to(thread: Thread, registers: tuple[int, ...], max_steps: int) -> bool:
+    """Step until the thread has these registers. Returns whether it got there."""
+    return any(_step(thread) == registers for _ in range(max_steps))
 
 
 def _step(thread: Thread) -> tuple[int, ...]:
@@ -57,7 +67,8 @@ def _step(thread: Thread) -> tuple[int, ...]:
     if code == x86_64.SYSCALL or code[0] == x86_64.BREAKPOINT:
         raise _Stopped(HARMLESS_STOP)
     ptrace(SINGLESTEP, thread.tid, None, None)
-    if (status := os.waitpid(thread.tid, ALL_CHILDREN)[1]) >> 8 != signal.SIGTRAP:
+    _, status = os.waitpid(thread.tid, ALL_CHILDREN)
+    if status >> 8 != signal.SIGTRAP:
         raise _Stopped(status)
     thread.load_registers()
     floating = ctypes.create_string_buffer(x86_64.FLOATING_POINT_BYTES)

@@ -22,13 +22,14 @@ _RECORDING_DELAY_NS = 250_000_000
 
 
 def notes(case: Case, kind: str) -> list[FaultEvent]:
+    """A note is a row of the fault log that belongs to no fault of the plan."""
     return [row for row in case.faults if row.fault == -1 and row.kind == kind]
 
 
 def note(case: Case, kind: str) -> dict[str, Any]:
     """The evidence of the last note of this kind; empty if there is none."""
-    found = notes(case, kind)
-    return found[-1].evidence if found else {}
+    rows = notes(case, kind)
+    return rows[-1].evidence if rows else {}
 
 
 def verifications(case: Case) -> list[FaultEvent]:
@@ -53,7 +54,10 @@ def final_fault(case: Case) -> tuple[FaultEvent, FaultEvent] | None:
 def last_reads(case: Case) -> dict[str, Any]:
     """The outcome of the final reads: ``read_back``, and ``last_reads`` by node."""
     fault = final_fault(case)
-    return note(case, "last_reads") if fault is None else fault[1].evidence
+    if fault is None:
+        return note(case, "last_reads")
+    _, end = fault
+    return end.evidence
 
 
 def unreadable_answers(case: Case) -> list[str]:
@@ -63,28 +67,33 @@ def unreadable_answers(case: Case) -> list[str]:
 
 def _hits(row: FaultEvent, name: str) -> bool:
     """Whether the row targets ``name``, which is a node or one of its processes."""
-    return any(target in (name, name.partition(".")[0]) or name == target.partition(".")[0] for target in row.targets)
+    return any(target in (name, _node_of(name)) or name == _node_of(target) for target in row.targets)
+
+
+def _node_of(name: str) -> str:
+    """A process is named NODE.PROCESS."""
+    return name.partition(".")[0]
 
 
 def restarts(case: Case, name: str) -> list[tuple[int, int]]:
-    """(down, up) on the record's clock,
-    for each time that the harness took the node down or restarted it after an exit."""
-    found: list[tuple[int, int]] = []
-    down: dict[int, int] = {}
+    """The periods (begin, end) in which the node was down, by a fault or after an exit, on the record's clock."""
+    periods: list[tuple[int, int]] = []
+    down_since_ns: dict[int, int] = {}
     exited_ns: int | None = None
     for row in case.faults:
         if not _hits(row, name):
             continue
         takes_down = row.kind in KINDS and KINDS[row.kind].leaves == "down"
         if takes_down and row.edge == "begin":
-            down[row.fault], exited_ns = row.time_ns, None
-        elif takes_down and row.edge == "end" and row.fault in down:
-            found.append((down.pop(row.fault), row.time_ns))
+            down_since_ns[row.fault] = row.time_ns
+            exited_ns = None
+        elif takes_down and row.edge == "end" and row.fault in down_since_ns:
+            periods.append((down_since_ns.pop(row.fault), row.time_ns))
         elif row.kind == "exit":
             exited_ns = row.time_ns
         elif row.kind in ("heal", "restart") and exited_ns is not None:
-            found.append((exited_ns + 1, row.time_ns))
-    return found
+            periods.append((exited_ns + 1, row.time_ns))
+    return periods
 
 
 def may_stop(case: Case, name: str, time_ns: int) -> bool:
@@ -101,7 +110,8 @@ def may_stop(case: Case, name: str, time_ns: int) -> bool:
         if begin.kind in IO_ERRORS:
             ends = [row for row in case.faults if row.fault == begin.fault and row.edge == "end"]
             end_ns = max((row.time_ns for row in ends), default=time_ns)
-            met = all(row.evidence.get(AFFECTED_CALLS, {}).get(name, True) for row in ends)
-            if met and not any(end_ns < down_ns < time_ns for down_ns, _ in restarts(case, name)):
+            hit_error = all(row.evidence.get(AFFECTED_CALLS, {}).get(name, True) for row in ends)
+            restarted_since = any(end_ns < down_ns < time_ns for down_ns, _ in restarts(case, name))
+            if hit_error and not restarted_since:
                 return True
     return False

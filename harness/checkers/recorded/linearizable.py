@@ -35,6 +35,7 @@ from harness.workloads.multi_op import as_operation
 
 __all__ = ["ABOUT", "NAME", "check", "check_history", "histories_of"]
 STEPS = 2_000_000
+MAX_LEADERS_SHOWN = 10
 NOT_SIMULATED = "``witness`` compares the same results with the agreed log, in a fraction of the time"
 
 
@@ -57,23 +58,24 @@ def histories_of(calls: Iterable[Call]) -> list[tuple[History, Model]]:
     """The history split by model: operations on single keys, and each kind of multi-key operation."""
     calls = list(calls)
     single = to_history(call for call in calls if call.f != "multi")
-    found: list[tuple[History, Model]] = [(single, KeyValue())]
+    parts: list[tuple[History, Model]] = [(single, KeyValue())]
     models: list[Model] = [MultiRegister(), Bank(0), Counter(0), UniqueIds(), UnorderedQueue(), FifoQueue(), Guarded()]
     multi_key = _multi_key_histories(call for call in calls if call.f == "multi")
-    found += [(multi_key[model.name], model) for model in models if model.name in multi_key]
-    return [item for item in found if item[0].ops] or found[:1]
+    parts += [(multi_key[model.name], model) for model in models if model.name in multi_key]
+    non_empty = [(history, model) for history, model in parts if history.ops]
+    return non_empty or parts[:1]
 
 
 def _multi_key_histories(calls: Iterable[Call]) -> dict[str, History]:
     """The commands on several keys, by the name of their model."""
-    found: dict[str, History] = {}
+    histories: dict[str, History] = {}
     for call in calls:
         group = group_of(call.value)
         result = call.result if call.type == "ok" else None
         model, f, value, returned = (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
-        history = found.setdefault(model, History([], [], times_are_ns=True))
+        history = histories.setdefault(model, History([], [], times_are_ns=True))
         _add(history, replace(call, f=f, value=value), group, freeze(returned))
-    return found
+    return histories
 
 
 def _add(history: History, call: Call, key: Any, result: Any) -> None:
@@ -81,7 +83,10 @@ def _add(history: History, call: Call, key: Any, result: Any) -> None:
     if call.type == "ok" and call.ret_ns is not None:
         op.ret = call.ret_ns
         op.result = result
-    (history.failed if call.type == "fail" else history.ops).append(op)
+    if call.type == "fail":
+        history.failed.append(op)
+    else:
+        history.ops.append(op)
 
 
 def check_history(case: Case, history: History, model: Model) -> CheckResult:
@@ -146,11 +151,12 @@ def context_of(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
         if row.kind == "leader" and row.time_ns <= end_ns
     ]
     leaders.sort(key=lambda leader: leader["time_ns"])
-    before = [leader for leader in leaders if leader["time_ns"] < begin_ns][-1:]
+    before = [leader for leader in leaders if leader["time_ns"] < begin_ns]
+    during = [leader for leader in leaders if leader["time_ns"] >= begin_ns]
     slots = [slot for slot, chosen in case.log.items() if begin_ns <= chosen.time_ns <= end_ns]
     return {
         "window_ns": [begin_ns, end_ns],
         "faults": list(active.values()),
-        "leaders": (before + [leader for leader in leaders if leader["time_ns"] >= begin_ns])[:10],
+        "leaders": (before[-1:] + during)[:MAX_LEADERS_SHOWN],
         "slots": [min(slots), max(slots)] if slots else [],
     }

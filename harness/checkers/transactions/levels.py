@@ -4,9 +4,10 @@
 level                 forbids
 ====================  =========================================================================================
 read uncommitted      values that nobody wrote, cycles of ``ww`` (see ``uncommitted``)
-read committed        also aborted reads (G1a), intermediate reads (G1b), cycles of ``ww`` and ``wr`` snapshot isolation
-also a transaction that contradicts itself, lost updates, cycles in which no ``rw`` follows another serializable
-also every other cycle
+read committed        also aborted reads (G1a), intermediate reads (G1b), cycles of ``ww`` and ``wr``
+snapshot isolation    also a transaction that contradicts itself, lost updates, cycles in which no ``rw``
+                      follows another
+serializable          also every other cycle
 strict serializable   also cycles that involve real-time order
 ====================  =========================================================================================
 """
@@ -73,29 +74,35 @@ def check_levels(
 
     The search budget is ``steps`` for the level ``wanted``, and a twentieth of that for the other levels.
     """
-    found = dependencies(ops, failed, first or {})
+    known = dependencies(ops, failed, first or {})
     broken: dict[Level, Cycle | Anomaly] = {}
-    for anomaly in found.oddities:
+    for anomaly in known.oddities:
         broken.setdefault(WEAKEST_VIOLATED.get(anomaly.name, Level.READ_COMMITTED), anomaly)
-    if cyclic := nodes_behind_cycles(found.graph, STRICT):
-        _add_cycles(found.graph, cyclic, broken)
+    cyclic = nodes_behind_cycles(known.graph, STRICT)
+    if cyclic:
+        _add_cycles(known.graph, cyclic, broken)
+
+    # Decide the other levels, the strongest first. If one holds, so do all weaker ones.
     holds: dict[Level, bool | None] = dict.fromkeys(LEVELS)
     unbroken = list(takewhile(lambda level: level not in broken, LEVELS))
     while unbroken:
         level = unbroken[-1]
-        outcome = _decide(level, found, steps if wanted in (None, level) else steps // 20)
+        outcome = _decide(level, known, steps if wanted in (None, level) else steps // 20)
         if isinstance(outcome, Anomaly):
             broken[level] = outcome
         elif outcome:
             holds |= dict.fromkeys(unbroken, True)
             break
         unbroken.pop()
+
+    # A violation also breaks all stronger levels.
     reason: Cycle | Anomaly | None = None
     for level in LEVELS:
         reason = broken.get(level, reason)
         if reason is not None:
-            broken[level], holds[level] = reason, False
-    return LevelResults(holds, broken, found)
+            broken[level] = reason
+            holds[level] = False
+    return LevelResults(holds, broken, known)
 
 
 def _add_cycles(graph: Graph, cyclic: Sequence[int], broken: dict[Level, Cycle | Anomaly]) -> None:
@@ -116,27 +123,27 @@ def _add_cycles(graph: Graph, cyclic: Sequence[int], broken: dict[Level, Cycle |
                 return
 
 
-def _decide(level: Level, found: Dependencies, steps: int) -> bool | Anomaly | None:
+def _decide(level: Level, known: Dependencies, steps: int) -> bool | Anomaly | None:
     """Decide a level that no known dependency violates. None: undecided."""
     if level is Level.READ_COMMITTED:
-        return _reads_have_sources(found) if found.unsuitable else True
+        return _reads_have_sources(known) if known.unsuitable else True
     snapshots = level is Level.SNAPSHOT_ISOLATION
-    if found.complete and not snapshots:
+    if known.complete and not snapshots:
         return True
     if not steps:
         return None
     kinds = STRICT if level is Level.STRICT_SERIALIZABLE else SERIAL
-    outcome = order_writes(found, kinds, snapshots=snapshots, steps=steps)
-    return None if outcome is True and found.unsuitable else outcome
+    outcome = order_writes(known, kinds, snapshots=snapshots, steps=steps)
+    return None if outcome is True and known.unsuitable else outcome
 
 
-def _reads_have_sources(found: Dependencies) -> bool | Anomaly | None:
+def _reads_have_sources(known: Dependencies) -> bool | Anomaly | None:
     """Read committed for registers with repeated values: commit each transaction once everything it read is
     committed."""
-    keys = found.observed.keys.values()
+    keys = known.observed.keys.values()
     if any(key.is_list or key.ambiguous == MIXED or key.first is UNKNOWN for key in keys):
         return None
-    missing = [0] * len(found.observed.ops)
+    missing = [0] * len(known.observed.ops)
     readers: dict[tuple[Any, Any], list[int]] = {}
     writes: dict[int, list[tuple[Any, Any]]] = {}
     for key in keys:
@@ -147,12 +154,15 @@ def _reads_have_sources(found: Dependencies) -> bool | Anomaly | None:
         for writer, value in key.final.items():
             writes.setdefault(writer, []).append((key.name, value))
     committed = [number for number, count in enumerate(missing) if not count]
-    for number in committed:
+    for number in committed:  # the list grows during the loop
         for write in writes.get(number, ()):
             for reader in readers.pop(write, ()):
                 missing[reader] -= 1
                 if not missing[reader]:
                     committed.append(reader)
     stuck = tuple(number for number, count in enumerate(missing) if count)
+    if not stuck:
+        return True
+    key_name, _ = next(iter(readers))
     because = "each transaction read a value whose writer could only have committed after that transaction"
-    return Anomaly("G1c", stuck[:6], next(iter(readers))[0], because) if stuck else True
+    return Anomaly("G1c", stuck[:6], key_name, because)

@@ -68,6 +68,7 @@ def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> O
         answered = not op.pending and op.result is not UNKNOWN
         views: dict[Any, _View] = {}
         for step in steps_of(op):
+            # A step is (function, key, value). An unanswered read may lack the value.
             name = step[1]
             key = keys.get(name) or keys.setdefault(name, Key(name, first.get(name)))
             view = views.get(name) or views.setdefault(name, _View())
@@ -160,12 +161,12 @@ def _read(number: int, key: Key, view: _View, version: Any) -> str:
 
 
 def _aborted(failed: Iterable[Op], keys: dict[Any, Key]) -> dict[tuple[Any, Any], Op]:
-    found: dict[tuple[Any, Any], Op] = {}
+    aborted: dict[tuple[Any, Any], Op] = {}
     for op in failed:
         for step in op.value or ():
             if KINDS.get(step[0], READ) == READ or step[1] not in keys:
                 continue
             name, value = step[1:3]
             if value not in keys[name].writer:
-                found[name, value] = op
-    return found
+                aborted[name, value] = op
+    return aborted

@@ -28,7 +28,8 @@ CLASSES = {
     "Image": "A container image, with the options that `docker run` would get.",
     "Service": "The name, address and start order of a node, or a job that runs once. See [Compose](../compose.md).",
     "Variables": "`Variables(__file__)`: values from the shell and `.env`, which [plans do not store](../trust.md).",
-    "Between": "`Between(lowest, highest, default=None)`: a setting whose number [varies between runs](../coverage.md).",
+    "Between": "`Between(lowest, highest, default=None)`: a setting whose number "
+    "[varies between runs](../coverage.md).",
     "OneOf": "`OneOf(*values)`: a setting whose choice varies between runs.",
     "Refused": "Raise it in a client if the operation certainly had no effect.",
     "Workload": "What clients do, and the model that checks it. See [workloads](../workloads.md).",
@@ -36,7 +37,8 @@ CLASSES = {
     "Inconclusive": "Raise it in a checker if the run contains nothing to check.",
     "Plan": "Everything that a run does, as data. See [plans](../plans.md).",
     "Fault": "One fault of a plan, with the fields of a plan file.",
-    "UserError": "Raised for a wrong argument, a bad file or a system that does not start. A bad plan raises `ValueError`.",
+    "UserError": "Raised for a wrong argument, a bad file or a system that does not start. "
+    "A bad plan raises `ValueError`.",
     "HarnessFault": "Raised if the harness itself fails before there is a verdict.",
     "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C. Its `result` is what was done and saved by then.",
 }
@@ -69,7 +71,8 @@ def reference() -> str:
         markdown_table(("option", "meaning"), _members(Options)),
         "## Classes",
         markdown_table(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
-        "## System\n\nDerive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
+        "## System",
+        "Derive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
         markdown_table(("attribute", "default", "meaning"), _attributes(System)),
         markdown_table(("method", "meaning"), _methods(System)),
         *(f"## {kind.__name__}\n\n{markdown_table(('member', 'meaning'), _members(kind))}" for kind in RECORDS),
@@ -84,7 +87,7 @@ def _function(name: str, function: Callable[..., Any]) -> str:
 
 def _signature(function: Callable[..., Any]) -> str:
     parameters = inspect.signature(function).parameters.values()
-    shown = [one.replace(annotation=one.empty) for one in parameters if one.name not in ("self", "listener")]
+    shown = [param.replace(annotation=param.empty) for param in parameters if param.name not in ("self", "listener")]
     return str(inspect.Signature(shown))
 
 

@@ -47,7 +47,9 @@ def faults() -> str:
 
 
 def fault_parameters() -> str:
-    rows = ((f"`{one.name}`", ", ".join(one.kinds), one.about, one.default, one.allowed) for one in parameters())
+    rows = (
+        (f"`{param.name}`", ", ".join(param.kinds), param.about, param.default, param.allowed) for param in parameters()
+    )
     return markdown_table(("parameter", "fault kinds", "meaning", "default", "allowed"), rows)
 
 
@@ -95,15 +97,16 @@ def _value(value: Any) -> str:
 
 
 def formats() -> str:
-    rows = ((f"`{name}`", one.about) for name, one in FORMATS.items())
+    rows = ((f"`{name}`", format_.about) for name, format_ in FORMATS.items())
     return markdown_table(("`--format`", "description"), rows)
 
 
 def workloads() -> str:
-    rows = (
-        (f"`{name}`", ", ".join(f"`{method}`" for method in one.needs), one.model and f"`{one.model}`", one.about)
-        for name, one in WORKLOADS.items()
-    )
+    rows = []
+    for name, workload in WORKLOADS.items():
+        needs = ", ".join(f"`{method}`" for method in workload.needs)
+        model = workload.model and f"`{workload.model}`"
+        rows.append((f"`{name}`", needs, model, workload.about))
     return markdown_table(("`--workload`", "needs", "model", "what the clients do"), rows)
 
 

@@ -26,11 +26,11 @@ NOT_SIMULATED = "the oracle ``decisions`` sees every applied slot when it is app
 
 
 def check(case: Case) -> CheckResult:
-    violations = [
-        Violation(f"applied-order/{rule}", f"{_who(learner)} {what}", row.time_ns, row.slot, agents=(learner[0],))
-        for learner, rows in case.decided.items()
-        for row, rule, what in _misapplied(case, rows)
-    ]
+    violations = []
+    for learner, rows in case.decided.items():
+        for row, rule, what in _misapplied(case, rows):
+            text = f"{_who(learner)} {what}"
+            violations.append(Violation(f"applied-order/{rule}", text, row.time_ns, row.slot, agents=_names(learner)))
     applied = 0
     damaged = DamagePeriods(case.decided)
     for slot, all_rows in case.applied_rows.items():
@@ -78,7 +78,12 @@ def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent
 
 
 def _who(learner: Learner) -> str:
-    return f"{learner[0]} (incarnation {learner[1]})"
+    name, incarnation = learner
+    return f"{name} (incarnation {incarnation})"
+
+
+def _names(*learners: Learner) -> tuple[str, ...]:
+    return tuple(name for name, _ in learners)
 
 
 def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner, other: AgentEvent) -> Violation:
@@ -90,14 +95,15 @@ def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner
         sentence=f"{_who(first)} and {_who(second)} applied slot {slot} with different outcomes: {detail}",
         time_ns=max(row.time_ns, other.time_ns),
         slot=slot,
-        agents=(first[0], second[0]),
+        agents=_names(first, second),
         values=(repr(row.extra), repr(other.extra)),
     )
 
 
 def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Violation]]:
+    """Return the number of states compared, and the violations."""
     states: dict[int, tuple[Learner, Any]] = {}
-    found: list[Violation] = []
+    violations: list[Violation] = []
     compared = 0
     for learner, rows in (*case.decided.items(), *case.trace.items()):
         for row in rows:
@@ -116,11 +122,11 @@ def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Viola
             if known != digest:
                 sentence = f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
                 sentence += f"(reported when it {_HOW[row.kind]})"
-                agents = (first[0], learner[0])
+                agents = _names(first, learner)
                 values = (repr(known), repr(digest))
                 rule = "applied-order/states-differ"
-                found.append(Violation(rule, sentence, row.time_ns, slot, agents=agents, values=values))
-    return compared, found
+                violations.append(Violation(rule, sentence, row.time_ns, slot, agents=agents, values=values))
+    return compared, violations
 
 
 _HOW = {

@@ -66,24 +66,26 @@ def failed_disks(case: Case) -> list[str]:
     """Disks that failed without a planned fault, usually because they are really full."""
     if case.deterministic:
         return []
-    where = ", which is in memory (for more space, use `--disk disk`, or `docker run --shm-size`)"
-    return [
-        f"the disk of {name}{where if case.plan.disk.kind == 'memory' else ''} failed though no fault was planned: "
-        f"{row.extra['error']}"
-        for name, _, row in _error_exits(case)
-        if row.extra["type"] == "StorageFault" and not _broken_by_plan(case, name, row.time_ns, "StorageFault")
-    ]
+    where = ""
+    if case.plan.disk.kind == "memory":
+        where = ", which is in memory (for more space, use `--disk disk`, or `docker run --shm-size`)"
+    messages = []
+    for name, _, row in _error_exits(case):
+        if row.extra["type"] == "StorageFault" and not _broken_by_plan(case, name, row.time_ns, "StorageFault"):
+            messages.append(f"the disk of {name}{where} failed though no fault was planned: {row.extra['error']}")
+    return messages
 
 
 def without_memory(case: Case) -> set[str]:
     """Agents that end the run not voting because they lost durable state,
     provided that a fault really damaged their disk."""
-    last: dict[str, tuple[int, bool]] = {}
-    for (name, incarnation), rows in case.trace.items():
-        if incarnation > last.get(name, (-1, False))[0]:
-            events = [row.kind for row in rows if row.kind in ("memory_lost", "rejoined")]
-            last[name] = (incarnation, events[-1:] == ["memory_lost"])
-    return {name for name, (_, lost) in last.items() if lost} & hit_by(case, "wipe", "corrupt")
+    last_incarnation = dict(sorted(case.trace))
+    lost = set()
+    for name, incarnation in last_incarnation.items():
+        events = [row.kind for row in case.trace[name, incarnation] if row.kind in ("memory_lost", "rejoined")]
+        if events and events[-1] == "memory_lost":
+            lost.add(name)
+    return lost & hit_by(case, "wipe", "corrupt")
 
 
 def hit_by(case: Case, *kinds: str) -> set[str]:
@@ -95,7 +97,8 @@ def lost_majority(case: Case) -> list[str]:
     names = case.roster.names
     abstaining = without_memory(case)
     known = max((slot for name, slot in final_positions(case).items() if name not in abstaining), default=0)
-    lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, abstaining)])]
+    abstaining_ids = [names.index(name) for name in abstaining]
+    lost = [names[agent] for agent in electorate_of(case).left_without_quorum(known + 1, abstaining_ids)]
     why = "lost their disks, and the other voters are fewer than a quorum: nothing can be chosen"
     return [f"{' and '.join(lost)} {why}"] if lost else []
 

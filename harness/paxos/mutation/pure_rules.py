@@ -19,8 +19,8 @@ from paxos_impl.parts import CORRECT
 PURE_NODES = (
     ast.Return, ast.If, ast.Pass, ast.For, ast.Continue, ast.Break, ast.Assign, ast.AnnAssign, ast.BoolOp, ast.BinOp,
     ast.UnaryOp, ast.Compare, ast.IfExp, ast.NamedExpr, ast.Constant, ast.Name, ast.Attribute, ast.Subscript, ast.Slice,
-    ast.Tuple, ast.List, ast.Set, ast.Dict, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp, ast.comprehension,
-    ast.Call, ast.keyword, ast.boolop, ast.operator, ast.unaryop, ast.cmpop, ast.expr_context,
+    ast.Tuple, ast.List, ast.Set, ast.Dict, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp,
+    ast.comprehension, ast.Call, ast.keyword, ast.boolop, ast.operator, ast.unaryop, ast.cmpop, ast.expr_context,
 )  # fmt: skip
 BUILTINS = set("len max min sum any all sorted reversed abs range isinstance bool int set tuple".split())  # noqa: SIM905
 MAPPING_READERS = {"get", "items", "keys", "values"}
@@ -45,30 +45,29 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
     return None
 
 
-def _is_pure(found: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:
-    """Whether the method ``found`` is pure.
-    Calls on ``self`` are looked up in ``class_``, calls on ``super()`` in ``base``."""
-    if found in callers:
+def _is_pure(method: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:
+    """Calls on ``self`` are looked up in ``class_``, and calls on ``super()`` in ``base``."""
+    if method in callers:
         return True
-    body = _body_of(found)
+    body = _body_of(method)
     if not body:
         return False
-    for part in (part for statement in body for part in ast.walk(statement)):
-        if not isinstance(part, PURE_NODES):
+    for node in (node for statement in body for node in ast.walk(statement)):
+        if not isinstance(node, PURE_NODES):
             return False
-        if isinstance(part, ast.Attribute | ast.Subscript) and not isinstance(part.ctx, ast.Load):
+        if isinstance(node, ast.Attribute | ast.Subscript) and not isinstance(node.ctx, ast.Load):
             return False
-        if isinstance(part, ast.Call) and not _is_pure_call(part.func, found, class_, base, callers):
+        if isinstance(node, ast.Call) and not _is_pure_call(node.func, method, class_, base, callers):
             return False
     return True
 
 
-def _body_of(found: Any) -> list[ast.stmt]:
+def _body_of(function: Any) -> list[ast.stmt]:
     """The statements of a plain method, without its docstring; empty for anything else."""
-    if not isinstance(found, FunctionType):
+    if not isinstance(function, FunctionType):
         return []
     try:
-        method = ast.parse(textwrap.dedent(inspect.getsource(found))).body[0]
+        method = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
     except (OSError, SyntaxError):
         return []
     if not isinstance(method, ast.FunctionDef) or method.decorator_list:
@@ -76,9 +75,9 @@ def _body_of(found: Any) -> list[ast.stmt]:
     return method.body[1:] if ast.get_docstring(method) is not None else method.body
 
 
-def _is_pure_call(called: ast.expr, found: FunctionType, class_: type, base: type, callers: tuple[Any, ...]) -> bool:
+def _is_pure_call(called: ast.expr, caller: FunctionType, class_: type, base: type, callers: tuple[Any, ...]) -> bool:
     if isinstance(called, ast.Name):
-        return called.id == "super" or (called.id in BUILTINS and called.id not in found.__globals__)
+        return called.id == "super" or (called.id in BUILTINS and called.id not in caller.__globals__)
     if not isinstance(called, ast.Attribute):
         return False
     if called.attr in MAPPING_READERS:
@@ -86,11 +85,11 @@ def _is_pure_call(called: ast.expr, found: FunctionType, class_: type, base: typ
     of_super = isinstance(called.value, ast.Call) and ast.unparse(called.value) == "super()"
     if of_super or ast.unparse(called.value) == "self":
         method = inspect.getattr_static(base if of_super else class_, called.attr, None)
-        return _is_pure(method, class_, base, (*callers, found))
+        return _is_pure(method, class_, base, (*callers, caller))
     # A call into another component of the node, such as `self.quorums.voters()` or `self.local.members().at(slot)`.
     root, *path = ast.unparse(called.value).removesuffix("()").split(".")
     part = _CLASS_OF_FIELD.get(path[-1]) if root == "self" else None
     if part is None:
         return False
     method = inspect.getattr_static(part, called.attr, None)
-    return _is_pure(method, part, part, (*callers, found))
+    return _is_pure(method, part, part, (*callers, caller))

@@ -26,15 +26,16 @@ UNREACHABLE_TIMEOUTS = 10
 
 
 class _LeaderView(msgspec.Struct):
-    """What one leader knows about the learners."""
+    """One leader's knowledge of the learners."""
 
     ballot: Ballot
     heard_ns: dict[int, int]
     """When the leader last listed each learner as heard from."""
     durable: dict[int, int] = {}
     """Learner -> the slot of its snapshot."""
-    due: tuple[int, int] = (0, 0)
-    """(time, the slot that must be stable from then on)"""
+    due_ns: int = 0
+    due_slot: int = 0
+    """The slot that must be stable from ``due_ns`` on."""
 
 
 class GoneLearners(BaseOracle):
@@ -53,27 +54,30 @@ class GoneLearners(BaseOracle):
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        (stable, heard), view = extra, self.views.get(agent)
+        stable, heard = extra
+        view = self.views.get(agent)
         if view is None or view.ballot != ballot or heard is None:
             self.views[agent] = _LeaderView(ballot, dict.fromkeys(self.learners, time_ns))
             return
         for learner in self.learners:
             if learner in heard:
                 view.heard_ns[learner] = time_ns
-        if time_ns >= view.due[0]:
-            if stable < (due := view.due[1]):
-                what = f"reports slot {stable} as stable, but the reachable learners have snapshots of slot {due}"
-                self.sink.blame("stable/held-up", agent, what, time_ns, stable, ballot=ballot)
-            view.due = time_ns + self.timeout_ns, self._covered_by_reachable(view, time_ns)
+        if time_ns < view.due_ns:
+            return
+        if stable < view.due_slot:
+            what = f"reports slot {stable} as stable, but the reachable learners have snapshots of slot {view.due_slot}"
+            self.sink.blame("stable/held-up", agent, what, time_ns, stable, ballot=ballot)
+        view.due_ns = time_ns + self.timeout_ns
+        view.due_slot = self._covered_by_reachable(view, time_ns)
 
     def _covered_by_reachable(self, view: _LeaderView, time_ns: int) -> int:
         """The slot that all reachable learners have snapshotted; 0 if all are reachable,
         or this heartbeat lists none."""
         since_ns = time_ns - UNREACHABLE_TIMEOUTS * self.timeout_ns
-        reachable = [one for one, at_ns in view.heard_ns.items() if at_ns >= since_ns]
+        reachable = [learner for learner, at_ns in view.heard_ns.items() if at_ns >= since_ns]
         if len(reachable) == len(self.learners) or time_ns not in view.heard_ns.values():
             return 0
-        return min(view.durable.get(one, 0) for one in reachable)
+        return min(view.durable.get(learner, 0) for learner in reachable)
 
 
 class Floors(BaseOracle):

@@ -76,26 +76,29 @@ class Promises(BaseOracle):
         bit = 1 << agent
         for led in self.led:
             mask = self.promised_by.get(led, 0)
-            if led > held and mask & bit:
-                self.promised_by[led] = mask & ~bit
-                if not self._is_quorum(led, mask & ~bit):
-                    left = (mask & ~bit).bit_count()
-                    what = f"the quorum that let {self.sink.name(led[1])} lead {show(led)} has shrunk to {left}"
-                elif self.counted.get(led, 0) & bit:
-                    what = f"{self.sink.name(led[1])} counted its promise of {show(led)}"
-                else:
-                    continue
-                sentence = f"restarts with a promise of {show(held)}; {what}"
-                self.sink.blame("promise/forgotten", agent, sentence, time_ns, other=led[1], ballot=led, recovered=held)
+            if led <= held or not mask & bit:
+                continue
+            remaining = self.promised_by[led] = mask & ~bit
+            _, leader = led
+            name = self.sink.name(leader)
+            if not self._is_quorum(led, remaining):
+                what = f"the quorum that let {name} lead {show(led)} has shrunk to {remaining.bit_count()}"
+            elif self.counted.get(led, 0) & bit:
+                what = f"{name} counted its promise of {show(led)}"
+            else:
+                continue
+            sentence = f"restarts with a promise of {show(held)}; {what}"
+            self.sink.blame("promise/forgotten", agent, sentence, time_ns, other=leader, ballot=led, recovered=held)
         for promised, mask in self.promised_by.items():
             if promised > held and mask & bit:
                 self.promised_by[promised] = mask & ~bit
         self._record(agent, held)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+        """``extra``: the acceptors whose promises the leader counted, or None."""
         promised = self.promised_by.get(ballot, 0)
         if extra is not None:
-            self.counted[ballot] = counted = sum(1 << int(one) for one in set(extra))
+            self.counted[ballot] = counted = sum(1 << int(acceptor) for acceptor in set(extra))
             promised &= counted
         if not self._is_quorum(ballot, promised):
             members = self.electorate.at(self.ballots.first_slot.get(ballot, 0))
@@ -121,5 +124,6 @@ class Promises(BaseOracle):
         self.promise[agent] = ballot
         if agent in self.voters:
             self.promised_by[ballot] = self.promised_by.get(ballot, 0) | 1 << agent
-        if ballot[1] != agent:
+        _, owner = ballot
+        if owner != agent:
             self.ballots.mark_seen(ballot)

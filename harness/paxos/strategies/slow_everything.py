@@ -16,9 +16,10 @@ from nemesis.strategies.moves import before_end, random_fault, timeout_ns, timeo
 from nemesis.triggers import ordinal
 
 _LONG_FAULTS = (
-    "delay", "delay", "drop", "holes", "throttle", "one_way", "reorder", "duplicate", "stutter", "slow_sync", "clock_jump",
-    "clock_jump",
+    "delay", "delay", "drop", "holes", "throttle", "one_way", "reorder", "duplicate", "stutter", "slow_sync",
+    "clock_jump", "clock_jump",
 )  # fmt: skip
+"""A kind that is listed twice is twice as likely."""
 _SHORT_FAULTS = ("kill", "kill", "pause", "partition", "power", "clock_jump", "clock_drift")
 
 

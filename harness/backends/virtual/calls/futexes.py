@@ -15,6 +15,7 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tracee import RESTART, RESTART_ALWAYS, Thread, Waiting, signed
 from harness.backends.virtual.waiting import takes_signal
 
+# The operations, as in linux/futex.h
 WAIT = 0
 WAKE = 1
 REQUEUE = 3
@@ -23,7 +24,6 @@ WAKE_OP = 5
 LOCK_PI = 6
 UNLOCK_PI = 7
 TRYLOCK_PI = 8
-
 WAIT_BITSET = 9
 WAKE_BITSET = 10
 LOCK_PI2 = 13
@@ -33,6 +33,9 @@ REALTIME = 256
 COMMAND_MASK = 127
 ALL = 2**31
 ANY_BIT = 0xFFFFFFFF
+_PAGE_OFFSET = 0xFFF
+
+# The word of a priority-inheritance lock
 HAS_WAITERS = 0x80000000
 OWNER_DIED = 0x40000000
 OWNER = 0x3FFFFFFF
@@ -44,6 +47,7 @@ _CHANGES: list[Callable[[int, int], int]] = [
     lambda old, value: old & ~value,
     operator.xor,
 ]
+"""FUTEX_OP_SET, _ADD, _OR, _ANDN and _XOR, by their numbers."""
 
 
 @handles("futex")
@@ -111,20 +115,23 @@ def _change_word(thread: Thread, address: int, encoded: int) -> None:
 
 
 def wake_waiters(thread: Thread, address: int, private: int, max_count: int) -> int:
-    queue = thread.process.futexes.get(address) if private else thread.machine.shared_futexes.get(address & 0xFFF)
+    if private:
+        queue = thread.process.futexes.get(address)
+    else:
+        queue = thread.machine.shared_futexes.get(address & _PAGE_OFFSET)
     if not queue:
         return 0
     woken = queue[: max(max_count, 1)] if private else queue[:]
-    for one in woken:
-        _dequeue(one)
-        one.waker = thread
-        thread.machine.scheduler.wake(one)
+    for waiter in woken:
+        _dequeue(waiter)
+        waiter.waker = thread
+        thread.machine.scheduler.wake(waiter)
     return min(len(woken), max(max_count, 1))
 
 
 def wake_all_shared(machine: Machine) -> None:
     """Call this when a thread has ended: the kernel may have changed its pthread_join futex and its robust locks."""
-    for thread in [one for queue in machine.shared_futexes.values() for one in queue]:
+    for thread in [waiter for queue in machine.shared_futexes.values() for waiter in queue]:
         _dequeue(thread)
         machine.scheduler.wake(thread)
 
@@ -136,7 +143,8 @@ def _enqueue(thread: Thread, queues: dict[int, list[Thread]], key: int) -> None:
 
 def _dequeue(thread: Thread) -> None:
     if thread.futex is not None:
-        (queues, key), thread.futex = thread.futex, None
+        queues, key = thread.futex
+        thread.futex = None
         queues[key].remove(thread)
         if not queues[key]:
             del queues[key]
@@ -144,8 +152,10 @@ def _dequeue(thread: Thread) -> None:
 
 def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:
     machine = thread.machine
-    queues, key = (thread.process.futexes, address) if private else (machine.shared_futexes, address & 0xFFF)
-    _enqueue(thread, queues, key)
+    if private:
+        _enqueue(thread, thread.process.futexes, address)
+    else:
+        _enqueue(thread, machine.shared_futexes, address & _PAGE_OFFSET)
     thread.yield_streak = 0
     try:
         while True:
@@ -169,7 +179,8 @@ def _lock(thread: Thread, address: int, private: int, deadline: int | None, wall
         if deadline == 0:
             return -errno.EAGAIN
         thread.write_int(address, word | HAS_WAITERS)
-        if result := (yield from _wait(thread, address, private, deadline, wall)):
+        result = yield from _wait(thread, address, private, deadline, wall)
+        if result:
             return result if result == -errno.ETIMEDOUT else RESTART_ALWAYS
     thread.write_int(address, thread.tid | (word & OWNER_DIED))
     return 0

@@ -20,17 +20,25 @@ from harness.backends.virtual.x86_64 import NUMBERS
 RUSAGE_BYTES = 144
 FIRST_YIELDS = 11
 BOUNDED_YIELDS = 12_000
+"""In a series of yields, those from number ``FIRST_YIELDS`` to this one are short; see ``yield_processor``."""
+
+# Options of prctl
 _SET_DEATH_SIGNAL = 1
 _GET_DEATH_SIGNAL = 2
 _SET_SECCOMP = 22
 _SET_TSC = 26
 
+# Flags of clone and unshare
 _NEW_PID_OR_NETWORK = 0x60000000
 _NEW_TIME = 0x80
 _UNTRACED = 0x800000
 
 _CHILD_TIMES_IN_SIGINFO = 32
 _NICE_ZERO = 20
+
+# The status that wait4 reports
+_STOPPED = 0x7F
+_CONTINUED = 0xFFFF
 
 
 @handles("exit_group")
@@ -70,44 +78,61 @@ def notify_parent_and_children(process: Process) -> None:
     if parent is not None and parent.threads:
         signal_sent(parent, signal.SIGCHLD)
     wake_waiting_parents(machine)
-    for child in [one for one in machine.processes if one.parent is process]:
+    for child in [other for other in machine.processes if other.parent is process]:
         if child.threads:
-            adopter = int(child.threads[0].proc_file("stat").rpartition(b")")[2].split()[1])  # a subreaper, or init
-            child.parent = next((one for one in machine.processes if one.pid == adopter), None)
+            adopter = _parent_pid(child)  # a subreaper, or init
+            child.parent = next((other for other in machine.processes if other.pid == adopter), None)
             child.signal_files += process.signal_files  # a daemon may open a signalfd before it forks
         if child.parent_death_signal:
             send_signal(child, child.parent_death_signal)
 
 
+def _parent_pid(process: Process) -> int:
+    _, _, after_name = process.threads[0].proc_file("stat").rpartition(b")")
+    _state, parent_pid, *_ = after_name.split()
+    return int(parent_pid)
+
+
 def _stopped_or_continued(thread: Thread, pid: int, options: int) -> Process | None:
     """Return a child with an unreported stop or continue. ``pid`` selects the children as in waitpid(2)."""
-    changed = (one for one in thread.machine.processes if one.parent is thread.process and one.unreported[0] & options)
-    return next((child for child in changed if pid in (-1, child.pid, -os.getpgid(child.pid))), None)
+    for child in thread.machine.processes:
+        event, _ = child.unreported
+        if child.parent is thread.process and event & options and pid in (-1, child.pid, -os.getpgid(child.pid)):
+            return child
+    return None
+
+
+def _report_change(thread: Thread, child: Process, options: int, status: int, info: int) -> None:
+    """Write a child's stop or continue to the address ``info`` (a siginfo_t) or ``status`` (an int)."""
+    event, signal_number = child.unreported
+    stopped = event == os.WUNTRACED
+    if not options & os.WNOWAIT:
+        child.unreported = (0, 0)
+    if info:
+        code = os.CLD_STOPPED if stopped else os.CLD_CONTINUED
+        thread.write(info, struct.pack("i4xi4xi4xi", signal.SIGCHLD, code, child.pid, signal_number))
+    elif status:
+        thread.write_int(status, signal_number << 8 | _STOPPED if stopped else _CONTINUED)
 
 
 @handles("wait4", "waitid")
-def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: int) -> Waiting:
-    if thread.number == NUMBERS["wait4"]:
-        pid = signed(a)
-        options = c
+def wait_for_child(thread: Thread, *arguments: int) -> Waiting:
+    """Stops and continues are simulated, so they are reported here. The kernel reports exits."""
+    is_wait4 = thread.number == NUMBERS["wait4"]
+    if is_wait4:
+        id_, status, options, usage, *_ = arguments
+        pid = signed(id_)
         info = 0
-        usage = d
     else:
-        pid = {os.P_ALL: -1, os.P_PID: signed(b), os.P_PGID: -signed(b)}.get(a, 0)
-        options = d
-        info = c
-        usage = e
-    if child := _stopped_or_continued(thread, pid, options):
-        stopped = child.unreported[0] == os.WUNTRACED
-        number = child.unreported[1]
-        child.unreported = child.unreported if options & os.WNOWAIT else (0, 0)
-        if info:
-            code = os.CLD_STOPPED if stopped else os.CLD_CONTINUED
-            thread.write(info, struct.pack("i4xi4xi4xi", signal.SIGCHLD, code, child.pid, number))
-        elif b and thread.number == NUMBERS["wait4"]:
-            thread.write_int(b, number << 8 | 0x7F if stopped else 0xFFFF)
-        return child.pid if thread.number == NUMBERS["wait4"] else 0
+        id_type, id_, info, options, usage, *_ = arguments
+        pid = {os.P_ALL: -1, os.P_PID: signed(id_), os.P_PGID: -signed(id_)}.get(id_type, 0)
+        status = 0
+    child = _stopped_or_continued(thread, pid, options)
+    if child:
+        _report_change(thread, child, options, status, info)
+        return child.pid if is_wait4 else 0
     result = thread.execute_call()
+    # Erase the child's processor times, which differ between runs.
     if result >= 0 and usage:
         thread.write(usage, bytes(RUSAGE_BYTES))
     if result >= 0 and info:
@@ -125,7 +150,8 @@ def yield_processor(thread: Thread, *_: int) -> Waiting:
     millisecond. So the first few yields back off, which ends most waits cheaply, but the following ones take little
     virtual time. The injected clock code also calls this when a thread that polls the clock has used up its time
     slice."""
-    machine, words = thread.machine, thread.machine.supervisor.pages.words
+    machine = thread.machine
+    words = machine.supervisor.pages.words
     if FIRST_YIELDS <= thread.yield_streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:
         thread.yield_streak += 1
         yield from machine.scheduler.delay(thread, YIELD_NS * (1 + thread.yield_streak // 1024))
