@@ -17,11 +17,21 @@ if TYPE_CHECKING:
     from nemesis.plan import Plan
 
 WHAT = (
-    *("runs", "systems", "backends", "workloads", "strategies", "faults", "targets", "checks", "models"),
-    *("mutants", "situations"),
+    "runs",
+    "systems",
+    "backends",
+    "workloads",
+    "strategies",
+    "faults",
+    "targets",
+    "checks",
+    "models",
+    "mutants",
+    "situations",
 )
 LEGENDS = {
-    "mutants": "breaks: A agreement, V validity, I integrity or order, D durability, L linearizability, X exactly-once,\n"
+    "mutants": "breaks: A agreement, V validity, I integrity or order, D durability, L linearizability, "
+    "X exactly-once,\n"
     "P progress, R replicas diverge. equivalent: harmless on its own. Plant one with --mutant ID. "
     "See docs/reference/mutants.md.",
 }
@@ -145,7 +155,7 @@ def _backends(system: str | None) -> list[dict[str, Any]]:
     from harness.backends.registry import BACKENDS, backends_for
 
     entries = BACKENDS.values() if system is None else backends_for(_plan_of(system))
-    return [{"backend": one.name, "deterministic": one.deterministic, "about": one.about} for one in entries]
+    return [{"backend": entry.name, "deterministic": entry.deterministic, "about": entry.about} for entry in entries]
 
 
 def _mutants() -> list[dict[str, Any]]:
@@ -153,13 +163,13 @@ def _mutants() -> list[dict[str, Any]]:
 
     return [
         {
-            "id": one.id,
-            "family": one.family,
-            "breaks": one.breaks,
-            "equivalent": bool(one.equivalent),
-            "about": one.about,
+            "id": bug.id,
+            "family": bug.family,
+            "breaks": bug.breaks,
+            "equivalent": bool(bug.equivalent),
+            "about": bug.about,
         }
-        for one in all_mutants().values()
+        for bug in all_mutants().values()
     ]
 
 
@@ -167,8 +177,8 @@ def _faults() -> list[dict[str, Any]]:
     from nemesis.faults import KINDS
 
     return [
-        {"kind": one.name, "device": one.device, "parameters": ", ".join(one.params) or "-", "about": one.about}
-        for one in KINDS.values()
+        {"kind": kind.name, "device": kind.device, "parameters": ", ".join(kind.params) or "-", "about": kind.about}
+        for kind in KINDS.values()
     ]
 
 
@@ -202,9 +212,9 @@ def parameters() -> Iterator[FaultParameter]:
         yield FaultParameter(name, kinds, spec.about, str(spec.default) or "none", allowed)
 
 
-def _describe_parameter(one: FaultParameter) -> str:
-    allowed = f"; {one.allowed}" if one.allowed else ""
-    return f"{one.name} ({', '.join(one.kinds)}): {one.about}  [default: {one.default}{allowed}]"
+def _describe_parameter(param: FaultParameter) -> str:
+    allowed = f"; {param.allowed}" if param.allowed else ""
+    return f"{param.name} ({', '.join(param.kinds)}): {param.about}  [default: {param.default}{allowed}]"
 
 
 def _checks() -> list[dict[str, Any]]:
@@ -229,15 +239,15 @@ def _workloads() -> list[dict[str, Any]]:
     from harness.workloads.catalogue import WORKLOADS
 
     return [
-        {"workload": name, "model": one.model, "needs": ", ".join(one.needs), "about": one.about}
-        for name, one in WORKLOADS.items()
+        {"workload": name, "model": workload.model, "needs": ", ".join(workload.needs), "about": workload.about}
+        for name, workload in WORKLOADS.items()
     ]
 
 
 def _models() -> list[dict[str, Any]]:
     from harness.checkers.linearizability.models import MODELS
 
-    return [{"model": name, "about": one.about} for name, one in MODELS.items()]
+    return [{"model": name, "about": model.about} for name, model in MODELS.items()]
 
 
 def _systems() -> list[dict[str, Any]]:
@@ -252,7 +262,7 @@ def _systems() -> list[dict[str, Any]]:
         "about": "the built-in Paxos, which is tested if you give no --system",
     }
     systems = [(name, load(SystemUsed(name))) for name in BUNDLED]
-    return [paxos, *({"system": name, **_describe_system(one)} for name, one in systems)]
+    return [paxos, *({"system": name, **_describe_system(system)} for name, system in systems)]
 
 
 def _describe_system(system: System) -> dict[str, str]:

@@ -33,7 +33,7 @@ FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
 _WORD = r'[^\s,{}\[\]"#;\\()]++'
 _ITEMS = r'[^{}\[\]"#;\\()\n]++'
 _VECTOR = rf"\[(?:{_ITEMS})?\]"
-for _ in range(3):
+for _ in range(3):  # each round allows one more level of nesting
     _VECTOR = rf"\[(?:{_ITEMS}|{_VECTOR})*+\]"
 _PLAIN = rf'(?>{_WORD}|"[^"\\\n]*+"|{_VECTOR})'
 """A value that does not need the full parser: a word, a string without escapes, or nested vectors of words."""
@@ -72,11 +72,12 @@ def _parse_fully(file: BinaryIO, chunk: bytes, line: int, task: ReadTask) -> Ite
     first = next(maps, None)
     if first is None:
         return
-    if ":valid?" in first[0] and ":type" not in first[0]:
-        what = f"these are the results of a test (valid? {first[0][':valid?']}), not a history"
-        raise task.error(first[1], f"{what}; pass the test's history.edn")
+    first_map, first_line = first
+    if ":valid?" in first_map and ":type" not in first_map:
+        what = f"these are the results of a test (valid? {first_map[':valid?']}), not a history"
+        raise task.error(first_line, f"{what}; pass the test's history.edn")
     maps = itertools.chain([first], maps)
-    if task.fields or task.general_reader or not _is_event(first[0]):
+    if task.fields or task.general_reader or not _is_event(first_map):
         yield from records.blocks(((_without_colons(form), at) for form, at in maps), task)
     else:
         key = _key_field(task)
@@ -103,10 +104,12 @@ def _may_have_custom_fields(piece: bytes) -> bool:
     """Like ``_has_custom_fields`` for a chunk of text.
     It parses one line for each keyword that is not one of Jepsen's."""
     tried = set()
-    for found in _OTHER_FIELD.finditer(piece):
-        line = piece[piece.rfind(b"\n", 0, found.start()) + 1 : piece.find(b"\n", found.end()) + 1 or None]
-        if b":ok" in line and found[0] not in tried:
-            tried.add(found[0])
+    for keyword in _OTHER_FIELD.finditer(piece):
+        line_start = piece.rfind(b"\n", 0, keyword.start()) + 1
+        line_end = piece.find(b"\n", keyword.end()) + 1 or len(piece)
+        line = piece[line_start:line_end]
+        if b":ok" in line and keyword[0] not in tried:
+            tried.add(keyword[0])
             if any(map(_has_custom_fields, edn.maps_on_line(line.decode(errors="replace")) or ())):
                 return True
     return False
@@ -156,8 +159,10 @@ def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTa
     if type_ == "ok" and _has_custom_fields(form):
         raise NeedsGeneralReader
     error = type_ == "fail" and form.get(":error") is not None
-    inner_key, value = (None, value) if form.get(key) is not None else _split_key_and_value(value)
-    event_key = edn.freeze_map(form.get(key)) if inner_key is None else inner_key
+    if form.get(key) is None:
+        event_key, value = _split_key_and_value(value)
+    else:
+        event_key = edn.freeze_map(form[key])
     return Event(type_, process, task.names[f], value, line, time, event_key, error=error, index=index)
 
 
@@ -180,9 +185,9 @@ def _integer_field(form: dict[str, Any], name: str) -> int | None:
     return value if type(value) is int else None
 
 
-def _operations(found: Iterator[tuple[dict[Any, Any], int]]) -> Iterator[tuple[dict[str, Any], int]]:
+def _operations(forms: Iterator[tuple[dict[Any, Any], int]]) -> Iterator[tuple[dict[str, Any], int]]:
     """The operation maps, also inside ``{:history […]}``, with keywords as field names."""
-    for form, line in found:
+    for form, line in forms:
         if ":type" in form:
             yield form, line
             continue
@@ -209,7 +214,7 @@ def _nested_operations(form: dict[Any, Any]) -> list[dict[Any, Any]] | None:
             maps = [dict(item) for item in value]  # frozen maps are tuples of pairs
         except (TypeError, ValueError):
             continue
-        if maps and all(":type" in found or "type" in found for found in maps):
+        if maps and all(":type" in fields or "type" in fields for fields in maps):
             return maps
     return None
 
@@ -250,9 +255,11 @@ class _LineReader:
     """Reads plain one-line maps with the same fields in the same order. Other maps may occur between them."""
 
     def __init__(self, fields: list[str], task: ReadTask, first: str) -> None:
-        other = rf"(?::(?!(?:{'|'.join(re.escape(name[1:]) for name in fields)})[ \t]){_WORD}[ \t]+{_PLAIN}[ \t,]*+)*+"
+        names = "|".join(re.escape(name[1:]) for name in fields)
+        other = rf"(?::(?!(?:{names})[ \t]){_WORD}[ \t]+{_PLAIN}[ \t,]*+)*+"  # any fields but the wanted ones
         wanted = "".join(rf"{re.escape(name)}[ \t]++({_PLAIN})[ \t,]*+{other}" for name in fields)
         self.pattern = re.compile(rf"^{_OPENING}{other}{wanted}{_CLOSING}$|^(.+)$", re.MULTILINE)
+        """Matches one line. It has a group for each field, and a last one that takes a line of any other form."""
         self.fields = fields
         self.values = _Values()
         self.task = task
@@ -264,13 +271,14 @@ class _LineReader:
         """Build a reader for the field order of the text's first map.
         Returns None if that map needs the full parser."""
         first = next((line for line in text.splitlines() if line.strip() and line.lstrip()[:1] != b";"), b"")
-        opened = re.match(_OPENING, line := first.decode(errors="replace"))
+        line = first.decode(errors="replace")
+        opened = re.match(_OPENING, line)
         if opened is None:
             return None
-        found = [field for field in _FIELD.findall(line, opened.end()) if field in (*FIELDS, _key_field(task))]
-        if len(set(found)) < len(found) or not {":type", ":f", ":value", ":process"} <= set(found):
+        fields = [field for field in _FIELD.findall(line, opened.end()) if field in (*FIELDS, _key_field(task))]
+        if len(set(fields)) < len(fields) or not {":type", ":f", ":value", ":process"} <= set(fields):
             return None
-        return cls(found, task, line)
+        return cls(fields, task, line)
 
     def read(self, data: bytes, line: int) -> tuple[Block, bytes]:
         """The events of a chunk, and the remainder that needs the full parser."""
@@ -284,22 +292,26 @@ class _LineReader:
                 return Block(events), b""
         rows = self.pattern.findall(text)
         columns = list(zip(*rows, strict=True))
-        if columns and not set(map(_type, set(columns[self.fields.index(":type")]) - {""})) <= set(TYPES):
+        type_tokens = set(columns[self.fields.index(":type")]) if columns else set()
+        if any(token and _type(token) not in TYPES for token in type_tokens):
             return Block([]), data  # the full parser reports the error
-        if len(rows) == text.count("\n") + (not text.endswith("\n")) and not any(columns[-1]):
+        line_count = text.removesuffix("\n").count("\n") + 1
+        if len(rows) == line_count and not any(columns[-1]):  # every line is plain
             return Block(self.events(columns), line), b""
-        events = self.events(list(zip(*[row for row in rows if not row[-1]], strict=True)))
-        lines = [(number, one) for number, one in enumerate(text.split("\n"), line) if one]
-        events, stopped_at = self.merge(lines, [not row[-1] for row in rows], events)
-        return Block(events), text.split("\n", stopped_at - line)[-1].encode() if stopped_at else b""
+        is_plain = [not row[-1] for row in rows]
+        plain_columns = list(zip(*itertools.compress(rows, is_plain), strict=True))
+        lines = [(number, content) for number, content in enumerate(text.split("\n"), line) if content]
+        events, stopped_at = self.merge(lines, is_plain, self.events(plain_columns))
+        remainder = text.split("\n", stopped_at - line)[-1] if stopped_at else ""
+        return Block(events), remainder.encode()
 
     def mostly_one_layout(self, layout: Layout, text: str, line: int) -> list[Event] | None:
         """The events of a chunk in which a few lines have another layout, such as nemesis events or errors."""
-        lines = [one for one in enumerate(text.split("\n"), line) if one[1].strip()]
-        fitting = [layout.fits(one) is not None for _, one in lines]
+        lines = [(number, content) for number, content in enumerate(text.split("\n"), line) if content.strip()]
+        fitting = [layout.fits(content) is not None for _, content in lines]
         if fitting.count(True) * 2 < len(lines):
             return None
-        events = layout.events("\n".join(one for _, one in itertools.compress(lines, fitting)), self.task.names)
+        events = layout.events("\n".join(content for _, content in itertools.compress(lines, fitting)), self.task.names)
         if events is None:
             return None
         events, stopped_at = self.merge(lines, fitting, events)
@@ -335,21 +347,21 @@ class _LineReader:
         value_of = self.values.__getitem__
         types = {token: _type(token) for token in set(tokens[":type"])}
         processes = {token: _process(value_of(token)) for token in set(tokens[":process"])}
-        found = map(
+        built = map(
             Event,
             map(types.__getitem__, tokens[":type"]),
             map(processes.__getitem__, tokens[":process"]),
             map(self.task.names.__getitem__, tokens[":f"]),
             map(value_of, tokens[":value"]),
-            itertools.repeat(0),
+            itertools.repeat(0),  # line
             _numbers(tokens.get(":time")),
             map(value_of, tokens[self.key]) if self.key in tokens else itertools.repeat(None),
-            itertools.repeat(None),
-            itertools.repeat(UNKNOWN),
-            itertools.repeat(False),
+            itertools.repeat(None),  # applied
+            itertools.repeat(UNKNOWN),  # seen
+            itertools.repeat(False),  # error
             _numbers(tokens.get(":index")),
         )
-        events = list(found)
+        events = list(built)
         if NEMESIS in processes.values():
             for event in events:
                 if event.process == NEMESIS:

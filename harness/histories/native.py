@@ -104,14 +104,18 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     normalizer = _Normalizer(task, fields, head)
     line = 1
     for piece in itertools.chain([head], _chunks(file)):
-        lines = piece.count(b"\n") + (not piece.endswith(b"\n"))
-        found = _decoded(piece, fast_decoder)
-        if len(found) == lines and normalizer.are_plain(found):
-            block = Block(found, line)
-        elif len(found := _decoded(piece, decoder)) == lines:
-            block = Block([event for number, event in enumerate(found, line) if normalizer.clean(event, number)])
-        else:  # some line is empty or bad
-            block = Block(list(_decode_line_by_line(piece, line, decoder, normalizer)))
+        lines = piece.count(b"\n")
+        if not piece.endswith(b"\n"):
+            lines += 1
+        decoded = _decoded(piece, fast_decoder)
+        if len(decoded) == lines and normalizer.are_plain(decoded):
+            block = Block(decoded, line)
+        else:
+            decoded = _decoded(piece, decoder)
+            if len(decoded) == lines:
+                block = Block([event for number, event in enumerate(decoded, line) if normalizer.clean(event, number)])
+            else:  # some line is empty or bad
+                block = Block(list(_decode_line_by_line(piece, line, decoder, normalizer)))
         _expect_regular(block.events, errors=fields.names["error"].encode() in piece)
         yield block
         line += lines
@@ -178,7 +182,7 @@ def _event_fields(head: bytes, task: ReadTask) -> Fields | None:
     if not has_standard_types or fields.whole_operations or fields.names.keys() & _GENERAL_READER_ROLES or fields.more:
         return None
     if len(set(fields.names.values())) < len(fields.names):
-        return None
+        return None  # one field has two roles
     if not all(map(is_context, fields.unknown(rows))) or "value" not in fields.names:
         return None
     note_unused(fields, rows, task.note)
@@ -218,7 +222,8 @@ class _Normalizer:
 
     def __init__(self, task: ReadTask, fields: Fields, head: bytes) -> None:
         self.task = task
-        times = re.findall(rb'"%s"\s*:\s*"?([^",}\s]+)' % re.escape(fields.names.get("time", "time").encode()), head)
+        time_field = re.escape(fields.names.get("time", "time").encode())
+        times = re.findall(rb'"%s"\s*:\s*"?([^",}\s]+)' % time_field, head)
         self.scale = ns_per_unit([time.decode(errors="replace") for time in times], fields.units.get("time"))
 
     def are_plain(self, events: list[Event]) -> bool:
@@ -237,7 +242,8 @@ class _Normalizer:
         row.line = line
         if row.type not in TYPES:
             raise task.error(line, f"unknown type {row.type!r}; expected one of {', '.join(TYPES)}, as in {EXAMPLE}")
-        row.value, row.key = frozen(row.value), frozen(row.key)
+        row.value = frozen(row.value)
+        row.key = frozen(row.key)
         if row.seen is not UNKNOWN:
             row.seen = frozen(row.seen)
         if row.f:
@@ -294,12 +300,12 @@ def parse_records(pieces: Iterable[bytes], task: ReadTask) -> Iterator[records.R
     """Every record in a JSON text: one per line, in arrays, in a map with an array, or spread over several lines."""
     text = decode_utf8(b"".join(pieces), task.path)
     parse = _python_values if PYTHON_LITERAL.match(text) else _json_values
-    for found, line in parse(text, task):
-        if not isinstance(found, dict):
+    for value, line in parse(text, task):
+        if not isinstance(value, dict):
             raise task.error(
-                line, f"expected an object such as {EXAMPLE}, found {json.dumps(found, default=repr)[:60]}"
+                line, f"expected an object such as {EXAMPLE}, found {json.dumps(value, default=repr)[:60]}"
             )
-        for record in _nested_records(found):
+        for record in _nested_records(value):
             yield record, line
 
 
@@ -311,14 +317,14 @@ def _json_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
         line += text.count("\n", counted, between.end())
         counted = between.end()
         try:
-            found, at = decoder.raw_decode(text, counted)
+            value, at = decoder.raw_decode(text, counted)
         except json.JSONDecodeError as error:
             if error.pos >= len(text.rstrip()) or error.msg.startswith("Unterminated string"):
                 task.notes.append(f"line {line}: the last operation is incomplete and was skipped")
                 return
             bad = line + text.count("\n", counted, error.pos)
             raise task.error(bad, f"{error.msg}; expected an object such as {EXAMPLE}") from None
-        yield found, line
+        yield value, line
 
 
 PYTHON_LITERAL = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
@@ -328,49 +334,54 @@ PYTHON_LITERAL = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
 def _python_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
     """Records as Python prints them, one a line or all in a list."""
     literals = [text] if text.lstrip().startswith("[") else text.split("\n")
-    for line, one in enumerate(literals, 1):
-        if not one.strip():
+    for line, literal in enumerate(literals, 1):
+        if not literal.strip():
             continue
         try:
-            found = ast.literal_eval(one.strip().rstrip(","))
+            value = ast.literal_eval(literal.strip().rstrip(","))
         except (ValueError, SyntaxError, MemoryError, RecursionError) as error:
             bad = line + (getattr(error, "lineno", None) or 1) - 1
             what = "expected a Python literal with plain values; write the records with json.dumps instead"
             raise task.error(bad, what) from None
-        listed = found if isinstance(found, list) else [found]
+        listed = value if isinstance(value, list) else [value]
         yield from ((record, line) for record in listed)
 
 
-def _nested_records(found: dict[str, Any]) -> list[dict[str, Any]]:
+def _nested_records(outer: dict[str, Any]) -> list[dict[str, Any]]:
     """The records in a map that has an array of them, or one array per client; otherwise the map itself."""
-    if "type" in found:
-        return [found]
-    lists = {name: value for name, value in found.items() if isinstance(value, list) and _is_record_list(name, value)}
+    if "type" in outer:
+        return [outer]
+    lists = {name: value for name, value in outer.items() if isinstance(value, list) and _is_record_list(name, value)}
     first_records = (value[0] for value in lists.values() if value)
     have_times = (_suggests_role(record.keys() - {"t"}, "call", "ret", "time") for record in first_records)
-    if _suggests_role(found, "call", "ret") and not any(have_times):
-        return [found]  # a transaction, and its steps
+    if _suggests_role(outer, "call", "ret") and not any(have_times):
+        return [outer]  # a transaction, and its steps
     if not lists:
-        maps = {name: value for name, value in found.items() if isinstance(value, dict)}
-        inner = next((value for name, value in maps.items() if name in _HISTORY_FIELDS), None)
-        if inner is not None:
-            return _nested_records(inner)
-        if _suggests_role(found, "f"):
-            return [found]
-        for value in maps.values():
-            nested = _nested_records(value)
-            if nested != [value]:
-                return nested
-        return [found]
+        return _records_in_inner_maps(outer)
     history_field = next((name for name in lists if name in _HISTORY_FIELDS), None)
     layouts = {frozenset(value[0]) for value in lists.values() if value}
     if history_field is None and len(lists) > 1 and len(layouts) == 1:
+        # One list per client, under the client's name.
         return [{"client": name, **record} for name, value in lists.items() for record in value]
-    client = {name: value for name, value in found.items() if _suggests_role([name], "process")}
-    if not client and "id" in found:
-        client = {"client": found["id"]}
+    client = {name: value for name, value in outer.items() if _suggests_role([name], "process")}
+    if not client and "id" in outer:
+        client = {"client": outer["id"]}
     history = lists[history_field or next(iter(lists))]
-    return [client | record for one in history for record in _nested_records(one)]
+    return [client | record for item in history for record in _nested_records(item)]
+
+
+def _records_in_inner_maps(outer: dict[str, Any]) -> list[dict[str, Any]]:
+    maps = {name: value for name, value in outer.items() if isinstance(value, dict)}
+    for name, inner in maps.items():
+        if name in _HISTORY_FIELDS:
+            return _nested_records(inner)
+    if _suggests_role(outer, "f"):
+        return [outer]
+    for inner in maps.values():
+        nested = _nested_records(inner)
+        if nested != [inner]:
+            return nested
+    return [outer]
 
 
 def _suggests_role(names: Iterable[str], *roles: str) -> bool:

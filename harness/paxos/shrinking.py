@@ -10,6 +10,7 @@ agent leads. A bug that depends on timing then disappears, and only other seeds 
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -39,6 +40,8 @@ TRIGGER_KINDS = ("leader", "prepare", "promised", "propose", "accepted", "chosen
 """Events that are useful in a trigger, the most informative first."""
 TRIGGER_COUNT_MAX = 20
 """A trigger such as "84th applied" explains no more than a timestamp does, so higher counts are not used."""
+RECENT_EVENTS = 12
+"""A trigger names one of this many events before the fault."""
 ROUNDS = 2
 """Each smaller plan is a different run, in which something else may be simplified. A third round rarely helps."""
 MANY_FAULTS = 5
@@ -53,6 +56,12 @@ SEARCHED_FAULTS = 8
 CANDIDATE_S = 5.0
 """A candidate may take this much real time, plus ``CANDIDATE_TIMES`` multiplied by the duration of the first replay."""
 CANDIDATE_TIMES = 20
+
+
+class _Event(NamedTuple):
+    time_ns: int
+    kind: str
+    agent: str
 
 
 class SimulatorTactics:
@@ -111,7 +120,7 @@ class SimulatorTactics:
         return replace(varied, duration_ns=duration_ns, settle_ns=settle_ns)
 
     def reduce(self, best: Best) -> None:
-        """Cut what came after the violation, keep the latest faults, leave out groups of faults, and simplify the rest."""
+        """Cut what follows the violation, keep the latest faults, leave out groups of faults, and simplify the rest."""
         draw = stream(f"{best.plan.seed}/shrink")
         sweep(best, _cut_after_violation)
         drop_early_faults(best)
@@ -133,14 +142,18 @@ class SimulatorTactics:
         last_replay = best.replays + replays
 
         def candidates() -> Iterator[Plan]:
-            while best.replays < last_replay and (plan := self.random_candidate(best, draw)) is not None:
+            while best.replays < last_replay:
+                plan = self.random_candidate(best, draw)
+                if plan is None:
+                    return
                 yield plan
 
-        while len(best.plan.faults) > MANY_FAULTS and best.take_first(candidates()) is not None:
-            pass
+        while len(best.plan.faults) > MANY_FAULTS:
+            if best.take_first(candidates()) is None:
+                return
 
     def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
-        """Return a plan that keeps only a few of the latest faults, moved near the start, or one that drops a few faults."""
+        """A plan that keeps only a few of the latest faults, moved near the start, or one that drops a few faults."""
         latest = in_order(best)[-SEARCHED_FAULTS:]
         if len(latest) < 2:
             return None
@@ -148,7 +161,8 @@ class SimulatorTactics:
         if draw() < 0.4:
             return _without_some_faults(best, draw)
         # Half of the time, keep the very last faults: the cause is usually close to the violation.
-        return _moved_to_start(best, latest[-count:] if draw() < 0.5 else sorted(sample(draw, latest, count)), draw)
+        chosen = latest[-count:] if draw() < 0.5 else sorted(sample(draw, latest, count))
+        return _moved_to_start(best, chosen, draw)
 
     def simplifications(self) -> Sequence[Moves]:
         return (without_one_fault, _smaller_runs, simpler_faults, _triggers_to_times, self._triggers)
@@ -161,12 +175,12 @@ class SimulatorTactics:
         for index, fault in enumerate(best.plan.faults):
             if fault.at_ns is None or index not in best.last.begun:
                 continue
-            before = [event for event in happened if event[0] <= best.last.begun[index].time_ns]
+            before = [event for event in happened if event.time_ns <= best.last.begun[index].time_ns]
             for trigger in _trigger_candidates(before)[:2]:
                 yield f"{index} {trigger}", with_fault(best.plan, index, replace(fault, at_ns=None, trigger=trigger))
 
-    def _events(self, best: Best) -> list[tuple[int, str, str]]:
-        """Return the (time, kind, agent) of every event that a trigger could name, in order."""
+    def _events(self, best: Best) -> list[_Event]:
+        """Return every event that a trigger could name, in order."""
         best.count_replay()
         try:
             with time_limit(self._limit_s or HANG_S):
@@ -175,12 +189,12 @@ class SimulatorTactics:
             return []
         assert run.recording is not None
         events = [
-            (row.time_ns, row.kind, agent)
+            _Event(row.time_ns, row.kind, agent)
             for (agent, _), rows in run.recording.events.items()
             for row in rows
             if row.kind in WATCHABLE
         ]
-        return sorted(events, key=lambda event: event[0])
+        return sorted(events, key=lambda event: event.time_ns)
 
 
 def _cut_after_violation(best: Best) -> Iterator[Move]:
@@ -309,14 +323,16 @@ def _triggers_to_times(best: Best) -> Iterator[Move]:
         yield str(index), with_fault(best.plan, index, timed)
 
 
-def _trigger_candidates(before: list[tuple[int, str, str]]) -> list[str]:
+def _trigger_candidates(before: list[_Event]) -> list[str]:
     """Return the triggers that name the latest events before a fault, the rarest first."""
-    found = []
-    latest = before[-12:]
+    counts: dict[str, int] = {}
+    latest_agent = {event.kind: event.agent for event in before[-RECENT_EVENTS:]}
     for kind in TRIGGER_KINDS:
-        match = next((event for event in reversed(latest) if event[1] == kind), None)
-        if match is not None:
-            count = sum(event[1] == kind and event[2] == match[2] for event in before)
-            if count <= TRIGGER_COUNT_MAX:
-                found.append((count, f"{'first' if count == 1 else ordinal(count)} agent {match[2]} {kind}"))
-    return [text for _, text in sorted(found, key=lambda item: item[0])]
+        if kind not in latest_agent:
+            continue
+        agent = latest_agent[kind]
+        count = sum(event.kind == kind and event.agent == agent for event in before)
+        if count <= TRIGGER_COUNT_MAX:
+            nth = "first" if count == 1 else ordinal(count)
+            counts[f"{nth} agent {agent} {kind}"] = count
+    return sorted(counts, key=lambda trigger: counts[trigger])

@@ -104,12 +104,13 @@ class GateResult(msgspec.Struct, frozen=True):
         return 3 if self.unknown or self._undecided else 0
 
     def _names(self, decision: Decision, *, hard: bool) -> list[str]:
-        return [name for one in self.comparisons if one.hard is hard for name in one.having(decision)]
+        comparisons = (comparison for comparison in self.comparisons if comparison.hard is hard)
+        return [name for comparison in comparisons for name in comparison.having(decision)]
 
     @property
     def _undecided(self) -> list[str]:
         """The inconclusive metrics that decide the exit code, or the advisory ones if nothing else was compared."""
-        return self._names("unknown", hard=any(one.hard for one in self.comparisons))
+        return self._names("unknown", hard=any(comparison.hard for comparison in self.comparisons))
 
     @property
     def verdict(self) -> str:
@@ -124,8 +125,10 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"Worse than {self.base} in {', '.join(worse)}."
         if self.interrupted:
             return "Interrupted before everything was compared."
-        if self.unknown or self._undecided:
-            return f"Cannot tell: {self.unknown[0] if self.unknown else 'too noisy in ' + ', '.join(self._undecided)}."
+        if self.unknown:
+            return f"Cannot tell: {self.unknown[0]}."
+        if self._undecided:
+            return f"Cannot tell: too noisy in {', '.join(self._undecided)}."
         if advice := self._names("worse", hard=False):
             return f"No hard regression; it looks worse than {self.base} in {', '.join(advice)} (advisory)."
         return f"Not worse than {self.base}."
@@ -159,23 +162,23 @@ VIRTUAL: tuple[Metric, ...] = (
         RECOVERY,
         "longest gap between successful operations, from the start of a fault to the first success after it is "
         "healed; mean over faults",
-        0.05,
-        lambda one: one.recovery_ns / one.recovered if one.recovered else None,
-        span,
+        floor=0.05,
+        value=lambda plan: plan.recovery_ns / plan.recovered if plan.recovered else None,
+        written=span,
     ),
     Metric(
         P99,
         "of successful operations, from their scheduled start",
-        0.05,
-        lambda one: one.p99_ns / one.with_latency if one.with_latency else None,
-        span,
+        floor=0.05,
+        value=lambda plan: plan.p99_ns / plan.with_latency if plan.with_latency else None,
+        written=span,
     ),
     Metric(
         MESSAGES,
         "between agents before the final heal, for each slot that some learner had learned by then",
-        0.03,
-        lambda one: one.messages / one.decisions if one.messages and one.decisions else None,
-        lambda value: f"{value:.2f}",
+        floor=0.03,
+        value=lambda plan: plan.messages / plan.decisions if plan.messages and plan.decisions else None,
+        written=lambda value: f"{value:.2f}",
     ),
 )
 LOST_FLOOR = 0.05
@@ -191,7 +194,7 @@ def compare_virtual(
         raise ValueError(f"{len(base)} plans of base but {len(head)} of head; they are compared plan by plan")
     confidence = 1.0 - ALPHA_VIRTUAL
     # Only a simulator that knows the protocol counts messages and decisions.
-    counts_messages = any(one.messages for one in (*base, *head))
+    counts_messages = any(plan.messages for plan in (*base, *head))
     metrics = [metric for metric in VIRTUAL if metric.name != MESSAGES or counts_messages]
     drafts = [
         *(_ratio_of_plans(metric, base, head, confidence, resamples) for metric in metrics),
@@ -224,10 +227,10 @@ def _ratio_of_plans(
 
 def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
     """Compare failure rates, because the ratio of two success rates near 1 hides even a large change."""
-    base_values = [(one.wanted - one.succeeded, one.wanted) for one in base]
-    head_values = [(one.wanted - one.succeeded, one.wanted) for one in head]
-    base_total = sum(one.wanted for one in base)
-    head_total = sum(one.wanted for one in head)
+    base_values = [(plan.wanted - plan.succeeded, plan.wanted) for plan in base]
+    head_values = [(plan.wanted - plan.succeeded, plan.wanted) for plan in head]
+    base_total = sum(plan.wanted for plan in base)
+    head_total = sum(plan.wanted for plan in head)
     if len(base_values) < PAIRS_AT_LEAST or not base_total or not head_total:
         return _too_few(LOST, len(base_values), "plan")
     interval = pooled_ratio(base_values, head_values, floor=LOST_FLOOR, confidence=confidence, resamples=resamples)
@@ -236,6 +239,7 @@ def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidenc
     pairs = []
     for (base_lost, base_wanted), (head_lost, head_wanted) in zip(base_values, head_values, strict=True):
         if base_wanted and head_wanted:
+            # Adding half an operation keeps the ratio finite if none was lost.
             pairs.append((head_lost + 0.5) / head_wanted * base_wanted / (base_lost + 0.5))
     return Finding(
         LOST,
@@ -249,8 +253,9 @@ def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidenc
 
 
 def _never_recovered(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
-    counts = [sum(one.never_recovered for one in side) for side in (base, head)]
-    return Finding(NEVER, base=str(counts[0]), head=str(counts[1]), decision="same", sentence="", interval=None)
+    in_base = sum(plan.never_recovered for plan in base)
+    in_head = sum(plan.never_recovered for plan in head)
+    return Finding(NEVER, base=str(in_base), head=str(in_head), decision="same", sentence="", interval=None)
 
 
 def _never_recovered_p_value(base: Sequence[Figures], head: Sequence[Figures]) -> float:
@@ -266,12 +271,12 @@ WALL: tuple[Metric, ...] = (
     Metric(
         "time per operation",
         "the inverse of the throughput of a closed loop",
-        0.05,
-        lambda run: 1e9 / run.throughput_per_s,
-        lambda value_ns: f"{1e9 / value_ns:,.0f} op/s",
+        floor=0.05,
+        value=lambda run: 1e9 / run.throughput_per_s,
+        written=lambda value_ns: f"{1e9 / value_ns:,.0f} op/s",
     ),
-    Metric("latency p50", "of a closed loop", 0.05, lambda run: run.p50_ns, span),
-    Metric("latency p99", "of a closed loop", 0.10, lambda run: run.p99_ns, span),
+    Metric("latency p50", "of a closed loop", floor=0.05, value=lambda run: run.p50_ns, written=span),
+    Metric("latency p99", "of a closed loop", floor=0.10, value=lambda run: run.p99_ns, written=span),
 )
 """There are few metrics, because each further metric weakens the test of all others."""
 
@@ -319,9 +324,9 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
 def _decide_all(drafts: Sequence[Finding], alpha: float, counted: Mapping[str, float]) -> tuple[Finding, ...]:
     """Decide all metrics together. ``counted`` has the p-values of the metrics that are counts,
     and so have no interval."""
-    p_values = {one.metric: one.interval.p_value for one in drafts if one.interval is not None} | dict(counted)
+    p_values = {draft.metric: draft.interval.p_value for draft in drafts if draft.interval is not None} | dict(counted)
     significant = holm(p_values, alpha)
-    return tuple(_decide(one, significant.get(one.metric, False), one.metric in counted) for one in drafts)
+    return tuple(_decide(draft, significant.get(draft.metric, False), draft.metric in counted) for draft in drafts)
 
 
 def _decide(draft: Finding, significant: bool, counted: bool) -> Finding:

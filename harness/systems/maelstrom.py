@@ -125,7 +125,7 @@ class Broadcast(Client):
         self._request("broadcast", message=number(value))
 
     def members(self, key: str) -> list[Any]:
-        return [value_of(one) for one in self._request("read", "messages") or ()]
+        return [value_of(message) for message in self._request("read", "messages") or ()]
 
 
 class GrowingSet(Client):
@@ -133,7 +133,7 @@ class GrowingSet(Client):
         self._request("add", element=number(value))
 
     def members(self, key: str) -> list[Any]:
-        return [value_of(one) for one in self._request("read", "value") or ()]
+        return [value_of(element) for element in self._request("read", "value") or ()]
 
 
 class Counter(Client):
@@ -189,8 +189,8 @@ class Kafka(Client):
         messages = self._poll(key, offset)
         more = messages if offset == 0 else []
         while more:  # the first poll and the final poll read to the end of the log
-            last = more[-1][0]
-            more = [one for one in self._poll(key, last + 1) if one[0] > last]
+            last_offset = more[-1][0]
+            more = [message for message in self._poll(key, last_offset + 1) if message[0] > last_offset]
             messages += more
         if messages:
             with suppress(Refused):
@@ -212,10 +212,7 @@ class Transactions(Client):
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
         request = [[f, key_number(key), None if f == "r" else number(value)] for f, key, value in steps]
         done = self._request("txn", "txn", txn=request)
-        if len(done) != len(request) or any(
-            [*one[:2]] != [*other[:2]] or (one[0] != "r" and one != other)
-            for one, other in zip(done, request, strict=True)
-        ):
+        if len(done) != len(request) or not all(map(_answers_step, done, request)):
             raise BadAnswer("the steps of the reply differ from those of the request")
         return [
             [f, key, self._read_result(answer[2]) if f == "r" else value]
@@ -224,17 +221,25 @@ class Transactions(Client):
 
     def _read_result(self, value: Any) -> Any:
         if isinstance(value, list):
-            return [value_of(one) for one in value]
+            return [value_of(element) for element in value]
         if value == 0:
             self._report_mistake("a key that was never written was read as 0; return null instead")
             return None
         return value_of(value)
 
 
+def _answers_step(answer: list[Any], step: list[Any]) -> bool:
+    """A reply must repeat each step, and may change only the value of a read."""
+    f, key, _ = step
+    if list(answer[:2]) != [f, key]:
+        return False
+    return f == "r" or answer == step
+
+
 def key_number(key: str) -> int:
     """``list3.12`` -> 3000012, ``x3`` -> 3."""
-    slot, _, before = key.lstrip("listx").partition(".")
-    return int(slot) * MAX_KEY_ROTATIONS + int(before) if before else int(slot)
+    slot, _, rotations = key.lstrip("listx").partition(".")
+    return int(slot) * MAX_KEY_ROTATIONS + int(rotations) if rotations else int(slot)
 
 
 _BY_WORKLOAD: dict[str, tuple[type[Client], str]] = {

@@ -142,9 +142,20 @@ def mutant(
         package, _, family = class_.__module__.rpartition(".")
         measured = (level for level, ids in _MEASURED.items() if package == __package__ and id_ in ids.split())
         made = Mutant(
-            id_, about or _as_phrase(class_.__doc__ or ""), rule, paper, breaks, source, oracle, seen_in,
-            next(measured, difficulty), equivalent, places, family, ((place, class_),),
-        )  # fmt: skip
+            id=id_,
+            about=about or _as_phrase(class_.__doc__ or ""),
+            rule=rule,
+            paper=paper,
+            breaks=breaks,
+            source=source,
+            oracle=oracle,
+            seen_in=seen_in,
+            difficulty=next(measured, difficulty),
+            equivalent=equivalent,
+            deployments=places,
+            family=family,
+            classes=((place, class_),),
+        )
         setattr(class_, "__mutant__", made)  # noqa: B010
         module = sys.modules.get(class_.__module__)
         if module is not None:
@@ -160,7 +171,7 @@ def _as_phrase(sentence: str) -> str:
 
 def _validate(id_: str, deployments: tuple[str, ...]) -> None:
     """Reject ids with separator characters and unknown deployments early."""
-    if not id_ or any(one in "+:," for one in id_):
+    if not id_ or any(character in "+:," for character in id_):
         raise MutantError(f"the id {id_!r} is invalid: write at least one character, and none of + : ,")
     if not deployments or not set(deployments) <= set(DEPLOYMENTS):
         raise MutantError(f"{id_}: deployments={deployments!r} is not made of {' and '.join(map(repr, DEPLOYMENTS))}")
@@ -178,7 +189,7 @@ def _must_override(class_: type, place: str) -> None:
     """A class that overrides nothing is just the correct code, most likely because of a misspelt method."""
     base = getattr(CORRECT, place)
     own_classes = class_.__mro__[: class_.__mro__.index(base)]
-    own = [name for one in own_classes for name in vars(one) if not name.startswith("__")]
+    own = [name for owner in own_classes for name in vars(owner) if not name.startswith("__")]
     known = dir(base)
     if "__init__" in vars(class_) or any(name in known for name in own):
         return
@@ -191,7 +202,7 @@ def _must_override(class_: type, place: str) -> None:
 
 def mutants_of(module: ModuleType) -> dict[str, Mutant]:
     """The planted bugs a module defines, by id, in the order of the file."""
-    found: dict[str, Mutant] = {}
+    bugs: dict[str, Mutant] = {}
     kept = [value for value in vars(module).values() if isinstance(value, type)]
     for class_ in vars(module).get(MARKED, ()):
         if class_ not in kept and class_.__name__ in vars(module):
@@ -202,19 +213,24 @@ def mutants_of(module: ModuleType) -> dict[str, Mutant]:
         made = vars(class_).get("__mutant__") if isinstance(class_, type) else None
         if not isinstance(made, Mutant) or class_.__module__ != module.__name__:
             continue
-        known = found.get(made.id)
-        if known is not None and made.classes[0][0] in dict(known.classes):
-            first = dict(known.classes)[made.classes[0][0]].__name__
+        known = bugs.get(made.id)
+        if known is None:
+            bugs[made.id] = made
+            continue
+        place, _ = made.classes[0]
+        known_classes = dict(known.classes)
+        if place in known_classes:
+            first = known_classes[place].__name__
             raise MutantError(f"two mutants have the id {made.id!r}: {first} and {class_.__name__}; give each its own")
-        found[made.id] = made if known is None else dataclasses.replace(known, classes=known.classes + made.classes)
-    return found
+        bugs[made.id] = dataclasses.replace(known, classes=known.classes + made.classes)
+    return bugs
 
 
 def all_mutants() -> dict[str, Mutant]:
-    found: dict[str, Mutant] = {}
+    bugs: dict[str, Mutant] = {}
     for family in FAMILIES:
-        found.update(mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}")))
-    return found
+        bugs.update(mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}")))
+    return bugs
 
 
 _carried: dict[str, str] = {}
@@ -250,12 +266,12 @@ def load_file(path: Path) -> dict[str, Mutant]:
     name = f"{OWN}{path.stem}_{hashlib.sha256(f'{path}{text}'.encode()).hexdigest()[:16]}"
     module = sys.modules.get(name) or _import_text(path, text, name)
     try:
-        found = mutants_of(module)
+        bugs = mutants_of(module)
     except MutantError as error:
         raise MutantError(f"{path}: {error}") from error
-    if not found:
+    if not bugs:
         raise MutantError(f"{path} defines no mutant; mark a class with @mutant(...) from paxos_impl.mutants.registry")
-    return found
+    return bugs
 
 
 def _text_of(path: Path) -> str:
@@ -296,12 +312,12 @@ def _line_of(error: BaseException, path: Path) -> str:
 
 def find(name: str, source_hash: str = "") -> list[Mutant]:
     """Look up ``A01``, ``A01+P05`` or ``FILE.py:ID``. Raises MutantError if ``source_hash`` does not match."""
-    found = [_find_one(part) for part in name.split("+")]
-    if source_hash and source_hash != hash_of(found) and source_hash not in _released_hashes(name, found):
+    bugs = [_find_one(part) for part in name.split("+")]
+    if source_hash and source_hash != hash_of(bugs) and source_hash not in _released_hashes(name, bugs):
         raise MutantError(
             f"the source of {name} is not the one the plan was made with; plant it anew with --mutant {name}"
         )
-    return found
+    return bugs
 
 
 def _find_one(name: str) -> Mutant:
@@ -319,7 +335,7 @@ def _find_one(name: str) -> Mutant:
 
 
 def hash_of(mutants: Iterable[Mutant]) -> str:
-    return _combine([one.source_hash for one in mutants])
+    return _combine([bug.source_hash for bug in mutants])
 
 
 def _released_hashes(name: str, mutants: list[Mutant]) -> Iterator[str]:
@@ -327,7 +343,7 @@ def _released_hashes(name: str, mutants: list[Mutant]) -> Iterator[str]:
     when the bundled bugs had another source but the same behaviour."""
     for version in Path(__file__).with_name("released_hashes.txt").read_text().split("\n\n"):
         known = dict(line.split() for line in version.splitlines() if not line.startswith("#"))
-        yield _combine([known.get(part, one.source_hash) for part, one in zip(name.split("+"), mutants, strict=True)])
+        yield _combine([known.get(part, bug.source_hash) for part, bug in zip(name.split("+"), mutants, strict=True)])
 
 
 def _combine(hashes: list[str]) -> str:
@@ -338,12 +354,12 @@ def _combine(hashes: list[str]) -> str:
 
 def plant(mutants: Iterable[Mutant], parts: Parts = CORRECT) -> Parts:
     """Put the mutants' classes into ``parts``. Two that replace the same class are combined by inheritance."""
-    for one in mutants:
-        for place, class_ in one.classes:
+    for bug in mutants:
+        for place, class_ in bug.classes:
             present = getattr(parts, place)
             base = getattr(CORRECT, place)
-            combined = (
-                class_ if present is base else type(f"{class_.__name__}And{present.__name__}", (class_, present), {})
-            )
+            combined = class_
+            if present is not base:
+                combined = type(f"{class_.__name__}And{present.__name__}", (class_, present), {})
             parts = dataclasses.replace(parts, **{place: combined})
     return parts

@@ -35,6 +35,8 @@ Spans = list[tuple[int, int]]
 
 ptrace = libc.ptrace
 ptrace.argtypes = (ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p)
+
+# Ptrace requests, without the prefix PTRACE_.
 CONT = 7
 SINGLESTEP = 9
 GETREGS = 12
@@ -55,7 +57,7 @@ CLONED = 3
 EXECUTED = 4
 INTERRUPTED = 128
 
-ALL_CHILDREN = 0x40000000
+ALL_CHILDREN = 0x40000000  # __WALL, an option of waitpid
 
 
 # Results by which the kernel marks an interrupted call. Signal delivery restarts the call or turns them into EINTR.
@@ -85,7 +87,7 @@ Small values are a fast dict lookup."""
 
 def bit(number: int) -> int:
     """The bit that represents signal ``number`` in a signal mask."""
-    return 1 << number - 1
+    return 1 << (number - 1)
 
 
 class SignalState(NamedTuple):
@@ -151,8 +153,8 @@ class Process:
 
     def forget_descriptors(self, fds: Iterable[int]) -> None:
         for fd in fds:
-            if found := self.files.pop(fd, None):
-                found.release()
+            if description := self.files.pop(fd, None):
+                description.release()
                 self.set_shortcuts(fd, 0)
 
     def set_shortcuts(self, fd: int, allowed: int) -> None:
@@ -164,9 +166,9 @@ class Process:
 
 class Thread:
     __slots__ = (
-        "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "loop", "machine", "notification",
-        "number", "process", "registers", "retry_until", "short_sleeps", "signal", "signalled", "spins", "tid", "wait_count",
-        "waits", "waker", "yield_streak",
+        "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "loop", "machine",
+        "notification", "number", "process", "registers", "retry_until", "short_sleeps", "signal", "signalled",
+        "spins", "tid", "wait_count", "waits", "waker", "yield_streak",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -223,8 +225,10 @@ class Thread:
             raise OSError(errno.EFAULT, "bad address") from None
 
     def read_path(self, address: int) -> bytes:
-        data = self.read(address, 256)
-        return (data if 0 in data else self.read(address, PATH_MAX)).partition(b"\0")[0]
+        data = self.read(address, 256)  # enough for most paths
+        if 0 not in data:
+            data = self.read(address, PATH_MAX)
+        return data.partition(b"\0")[0]
 
     def read_int(self, address: int) -> int:
         return int.from_bytes(self.read(address, 4), "little", signed=True)
@@ -315,21 +319,29 @@ class Thread:
         self.write(place, x86_64.SYSCALL)
         results: list[int] = []
         for name, *arguments in calls:
-            self.registers[INSTRUCTION], self.registers[RESULT] = place, x86_64.NUMBERS[name]
+            self.registers[INSTRUCTION] = place
+            self.registers[RESULT] = x86_64.NUMBERS[name]
             self.registers[CALL_NUMBER] = -1
             for register, value in zip(ARGUMENTS, arguments, strict=False):
                 self.registers[register] = results[0] if value is FIRST_RESULT else value
             self.store_registers()
-            ptrace(SINGLESTEP, self.tid, None, None)
-            while (status := wait(self)) >> 8 != signal.SIGTRAP:
-                self.signal = 0 if status >> 16 else os.WSTOPSIG(status)
-                ptrace(SINGLESTEP, self.tid, None, None)
+            self._single_step(wait)
             self.load_registers()
             results.append(self.registers[RESULT])
         self.write(place, code)
         self.registers[:] = list(saved)
         self.store_registers()
         return results
+
+    def _single_step(self, wait: Callable[[Thread], int]) -> None:
+        """Execute one instruction. A signal that arrives first is kept for later delivery."""
+        while True:
+            ptrace(SINGLESTEP, self.tid, None, None)
+            status = wait(self)
+            if status >> 8 == signal.SIGTRAP:
+                return
+            ptrace_event = status >> 16
+            self.signal = 0 if ptrace_event else os.WSTOPSIG(status)
 
     def load_registers(self) -> None:
         ptrace(GETREGS, self.tid, None, ctypes.addressof(self.registers))
@@ -352,9 +364,12 @@ class Thread:
             os.close(fd)
 
     def state(self) -> str:
-        return chr(self.proc_file("stat").rpartition(b")")[2][1])
+        """The kernel's letter for the thread's state, such as R for running."""
+        _, _, after_name = self.proc_file("stat").rpartition(b") ")
+        return chr(after_name[0])
 
     def signal_state(self) -> SignalState:
+        """The masks SigPnd, ShdPnd, SigBlk, SigIgn and SigCgt, which are consecutive lines of the status file."""
         words = self.proc_file("status").partition(b"SigPnd:")[2].split(maxsplit=9)
         own, shared, blocked, ignored, caught = (int(word, 16) for word in words[:9:2])
         return SignalState(own | shared, blocked, ignored, caught)

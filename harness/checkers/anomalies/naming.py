@@ -100,7 +100,7 @@ def explain_all(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
     for check in checks:
         violations = tuple(map(explainer.explain, check.violations))
         results.append(replace(check, violations=violations, summary=violations[0].sentence) if violations else check)
-    finders = [check.name for check in results if any(one.anomaly == LOST for one in check.violations)]
+    finders = [check.name for check in results if any(violation.anomaly == LOST for violation in check.violations)]
     for index, check in enumerate(results):
         if finders and check.name == "durability" and check.verdict is Verdict.PASS:
             summary = f"an acknowledged write was lost; see {finders[0]}"
@@ -127,29 +127,34 @@ class Explainer:
             return replace(violation, details=violation.details | {"not_explained": f"{type(error).__name__}: {error}"})
 
     def _explain(self, violation: Violation) -> Violation:
-        calls = (self._case.call_of.get((one.get("process", -1), one.get("seq", -1))) for one in violation.operations)
+        ids = ((fields.get("process", -1), fields.get("seq", -1)) for fields in violation.operations)
+        calls = map(self._case.call_of.get, ids)
         ops = [self._run.operation(call) for call in calls if call is not None]
         if ops and violation.rule.startswith(_HISTORY_RULES) and violation.rule not in _WITHOUT_OPERATIONS:
-            found = self._explain_operations(violation, ops)
+            explanation = self._explain_operations(violation, ops)
             violation = replace(
                 violation,
-                sentence=f"{found.anomaly}: {found.text}",
+                sentence=f"{explanation.anomaly}: {explanation.text}",
                 details=violation.details | {"proof": violation.sentence},
-                agents=tuple(dict.fromkeys(op.node for op in found.ops if op.node)),
-                anomaly=found.anomaly,
-                time_ns=max(op.time_ns for op in found.ops) + self._case.started_ns,
+                agents=tuple(dict.fromkeys(op.node for op in explanation.ops if op.node)),
+                anomaly=explanation.anomaly,
+                time_ns=max(op.time_ns for op in explanation.ops) + self._case.started_ns,
                 because=tuple(map(_in_seconds, violation.because)),
             )
-            return self._with_faults(violation, list(map(event_of, found.ops)), min(op.start_ns for op in found.ops))
-        if anomaly := _WITHOUT_OPERATIONS.get(violation.rule, ""):
+            since_ns = min(op.start_ns for op in explanation.ops)
+            return self._with_faults(violation, [event_of(op) for op in explanation.ops], since_ns)
+        anomaly = _WITHOUT_OPERATIONS.get(violation.rule)
+        if anomaly:
             violation = replace(violation, anomaly=anomaly, sentence=f"{anomaly}: {violation.sentence}")
         if not violation.time_ns or violation.rule.startswith("protocol/"):
             return violation
         at_ns = violation.time_ns - self._case.started_ns
         cited = {event["fault"] for event in violation.events if event["kind"] == "fault"}
         events = [event for event in violation.events if event["kind"] != "fault"]
-        events += [event_of(op) for op in ops if not events]
-        return self._with_faults(violation, events, min((event["time_ns"] for event in events), default=at_ns), cited)
+        if not events:
+            events = [event_of(op) for op in ops]
+        since_ns = min((event["time_ns"] for event in events), default=at_ns)
+        return self._with_faults(violation, events, since_ns, cited)
 
     def _with_faults(
         self, violation: Violation, events: list[dict[str, Any]], since_ns: int, cited: Collection[int] = ()
@@ -163,8 +168,10 @@ class Explainer:
         needed, shown, cause = causes.describe(self._run, since_ns, until_ns, reruns, verified_ns)
         faults = [fault for fault in self._run.faults if fault in needed or fault.index in cited]
         events = events + [event_of(fault) | {"suspect": True} for fault in faults]
-        between = [fault for fault in self._run.faults if fault.start_ns <= until_ns and fault.end_ns >= since_ns]
         events += [event_of(fault) for fault in shown if fault not in faults]
+
+        # Other faults and leader changes are only context, and are added while there is room.
+        between = [fault for fault in self._run.faults if fault.start_ns <= until_ns and fault.end_ns >= since_ns]
         context = [event_of(fault) for fault in between if fault not in faults and fault not in shown]
         first_ns = min((event["time_ns"] for event in events), default=until_ns)
         context += [
@@ -188,7 +195,7 @@ class Explainer:
         if rule not in _BY_RULE and (final or not any(op.f == "poll" for op in ops)):  # a poll may be only one batch
             lost_write = ops[0] if final and ops else None
             for op in sorted(ops, key=lambda op: op.start_ns):
-                for read in (one for one in accesses(op) if not one.writes):
+                for read in (access for access in accesses(op) if not access.writes):
                     key = self._key(read.key)
                     miss = key.miss(read, lost_write) if key.usable else None
                     if miss:
@@ -200,16 +207,16 @@ class Explainer:
         )
         ops = sorted(ops, key=lambda op: op.time_ns)
         shown = ops if len(ops) <= 3 else [ops[0], *ops[-2:]]
-        return Explanation(
-            anomaly, f"{(meaning or violation.because[0]).rstrip('.')}: {'; '.join(map(_describe_op, shown))}", ops
-        )
+        reason = (meaning or violation.because[0]).rstrip(".")
+        evidence = "; ".join(map(_describe_op, shown))
+        return Explanation(anomaly, f"{reason}: {evidence}", ops)
 
     @cached_property
     def _accesses(self) -> dict[str, list[Access]]:
-        found: dict[str, list[Access]] = {}
+        by_key: dict[str, list[Access]] = {}
         for access in chain.from_iterable(map(accesses, self._run.history)):
-            found.setdefault(access.key, []).append(access)
-        return found
+            by_key.setdefault(access.key, []).append(access)
+        return by_key
 
     def _explain_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
         """Classify a miss: a stale read if the value appears again,
@@ -221,22 +228,20 @@ class Explainer:
         if seen and self._is_final(seen.op) and self._is_final(read) and not key.caught_up(miss):
             if miss.write and miss.write.op.type == "ok":
                 miss = replace(miss, newer=miss.write)
-            more = f", while {seen.op.node} had the newer value after all faults were healed"
-            ops = [miss.newer.op, read, *([seen.op] if seen.op != miss.newer.op else [])]
             if seen.op.node != read.node:
-                return Explanation(DIVERGENCE, _describe_miss(key, miss) + more, ops)
+                return _divergence(key, miss, seen.op)
         if seen and seen.op.time_ns >= read.start_ns:
-            anomaly, more = (SPLIT_BRAIN, "; both sides of a partition accepted writes") if split else (STALE, "")
-        elif self._is_final(read) or (self._could_be_lost(miss) and self._stays_missing(key, miss)):
+            text = _describe_miss(key, miss)
+            if split:
+                return Explanation(SPLIT_BRAIN, f"{text}; both sides of a partition accepted writes", [newer, read])
+            return Explanation(STALE, text, [newer, read])
+        if self._is_final(read) or (self._could_be_lost(miss) and self._stays_missing(key, miss)):
             miss = next(filter(self._could_be_lost, key.later_misses(miss)), miss)
-            acknowledged = miss.write is not None and miss.write.op.type == "ok"
-            more = "; both sides of a partition accepted writes (split brain)" if split else ""
-            more += "" if acknowledged else "; that value was never acknowledged and was rolled back"
-            return Explanation(LOST if acknowledged else DIRTY, _describe_miss(key, miss) + more, [newer, miss.read.op])
-        else:
-            anomaly = STALE
-            more = "; the newer value was not read again, so it may also be lost" * self._could_be_lost(miss)
-        return Explanation(anomaly, _describe_miss(key, miss) + more, [newer, read])
+            return _loss(key, miss, newer, split_brain=split is not None)
+        text = _describe_miss(key, miss)
+        if self._could_be_lost(miss):
+            text += "; the newer value was not read again, so it may also be lost"
+        return Explanation(STALE, text, [newer, read])
 
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
         """Whether a compare-and-set succeeded on the older value,
@@ -245,7 +250,7 @@ class Explainer:
         newer_ns = miss.newer.op.start_ns
         changes_ns = [fault.end_ns for fault in run.faults if fault.kind in (*causes.CRASHES, *causes.ISOLATING)]
         changes_ns += [time_ns for time_ns, _ in run.leaders]
-        for read in (one.read.op for one in key.later_misses(miss)):
+        for read in (later.read.op for later in key.later_misses(miss)):
             since_ns = max([newer_ns, *(time_ns for time_ns in changes_ns if time_ns <= read.start_ns)])
             if _builds_on(read) or self._is_final(read) or read.start_ns >= since_ns + _CAUGHT_UP_NS:
                 return True
@@ -290,6 +295,25 @@ class Explainer:
             if failover and {one.node, other.node} <= writers:
                 return fault
         return None
+
+
+def _divergence(key: KeyHistory, miss: Miss, other_read: Op) -> Explanation:
+    text = f"{_describe_miss(key, miss)}, while {other_read.node} had the newer value after all faults were healed"
+    ops = [miss.newer.op, miss.read.op]
+    if other_read != miss.newer.op:
+        ops.append(other_read)
+    return Explanation(DIVERGENCE, text, ops)
+
+
+def _loss(key: KeyHistory, miss: Miss, newer: Op, *, split_brain: bool) -> Explanation:
+    """A value is gone for good: a lost write if it was acknowledged, and otherwise a dirty read."""
+    text = _describe_miss(key, miss)
+    if split_brain:
+        text += "; both sides of a partition accepted writes (split brain)"
+    ops = [newer, miss.read.op]
+    if miss.write is not None and miss.write.op.type == "ok":
+        return Explanation(LOST, text, ops)
+    return Explanation(DIRTY, f"{text}; that value was never acknowledged and was rolled back", ops)
 
 
 def _builds_on(read: Op) -> bool:

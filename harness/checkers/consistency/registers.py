@@ -65,6 +65,7 @@ class RegisterHistory:
             elif op.result is not UNKNOWN:
                 self.read[position] = op.result
         self._writes = list(self.wrote)
+        """The positions of all writes. The first is ``INITIAL``."""
         self._calls = [op.call for op in ops]
         self._writers: dict[Any, list[int]] = {}
         for position, value in self.wrote.items():
@@ -104,6 +105,7 @@ class RegisterHistory:
         ops = self.ops
         done = sorted((ops[write] for write in self._writes[1:] if not ops[write].pending), key=lambda op: op.ret)
         returns = [op.ret for op in done]
+        # newest[n]: the (call, position) of the write that began last among done[0] to done[n]
         newest = list(accumulate(((op.call, position) for position, op in enumerate(done)), max))
         impossible: set[int] = set()  # pending compare-and-sets that cannot have found the expected value
 
@@ -117,8 +119,10 @@ class RegisterHistory:
 
         def fits(read: int, write: int) -> bool:
             newer = missed(read)
-            if write == INITIAL or write in impossible:
-                return write == INITIAL and newer is None
+            if write == INITIAL:
+                return newer is None
+            if write in impossible:
+                return False
             began_in_time = not fresh or ops[write].call <= ops[read].ret
             was_replaced = newer is not None and ops[write].ret < newer.call
             return began_in_time and not was_replaced
@@ -136,7 +140,7 @@ class RegisterHistory:
     def _unexplained(self, read: int, impossible: set[int], newer: Op | None) -> RuleViolation:
         """The violation for a read without a source. ``newer`` is the write that it should have seen."""
         op = self.ops[read]
-        write = next((one for one in self.sources(read) if one not in impossible), None)
+        write = next((candidate for candidate in self.sources(read) if candidate not in impossible), None)
         if write is None:
             return self._garbage(read)
         if newer is None or (write != INITIAL and self.ops[write].call > op.ret):
@@ -195,9 +199,10 @@ class RegisterHistory:
         starting with the one its client last saw or wrote."""
         session = next(session for session in self.sessions if read in session)
         earlier = session[: session.index(read)]
-        seen = (one if one in self.wrote else sources.get(one) for one in reversed(earlier))
-        last = next((item for item in seen if item is not None), INITIAL)
-        return (sources | {read: write} for write in sorted(self.sources(read), key=lambda one: one != last))
+        seen = (position if position in self.wrote else sources.get(position) for position in reversed(earlier))
+        last_seen = next((write for write in seen if write is not None), INITIAL)
+        candidates = sorted(self.sources(read), key=lambda write: write != last_seen)
+        return (sources | {read: write} for write in candidates)
 
     def _sessions(self, sources: Sources) -> list[list[int]]:
         """The sessions without the reads that have no source yet,
@@ -245,17 +250,20 @@ class RegisterHistory:
         """Check sequential consistency: compare-and-sets link writes into chains, which all sessions must see in one
         order."""
         rank = self._ranks(sources)
+        # before[b][a]: two consecutive operations of a session that put chain a before chain b
         before: dict[int, dict[int, tuple[int, int]]] = {}
         for earlier, later in chain.from_iterable(map(pairwise, self._sessions(sources))):
-            one = rank[earlier if earlier in self.wrote else sources[earlier]]
-            two = rank[sources.get(later, later)]
-            changes_chain = one.head != two.head
-            if changes_chain and two.head != INITIAL:
-                before.setdefault(two.head, {})[one.head] = (earlier, later)
-            elif changes_chain or one.depth > two.depth or later not in sources:
+            old = rank[earlier if earlier in self.wrote else sources[earlier]]
+            new = rank[sources.get(later, later)]
+            changes_chain = old.head != new.head
+            if changes_chain and new.head != INITIAL:
+                before.setdefault(new.head, {})[old.head] = (earlier, later)
+            elif changes_chain or old.depth > new.depth or later not in sources:
                 raise self._regression(earlier, later)
-        if cycle := _cycle(before):
-            pairs = [[self.ops[position] for position in before[two][one]] for one, two in pairwise(cycle)][:3]
+        cycle = _cycle(before)
+        if cycle:
+            proofs = [before[next_head][head] for head, next_head in pairwise(cycle)]
+            pairs = [(self.ops[earlier], self.ops[later]) for earlier, later in proofs[:3]]
             orders = "; ".join(f"{show(first)} came before {show(second)}" for first, second in pairs)
             raise RuleViolation("no-order", f"no single order of the writes fits all clients: {orders}", *chain(*pairs))
 
@@ -266,11 +274,12 @@ class RegisterHistory:
         causes = {read: {write} for read, write in sources.items()}
         for earlier, later in chain.from_iterable(map(pairwise, sessions)):
             causes.setdefault(later, set()).add(earlier)
-        if cycle := [self.ops[position] for position in _cycle(causes)[1:7]]:
+        cycle = [self.ops[position] for position in _cycle(causes)[1:7]]
+        if cycle:
             raise RuleViolation("future-read", f"{show(cycle[0])} depends on itself through {show(cycle[-1])}", *cycle)
         for session in sessions:
-            past = {INITIAL}
-            current = INITIAL
+            past = {INITIAL}  # the session's operations so far, and all their causes
+            current = INITIAL  # the write whose value the session saw or wrote last
             previous = INITIAL
             for position in session:
                 write = sources.get(position, current)

@@ -100,7 +100,8 @@ def _search_keys(ops: list[Op], model: Model, steps: int, configurations: int, s
     groups = by_key(ops) if model.keyed else {None: ops}
     for key, key_ops in sorted(groups.items(), key=lambda item: len(item[1])):
         result = search(model.prepare(key_ops), model, steps=max(steps - used, 0), configurations=configurations)
-        stats["search_steps"] = used = used + result.steps
+        used += result.steps
+        stats["search_steps"] = used
         stats["most_configurations"] = max(stats.get("most_configurations", 0), result.most_configurations)
         if result.legal is None:
             unknown = unknown or _budget_exhausted(key, result, steps, configurations)
@@ -112,15 +113,15 @@ def _search_keys(ops: list[Op], model: Model, steps: int, configurations: int, s
 def _check_transactions(history: History, model: MultiRegister, engine: Engine, steps: int) -> Result | None:
     """Check transactions by their dependencies. None defers to the search, which checks only strict serializability."""
     if model.level != MultiRegister.level:
-        found = check_level(history, model, steps) if type(model) is MultiRegister else None
+        result = check_level(history, model, steps) if type(model) is MultiRegister else None
         why = f"{model.level} can be checked only for transactions of the model multi-register: [[f key value], …]"
-        return found or Result(None, why, "dependencies")
+        return result or Result(None, why, "dependencies")
     if engine != "auto" or type(model) is not MultiRegister:
         return None
-    found = check_level(history, model, steps)
-    if not model.init_unknown and (found is None or found.rule == "no-write-order"):
-        return _register_result(history, model) or found  # one register alone gives the simpler proof
-    return found
+    result = check_level(history, model, steps)
+    if not model.init_unknown and (result is None or result.rule == "no-write-order"):
+        return _register_result(history, model) or result  # one register alone gives the simpler proof
+    return result
 
 
 def _add_witnesses(violation: Result, history: History, model: Model) -> None:
@@ -140,9 +141,9 @@ def _register_result(history: History, model: MultiRegister) -> Result | None:
     """A violation that is visible in a single register of the transactions."""
     lists, registers = projections(history, model)
     for part, register_model in ((without_unread(lists), AppendList()), (registers, Register())):
-        found = check(part, register_model, engine="zones")
-        if found.legal is False:
-            return found
+        result = check(part, register_model, engine="zones")
+        if result.legal is False:
+            return result
     lost = lost_append(lists)
     if lost is None:
         return None
@@ -205,8 +206,10 @@ def _zones_result(zones: Zones, encoded: Encoded, history: History) -> Result | 
         ops, because, sentence = explain.encoding_violation(encoded.findings[0])
     else:
         return None
-    writers = (op for op in history.failed if op.key == key and _produces(op, ops[0]))
-    if rule == "phantom-read" and (aborted := next(writers, None)):
+    aborted = None
+    if rule == "phantom-read":
+        aborted = next((op for op in history.failed if op.key == key and _produces(op, ops[0])), None)
+    if aborted:
         why = f"the only operation that could have written this value is {show(aborted)}, which was reported as failed"
         rule = "aborted-read"
         ops = (ops[0], aborted)
@@ -218,7 +221,10 @@ def _zones_result(zones: Zones, encoded: Encoded, history: History) -> Result | 
 def _produces(op: Op, read: Op) -> bool:
     """Whether ``op`` would have written what ``read`` returned."""
     if op.f == "cas":
-        return isinstance(op.value, tuple) and len(op.value) == 2 and bool(op.value[1] == read.result)
+        if not isinstance(op.value, tuple) or len(op.value) != 2:
+            return False
+        _, new = op.value
+        return bool(new == read.result)
     if op.f == "append":
         return isinstance(read.result, tuple) and op.value in read.result
     return op.value is not None and bool(op.value == read.result)
@@ -275,9 +281,12 @@ def find_mistake(history: History, model: Model, result: Result, *, steps: int =
 
     def legal(only: Op | None) -> bool | None:
         nonlocal steps_left
-        found = check(failures_as_pending(part, only=only), model, steps=steps_left)
-        steps_left -= steps_left if found.legal is None else found.stats.get("search_steps", 0)
-        return found.legal
+        outcome = check(failures_as_pending(part, only=only), model, steps=steps_left)
+        if outcome.legal is None:
+            steps_left = 0
+        else:
+            steps_left -= outcome.stats.get("search_steps", 0)
+        return outcome.legal
 
     if not failed_changes or not legal(None):
         return ""

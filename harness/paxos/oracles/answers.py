@@ -97,7 +97,7 @@ class Answers(BaseOracle):
     def _check_not_in_flight(self, agent: int, time_ns: int, ballot: Ballot, slot: int, key: Key, before: int) -> None:
         if before not in self.votes.chosen and not self.votes.has_quorum(before):
             what = (
-                f"proposes command {key[1]} of client {key[0]} in slot {slot} at {show(ballot)}; it already has it in "
+                f"proposes {_describe(key)} in slot {slot} at {show(ballot)}; it already has it in "
                 f"flight in slot {before}"
             )
             self.sink.blame("proposal/twice", agent, what, time_ns, slot, ballot=ballot)
@@ -106,11 +106,12 @@ class Answers(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """``value``: the status; ``extra``: (client, seq). A negative seq marks a request that takes no slot."""
-        if extra[1] < 0:
+        _, seq = extra
+        if seq < 0:
             return
         if value == "ok":
             if extra not in self.executed:
-                what = f"answers that command {extra[1]} of client {extra[0]} is done, but no node has applied it"
+                what = f"answers that {_describe(extra)} is done, but no node has applied it"
                 self.sink.blame("answer/not-executed", agent, what, time_ns)
         elif value not in ("expired", "new_epoch"):  # these refusals come from the log, not from this agent
             seen = self._requests_of(agent, inc)
@@ -124,13 +125,20 @@ class Answers(BaseOracle):
         refused = seen.refused[key]
         if proposed + refused > requests:
             sentence = (
-                f"handles command {key[1]} of client {key[0]} more often than it was requested ({requests} requests, "
+                f"handles {_describe(key)} more often than it was requested ({requests} requests, "
                 f"{proposed} proposals, {refused} refusals); the latest step is that it {what}"
             )
             self.sink.blame("answer/refused", agent, sentence, time_ns)
 
 
+def _describe(key: Key) -> str:
+    client, seq = key
+    return f"command {seq} of client {client}"
+
+
 def _key_of(command: Any) -> Key:
     """Return (client, seq). Commands that readmit a node have no client and may share a seq,
     so they are keyed by that node."""
-    return (-1 - int(command.key) if command.f == MEMBER else command.client, command.seq)
+    if command.f == MEMBER:
+        return -1 - int(command.key), command.seq
+    return command.client, command.seq
