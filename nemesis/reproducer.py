@@ -1,4 +1,4 @@
-"""What a shrunk plan records about the failure that it reproduces,
+"""A shrunk plan's description of the failure that it reproduces,
 so that the plan file alone is enough for a retest."""
 
 from typing import Annotated
@@ -16,7 +16,7 @@ class Symptom(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     anomaly: str = ""
     """The usual name of what went wrong, such as `Lost write`."""
     message: str = ""
-    """What the program said about it, with `*` for numbers and ids."""
+    """The program's message, with `*` for numbers and ids."""
     place: str = ""
     """The top frame of a crash, or the invariant on which the nodes disagreed."""
 

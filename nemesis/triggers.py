@@ -65,10 +65,12 @@ WATCHABLE: dict[str, str] = {
     "bounded": "a node's trace has reached its size limit",
     "appended": "a node has appended to its log and not synced it yet",
     "synced": "a sync has returned, and the messages that waited for it have not left yet",
-    "created": "a node has created a file or folder on its disk, which is still empty. For a system file in virtual time only",
+    "created": "a node has created a file or folder on its disk, which is still empty. "
+    "For a system file in virtual time only",
     "renamed": "a node has renamed a file on its disk. For a system file in virtual time only",
     "sent": "a node has sent something over the network. For a system file in virtual time only",
-    "would_forget": "a power cut now would make a node forget something that it has already sent to others. Checked after some "
+    "would_forget": "a power cut now would make a node forget "
+    "something that it has already sent to others. Checked after some "
     "syncs, in the simulator and in lockstep only",
     "sent_prepare": "a node sends a Prepare (one event per receiver)",
     "sent_promise": "a node sends a Promise",

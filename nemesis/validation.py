@@ -97,7 +97,10 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         yield from _fault(where, with_names, plan, members)
         yield from _observable(f"{where}.trigger", fault.trigger, not plugin.traces_protocol)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
-            yield f"{where}.params.peer: faults do not affect the clients' links by default; set client_links_faulty to true"
+            yield (
+                f"{where}.params.peer: faults do not affect the clients' links by default; "
+                "set client_links_faulty to true"
+            )
 
 
 def _numbers(plan: Plan) -> Iterator[str]:
@@ -261,7 +264,9 @@ def _fault(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]])
     if fault.duration_ns < -1:
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
     elif fault.duration_ns == 0 and kind is not None and kind.lasts:
-        yield f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
+        yield (
+            f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
+        )
     yield from _target(f"{where}.target", fault, members, has_own_roles=plan.cluster.deployment == "system")
     if kind is not None:
         yield from _fault_params(where, fault, members)

@@ -27,7 +27,7 @@ MAX_TCP_BACKOFF_NS = 120 * SECOND
 
 
 class Order(msgspec.Struct, frozen=True):
-    """What the clients need to know for one verification."""
+    """The clients' instructions for one verification."""
 
     number: int
     nodes: list[int]

@@ -5,7 +5,7 @@ Rules (Paxos Made Live, section 5.3)
   that changes the epoch (``own_decrees.py``). The new epoch is that decree's slot, so it only grows and no two leaders
   share one.
 * **Bound operations**: a MultiOp with the test ``["epoch", "", NUMBER]`` is executed only if that is the epoch *at its
-  place in the log*, whatever the epoch was when a leader received it. Otherwise the client is told that a new epoch has
+  place in the log*, whatever the epoch was when a leader received it. Otherwise the client learns that a new epoch has
   begun.
 * **One epoch for all attempts**: a client that does not know the epoch asks for it first, and then retries its
   operation unchanged. So a refusal proves that no attempt was or will be executed: the session table would have

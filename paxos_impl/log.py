@@ -140,7 +140,7 @@ class Log:
         self._started_step: str | None = None
         self._next_checkpoint = EMPTY_CHECKPOINT
         self._pieces: Iterator[bytes] | None = None
-        """What is still to be written of a large checkpoint."""
+        """The unwritten remainder of a large checkpoint."""
         self.on_failed_checkpoint: Callable[[int, str], None] = lambda slot, problem: None
         """Called with the slot and the reason when a checkpoint fails."""
 

@@ -1,4 +1,4 @@
-"""The marker: a small file next to the log, with which a node detects that it has lost durable data ("lost its memory").
+"""The marker: a small file beside the log, with which a node detects that it has lost durable data ("lost its memory").
 
 Rules (Paxos Made Live, section 5.1)
 * Creating a cluster puts a marker on each disk, so a disk with neither marker nor log has been lost.

@@ -1,4 +1,4 @@
-"""The promises that a candidate has received. An acceptor splits a long promise into pages, each covering a range of slots.
+"""A candidate's received promises. An acceptor splits a long promise into pages, each covering a range of slots.
 
 Rules (Paxos Made Simple, section 2.2)
 * A promise counts only when its pages cover every requested slot. Pages are joined by slot range, not counted, because

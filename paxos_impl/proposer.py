@@ -1,4 +1,4 @@
-"""Proposer: passes each message and timer to the parts in ``proposing/``. Phases 1 and 2 are in ``proposing/phases.py``.
+"""Proposer: passes each message and timer to a part in ``proposing/``. Phases 1 and 2 are in ``proposing/phases.py``.
 
 Each part owns its state and refers only to parts constructed before it.
 Steps that involve several parts are in this file.

@@ -9,7 +9,7 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
 * Large results of other commands are kept for the most recently used sessions, up to 1 kB times ``max_sessions``:
   4 MB by default.
 * There are at most ``max_sessions``. The least recently used one is evicted, *by log order*, never by a clock. A
-  command of a removed session is not executed, and its client is told so.
+  command of a removed session is not executed, and its client is notified.
 * Sessions are part of the state: every snapshot has them.
 """
 
@@ -115,7 +115,7 @@ class StateMachine(Epochs):
         return self.store.data
 
     def refuse(self, command: Command) -> Outcome:
-        """A new epoch has begun: the command has no effect, and its client is told the epoch (PML section 5.3)."""
+        """A new epoch has begun: the command has no effect, and its client receives the epoch (PML section 5.3)."""
         return Outcome(OUTDATED, NEW_EPOCH, self.epoch())
 
     def open(self, slot: int, place: int, command: Command) -> Outcome:

@@ -122,7 +122,7 @@ class FindingRow:
 
 @dataclass(frozen=True)
 class Grid:
-    """Fault counts, with kinds as rows and targets as columns. ``empty`` says, for each kind, which targets it never hit."""
+    """Fault counts, with kinds as rows and targets as columns. ``empty`` lists the targets that each kind never hit."""
 
     targets: tuple[str, ...]
     rows: tuple[tuple[str, tuple[int, ...]], ...]

@@ -30,7 +30,7 @@ VERDICT = "verdict"
 
 
 class Remark(msgspec.Struct, frozen=True):
-    """What one step means, in a sentence, and whether the trace so far shows it to break a rule."""
+    """A sentence that explains one step, and whether the trace so far shows it to break a rule."""
 
     sentence: str
     conflict: bool = False

@@ -54,7 +54,7 @@ def _range_text(numbers: list[int]) -> str:
 class Program:
     total: Scope
     unit: str
-    """What is counted: "line", or without line information "function"."""
+    """The counted unit: "line", or without line information "function"."""
     packages: list[Scope]
     files: list[Scope]
     never_ran: list[Scope]
@@ -128,7 +128,7 @@ def summary_line(directory: Path) -> str:
 
 
 def section(directory: Path) -> dict[str, object] | None:
-    """What ``_line_coverage.html.j2`` shows. It also writes the LCOV file that the section links to."""
+    """The data for ``_line_coverage.html.j2``. It also writes the LCOV file that the section links to."""
     coverage = read_coverage(directory)
     if not coverage.programs:
         return None

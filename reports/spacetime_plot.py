@@ -106,7 +106,7 @@ def _draw_step(panel: Axes, step: Step, width: float) -> None:
 
 
 def _caption(found: Diagram) -> list[str]:
-    """What the letters stand for, how much is drawn, and the steps that break a rule."""
+    """The meaning of the letters, how much is drawn, and the steps that break a rule."""
     drawn = f"{len(found.steps)} of {found.total}" if len(found.steps) < found.total else f"{found.total}"
     lines = [f"{drawn} steps from {instant(found.begins_ns)}, one lane per process, time runs downwards, not to scale"]
     if found.durable:

@@ -27,7 +27,7 @@ class Listener:
         """Report the current step in one line."""
 
     def frozen(self, processes: str) -> None:
-        """Show the processes, which stay frozen until this returns. Waits for Enter, or for Ctrl-C if stdin is closed."""
+        """Show the processes, which stay frozen until this returns. Waits for Enter, or Ctrl-C if stdin is closed."""
         print(f"{processes}\nPress Enter or Ctrl-C to end the run.", file=sys.stderr, flush=True)
         if sys.stdin is None or not sys.stdin.readline():
             signal.pause()

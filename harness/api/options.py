@@ -18,7 +18,7 @@ Duration = str | float
 
 
 class Options(TypedDict, total=False):
-    """What to run. Each has the meaning of the command-line option of the same name."""
+    """The options of a run. Each has the meaning of the command-line option of the same name."""
 
     duration: Duration | None
     """How long the load and the faults last: ``"20s"``, or seconds."""
@@ -30,7 +30,7 @@ class Options(TypedDict, total=False):
     seed: int | None
     """The seed of the plan; in a campaign, of the first plan."""
     strategy: str | None
-    """What generates the plans."""
+    """The strategy that generates the plans."""
     settings: Mapping[str, Any] | Sequence[str] | None
     """Values for the system's ``settings``, like ``--set``."""
     workload: PathLike | None

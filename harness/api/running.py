@@ -163,7 +163,7 @@ def _shrink_s(shrink_for: Duration | None) -> float:
 def _with_memory(
     resume: PathLike | None, system: SystemLike, options: Mapping[str, Any]
 ) -> tuple[SystemLike, dict[str, Any], CampaignMemory]:
-    """Return the system, the normalized options and the search state. With ``resume``, that campaign supplies the defaults."""
+    """Return the system, the normalized options and the search state. A resumed campaign supplies the defaults."""
     memory = CampaignMemory() if resume is None else CampaignMemory.load(Path(resume))
     search = memory.search
     options = {name: value for name, value in options.items() if value is not None}

@@ -46,7 +46,7 @@ class WatchedEvent(msgspec.Struct, frozen=True):
 
 
 class Backend(FaultHost, Protocol):
-    """What every run needs. The methods that inject faults are those of ``nemesis.port.FaultHost``."""
+    """The interface of a backend. The methods that inject faults are those of ``nemesis.port.FaultHost``."""
 
     # Capabilities. Whether the backend is deterministic is declared in the registry.
 
@@ -77,7 +77,7 @@ class Backend(FaultHost, Protocol):
         """Kill what is left and release everything. Idempotent, and safe in any state."""
 
     def facts(self) -> Mapping[str, Any]:
-        """What to add to env.json, such as ``digest`` or the hashes of programs. Called after ``close``."""
+        """Extra fields for env.json, such as ``digest`` or the hashes of programs. Called after ``close``."""
 
     # For the watchdog. These two members are used from the watchdog's thread.
 
@@ -146,7 +146,7 @@ class MeasuresCoverage(Protocol):
 
 
 class ClientStatus(Protocol):
-    """What the clients of a black-box system have reported."""
+    """The reports from the clients of a black-box system."""
 
     @property
     def nodes(self) -> Mapping[str, str]:

@@ -1,4 +1,4 @@
-"""What the registry knows about a backend without importing it."""
+"""A backend's entry in the registry, which describes it without importing it."""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -355,7 +355,7 @@ class Case:
 
     @cached_property
     def logs(self) -> Logs:
-        """What the nodes printed, with times since ``started_ns``."""
+        """The nodes' log lines, with times since ``started_ns``."""
         return Logs(self.run.directory, (self._load_began_ns or self.started_ns) - self.started_ns)
 
     @cached_property

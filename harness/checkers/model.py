@@ -3,15 +3,16 @@
 =======  =============================================================================================================
 f        effect, and what the client sees
 =======  =============================================================================================================
-read     the value: a string, {"tombstone": id} after a delete, a list on keys that are appended to, None = never
-written write    replaces the value
+read     the value: a string, {"tombstone": id} after a delete, a list on keys that are appended to,
+         None = never written
+write    replaces the value
 cas      replaces it if it equals ``expected`` (None: never written); a failed one reports the value it found
 delete   leaves {"tombstone": id}, where id is the command's value
 append   adds to the list; reports its length afterwards; a tombstone counts as the empty list. Lists hold LIST_BOUND
          values, and drop the oldest beyond that
 multi    tests several keys (``is``, ``not``, ``at-least``), then executes the first or the second of two lists of
-operations,
-         atomically; an ``add`` in such a list adds to a number; reports whether the tests held, and every result
+         operations, atomically; an ``add`` in such a list adds to a number; reports whether the tests held, and
+         every result
 =======  =============================================================================================================
 
 Commands that are not client operations, such as opening a session, do not change the store. ``KNOWN`` lists the rest.

@@ -54,7 +54,7 @@ class Op(msgspec.Struct, frozen=True, gc=False):
     value: Any
     """The argument; ``[expected, new]`` for cas."""
     result: Any
-    """What the method returned, if ``type`` is ok."""
+    """The method's return value, if ``type`` is ok."""
     type: Literal["ok", "fail", "info"]
     """``ok``: it succeeded. ``fail``: it did not happen. ``info``: it may have happened."""
     node: str | None
@@ -161,7 +161,7 @@ Evidence = Op | LogLine | InjectedFault | Exit
 
 
 class Recording:
-    """What a checker gets. All times are nanoseconds since the load began, as in the logs and the report."""
+    """The input of a checker. All times are nanoseconds since the load began, as in the logs and the report."""
 
     def __init__(self, case: Case) -> None:
         self._case = case
@@ -171,7 +171,7 @@ class Recording:
         self.splits_messages: bool = case.plan.virtual.split_share > 0
         """Whether the plan makes TCP messages arrive in pieces."""
         self.coverage = Coverage(1, 1, "runs")
-        """What the checker has reported with ``covered``."""
+        """The coverage that the checker has reported with ``covered``."""
 
     def covered(self, checked: int, total: int, unit: str) -> None:
         """Report how much your checker examined, as in ``covered(3, 4, "snapshots")``.

@@ -193,7 +193,7 @@ class ClientPrograms:
 
 
 class _Client:
-    """What ``connect`` returns. Any method is sent to the process, so that hooks can use operations of their own."""
+    """The result of ``connect``. Any method is sent to the process, so that hooks can use operations of their own."""
 
     def __init__(self, processes: ClientPrograms, process: _Process) -> None:
         self._processes = processes

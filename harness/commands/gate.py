@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 @click.option(
     "--duration",
     type=Duration(),
-    help="With --system, when plans are generated: the length of each run. The fault lasts for half of it.  [default: 8s]",
+    help="With --system, when plans are generated: the length of each run. "
+    "The fault lasts for half of it.  [default: 8s]",
 )
 @click.option("--plans", type=FILE, help="File with the plans, one per line.  [default: baselines/SYSTEM/plans.jsonl]")
 @click.option("--baseline", type=FILE, help="The baseline.  [default: baselines/SYSTEM/metrics.json]")

@@ -120,7 +120,8 @@ class Options(msgspec.Struct, frozen=True):
 @click.option(
     "--no-shrink",
     is_flag=True,
-    help="With --systems: do not shrink the failing plans, which takes minutes each in real time. A later call can do it.",
+    help="With --systems: do not shrink the failing plans, which takes minutes each in real time. "
+    "A later call can do it.",
 )
 @click.option(
     "--power", is_flag=True, help="Compare the default strategy with a Jepsen-style nemesis (statistical power)."

@@ -27,7 +27,8 @@ PLAIN_EVERY_S = 10.0
 FEW_TRIALS = 100
 """If there are at most this many trials, each gets its own progress line."""
 TYPO_ERRORS = {
-    "AttributeError", "ImportError", "IndexError", "KeyError", "ModuleNotFoundError", "NameError", "NotImplementedError",
+    "AttributeError", "ImportError", "IndexError", "KeyError", "ModuleNotFoundError", "NameError",
+    "NotImplementedError",
     "RecursionError", "TypeError", "UnboundLocalError", "ZeroDivisionError",
 }  # fmt: skip
 """Exceptions that suggest a typo in the planted bug itself."""
@@ -191,7 +192,7 @@ def headline(result: MatrixResult) -> str:
 
 
 def state_line(result: MatrixResult) -> str:
-    """What the state file contains, and what to do next."""
+    """Describe the state file's contents and the next step."""
     text = f"{len(result.trials)} of {result.planned} trials ended"
     if result.known:
         text += f", {result.known} of them in an earlier session"

@@ -139,7 +139,8 @@ comparisons_option = click.option(
 system_option = click.option(
     "--system",
     metavar="NAME|FILE.py",
-    help="The system to test: your own file (`torture init` writes one) or a name from `torture list systems`. Further words "
+    help="The system to test: your own file (`torture init` writes one) "
+    "or a name from `torture list systems`. Further words "
     "inside the quotes are passed to every node.  [default: the built-in Paxos]",
 )
 settings_option = click.option(

@@ -64,7 +64,8 @@ plan_options = option_group(
     click.option(
         "--workload",
         metavar="NAME|FILE.py",
-        help="What the clients do; see `torture list workloads`.  [default: the first that the system's clients support]",
+        help="What the clients do; see `torture list workloads`.  "
+        "[default: the first that the system's clients support]",
     ),
     click.option(
         "--faults",

@@ -57,7 +57,7 @@ class Rate(msgspec.Struct, frozen=True):
 class Calibration(msgspec.Struct, frozen=True):
     kind: str
     of_what: str
-    """What was run, and how often."""
+    """A description of what was run, and how often."""
     false_alarms: Rate
     cannot_tell: Rate
     """The rate of inconclusive results when base and head are the same code."""

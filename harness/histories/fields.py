@@ -38,10 +38,12 @@ _RESULT_NAMES = (
 
 
 ROLES: dict[str, str] = {
-    "process": "process client clientid processid proc thread threadid worker workerid session sessionid caller clientname "
+    "process": "process client clientid processid proc thread threadid worker workerid "
+    "session sessionid caller clientname "
     "p pid",
     "type": "type event eventtype phase stage kind action",
-    "f": "f op operation function func fn method action command cmd kind optype operationtype opname name request verb type "
+    "f": "f op operation function func fn method action command cmd kind "
+    "optype operationtype opname name request verb type "
     "call",
     "call": f"{_timestamp_names(_CALL)} tstart timestart t0 callat invokedat from",
     "ret": f"{_timestamp_names(_RETURN)} ret tend timeend t1 done stopped",
@@ -52,7 +54,8 @@ ROLES: dict[str, str] = {
     "time": "time timestamp ts at timens datetime date clock when @timestamp t",
     "index": "index idx seq sequence position opindex",
     "duration": "duration latency elapsed took durationtime rtt",
-    "ok": "ok success succeeded successful status outcome state completedok httpstatus httpstatuscode statuscode httpcode",
+    "ok": "ok success succeeded successful status outcome state completedok "
+    "httpstatus httpstatuscode statuscode httpcode",
     "error": "error err exception failure errormessage errormsg errorcode errno failed timedout",
     "applied": "applied swapped committed",
     "found": "found exists",

@@ -27,7 +27,8 @@ def expect_unpacked_size(name: Path | str, unpacked: int, stored: int) -> None:
     allowed = max(3 * stored, min(MAX_UNPACKED_BYTES, max(RATIO_APPLIES_ABOVE_BYTES, MAX_RATIO * stored)))
     if stored and unpacked > allowed:
         limit = f"{MAX_UNPACKED_BYTES // MB} MB, and {MAX_RATIO} times the packed size"
-        what = f"it unpacks to more than {allowed // MB} MB (the limit is {limit}); unpack the history yourself and check that"
+        advice = "unpack the history yourself and check that"
+        what = f"it unpacks to more than {allowed // MB} MB (the limit is {limit}); {advice}"
         raise FormatError(name, 1, what)
 
 

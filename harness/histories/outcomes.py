@@ -33,7 +33,7 @@ _HTTP_ERRORS: dict[str, Outcome] = {"404": "missing", "409": "no", "412": "diffe
 
 
 def outcome_of(word: Any, names: Mapping[str, str]) -> Outcome | None:
-    """What a word, a flag or an HTTP status means; None if it is not known. ``names``: the user's ``--names``."""
+    """The outcome for a word, a flag or an HTTP status; None if unknown. ``names``: the user's ``--names``."""
     text = normalize_name(names.get(str(word).removeprefix(":"), word))
     if is_http_status(text):
         return "ok" if text < "300" else _HTTP_ERRORS.get(text, "info")

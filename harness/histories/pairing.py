@@ -12,7 +12,7 @@ from harness.histories.events import KNOWN_FUNCTIONS, MAX_NOTES, NEMESIS, Event,
 from harness.histories.faults import Faults
 
 Clock = Literal["place", "time"]
-"""What orders the events: their position in the file (``place``) or their time."""
+"""Events are ordered by their position in the file (``place``) or their time."""
 LOCKS = frozenset({"acquire", "renew", "release"})
 
 

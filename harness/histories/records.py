@@ -167,7 +167,7 @@ class _Reader:
         return not self.fields.whole_operations and EVENT_TYPES.get(normalize_name(self.get(row, "type"))) != "invoke"
 
     def answer(self, row: Mapping[str, Any], f: str, reply: Reply) -> Any:
-        """What the operation returned: the completion's result field, or else its value field."""
+        """The operation's result: the completion's result field, or else its value field."""
         if reply.answer is UNKNOWN:
             return None
         if reply.answer is not None or (f == "read" and self.reads_have_results and self.fields.whole_operations):
@@ -269,7 +269,9 @@ class _Reader:
         values = [_none_if_infinite(none_if_blank(self.get(row, role))) for row, _ in rows]
         doubtful = ambiguous_comma(values)
         if doubtful is not None:
-            what = f"{doubtful!r} may be {doubtful.replace(',', '.')} or {doubtful.replace(',', '')}; write it without a comma"
+            as_decimal = doubtful.replace(",", ".")
+            as_thousands = doubtful.replace(",", "")
+            what = f"{doubtful!r} may be {as_decimal} or {as_thousands}; write it without a comma"
             raise self.task.error(rows[values.index(doubtful)][1], what)
         return values
 

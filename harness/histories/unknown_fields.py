@@ -67,7 +67,7 @@ class _Suspect(NamedTuple):
     name: str
     example: Success
     roles: list[str]
-    """What it could mean, the likeliest first."""
+    """Its possible meanings, the likeliest first."""
 
 
 def reject_ambiguous_fields(

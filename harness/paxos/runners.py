@@ -49,7 +49,7 @@ class SimulatorRunner:
             return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
-        """Run the plan in a worker if it once hung or killed a worker, or has a user's planted bug and no recorded result."""
+        """Use a worker if the plan once hung or killed one, or has a user's planted bug and no recorded result."""
         own_bug = plan.mutant is not None and ":" in plan.mutant.id
         if not (own_bug if recorded_rule is None else recorded_rule.startswith("harness/")):
             return None
@@ -81,7 +81,7 @@ class SimulatorRunner:
 
 
 class LockstepRunner(SimulatorRunner):
-    """Runs real processes under the simulator's control. The digests are the same, so the simulator records kept runs."""
+    """Runs real processes under the simulator's control. The digests are equal, so the simulator records kept runs."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
         from harness.paxos.backends.lockstep.simulation import run_in_lockstep
@@ -128,7 +128,7 @@ def _attempt_of(run: SimulatedRun) -> Attempt:
 
 
 def in_real_time(plan: Plan) -> Plan:
-    """Slow down a plan whose election timeout is below ``REAL_ELECTION_NS``, because real pauses are off by about 10 ms."""
+    """Slow down a plan whose election timeout is below ``REAL_ELECTION_NS``: real pauses are off by about 10 ms."""
     wanted = max(plan.timing.scale, REAL_ELECTION_NS / plan.timing.election_timeout_ns)
     return replace(plan, timing=replace(plan.timing, scale=wanted))
 
@@ -160,7 +160,7 @@ def digest_entries(plan: Plan) -> list[Any]:
 
 
 def must_be_deterministic(plan: Plan) -> None:
-    """Call this after two runs of the plan differed. Raises UserError if the user's own planted bug is the likely cause."""
+    """After two runs of the plan differed, raise UserError if the user's own planted bug is the likely cause."""
     if plan.mutant is not None and ":" in plan.mutant.id:
         raise UserError(
             f"{plan.mutant.id} is not deterministic (strategy {plan.strategy}, seed {plan.seed}): get random numbers "

@@ -53,7 +53,7 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
     anomaly: str = ""
     """The usual name of what went wrong, such as ``Lost write`` or ``Split brain``."""
     events: tuple[dict[str, Any], ...] = ()
-    """What happened, in order: ``time_ns`` on the run's clock, ``kind`` (operation, log, exit, fault or leader),
+    """The events, in order: ``time_ns`` on the run's clock, ``kind`` (operation, log, exit, fault or leader),
     ``node`` and ``text``. A fault is marked ``suspect`` if a rerun without it passed, or if the check cites it as
     evidence."""
 
@@ -77,7 +77,7 @@ class Coverage(msgspec.Struct, frozen=True, omit_defaults=True):
     checked: int
     total: int
     unit: str
-    """What is counted, in the plural, such as ``acknowledged writes``."""
+    """The counted unit, in the plural, such as ``acknowledged writes``."""
     unreadable: int = 0
     """How many items the check skipped because it could not read them."""
     why: str = ""

@@ -163,10 +163,12 @@ EVENT_KINDS: dict[str, str] = {
     "prepare": "a proposer began phase 1 at ballot for slots >= slot",
     "leader": "a proposer ended phase 1 at ballot; slot = first free slot; extra = acceptors whose promises it counted",
     "propose": "a leader proposed value in slot at ballot (first send)",
-    "read": "a leader answered a read from its state after slot; extra = [client, seq, index or lease, the slot it needed]",
+    "read": "a leader answered a read from its state after slot; "
+    "extra = [client, seq, index or lease, the slot it needed]",
     "leased": "an acceptor granted the leader of ballot a lease",
     "step_down": "a leader or candidate gave up ballot; extra = reason",
-    "checkpoint_failed": "a checkpoint that covers slots <= slot could not be written, so the log is not cut; extra = why",
+    "checkpoint_failed": "a checkpoint that covers slots <= slot could not be written, so the log is not cut; "
+    "extra = why",
     "cut": "the log was cut: values of slots <= slot are gone",
     "stale": "a message of an earlier incarnation was rejected; extra = sender",
     "unreadable": "a message that cannot be decoded was refused or dropped; extra = [sender, problem]",
@@ -185,7 +187,7 @@ class FaultEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     kind: str
     targets: tuple[str, ...]
     evidence: dict[str, Any]
-    """What shows that it took effect (counts, states seen), or ``{"error": …}`` / ``{"unsupported": …}``."""
+    """Evidence that it took effect (counts, states seen), or ``{"error": …}`` / ``{"unsupported": …}``."""
 
 
 def joint_evidence(events: Iterable[FaultEvent]) -> dict[str, Any]:

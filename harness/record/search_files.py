@@ -27,7 +27,7 @@ class Step(msgspec.Struct, frozen=True):
 
 
 class Search(msgspec.Struct):
-    """What a later campaign needs in order to continue this one."""
+    """The state that a later campaign needs in order to continue this one."""
 
     system: str = ""
     """The system as ``--system`` takes it; empty for an object that was passed to the Python API."""

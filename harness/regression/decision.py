@@ -63,7 +63,7 @@ class Comparison(msgspec.Struct, frozen=True):
     hard: bool
     """Whether its decisions determine the exit code. Otherwise they are advisory."""
     unit: str
-    """What is paired: plans or runs."""
+    """The unit of comparison: plans or runs."""
     findings: tuple[Finding, ...]
     notes: tuple[str, ...] = ()
 

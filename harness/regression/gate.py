@@ -59,7 +59,7 @@ class Measurement(msgspec.Struct, frozen=True):
     """The results of running every plan with every salt."""
 
     runs: tuple[tuple[Measured, ...], ...]
-    """By plan, then by salt. Shorter if interrupted."""
+    """Ordered by plan, then by salt. Shorter if interrupted."""
     interrupted: bool = False
 
     @property

@@ -41,7 +41,7 @@ class Compose:
         self._project = project = Project([file, *overrides], target, profiles, env_files)
         self.files = project.files
         self.notes = project.notes
-        """What was not translated -> the services that it concerns."""
+        """Each untranslated feature -> the services that it concerns."""
         self._start_s = System.start_timeout_s
         self._services = self._translate()
         services = list(self._services.values())

@@ -1,4 +1,4 @@
-"""What a node gets from its image: a root directory, a command, an environment and a user."""
+"""Derives a node's root directory, command, environment and user from its image."""
 
 from __future__ import annotations
 

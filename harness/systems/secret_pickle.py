@@ -47,7 +47,7 @@ class _Concealer:
         self._whole = {value: name for value, name in shell_secrets(os.environ).items() if value not in source}
 
     def stand_in(self, value: object) -> object:
-        """What to store instead of ``value``, or None."""
+        """The replacement to store for ``value``, or None."""
         if value is os.environ:
             return _ENVIRONMENT
         masked: str | bytes

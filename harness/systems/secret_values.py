@@ -36,7 +36,7 @@ def secrets_of(plan: Plan) -> dict[str, str]:
 
 
 def variables_used(used: SystemUsed) -> Usage:
-    """What the system reads through ``Variables``, and the variables of the shell and .env that its code names."""
+    """The values read through ``Variables``, and the shell and .env variables that the system's code names."""
     total = Usage(set(), {}, {})
     if used.text is None and not used.pickled:
         return total

@@ -172,7 +172,7 @@ class System:
     """Fault kinds after which the system is documented to stay read-only until an operator steps in, such as
     ``("disk_full",)``. After such a fault, only reads must succeed again."""
     consistency: str = "linearizable"
-    """What the system promises for registers and sets: ``linearizable``, ``sequential``, ``read-after-write``,
+    """The consistency level of registers and sets: ``linearizable``, ``sequential``, ``read-after-write``,
     ``session`` or ``eventual``. For transactions, an isolation level such as ``snapshot-isolation``.
     """
     quiet_s: float = 0.0

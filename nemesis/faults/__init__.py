@@ -47,7 +47,7 @@ TARGETS: dict[str, str] = {
 }
 
 TARGET_CLASSES = ("one", "minority", "majority", "all", "leader", "leaders", "others", "it", "role", "agent", "cluster")
-"""What ``target_class`` returns: the targets without names, and ``cluster`` for partitions of the whole cluster."""
+"""Results of ``target_class``: the targets without names, and ``cluster`` for partitions of the whole cluster."""
 
 
 Family = TypeVar("Family", bound=Steps)

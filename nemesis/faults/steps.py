@@ -94,7 +94,7 @@ def held_only_by(holds: Mapping[int, set[int]], active: Active) -> list[int]:
 
 
 class Steps:
-    """What a kind of fault does. Stateless: one object serves all faults of its kind."""
+    """Injects and heals one kind of fault. Stateless: one object serves all faults of its kind."""
 
     effect_key = ""
     """If set, the fault took effect only if its evidence has a true value under this key."""

@@ -1,4 +1,4 @@
-"""Planted bugs of epochs. Each leader begins a new one, and an operation that is bound to an older one must be refused."""
+"""Planted bugs of epochs. Each leader begins a new one, and an operation bound to an older one must be refused."""
 
 from functools import partial
 

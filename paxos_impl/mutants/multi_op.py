@@ -1,4 +1,4 @@
-"""Planted bugs of multi-key commands, which test a guard and then run either a then-list or an else-list of operations."""
+"""Planted bugs of multi-key commands, which test a guard and then run a then-list or an else-list of operations."""
 
 from functools import partial
 from typing import Any

@@ -1,4 +1,4 @@
-"""Planted bugs of the log, of recovery, and of the send barrier (``Gate``), which holds messages until the log is synced."""
+"""Planted bugs of the log, recovery, and the send barrier (``Gate``), which holds messages until the log is synced."""
 
 from functools import partial
 

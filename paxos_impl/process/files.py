@@ -47,7 +47,7 @@ class NameChange(msgspec.Struct, frozen=True, array_like=True):
 
 
 class DiskRecord(msgspec.Struct, array_like=True):
-    """What would survive a power cut."""
+    """The state that would survive a power cut."""
 
     durable: dict[int, int]
     """Inode -> its durable size in bytes."""

@@ -72,7 +72,8 @@ _PANEL_KINDS = frozenset({"chosen", "applied", "installed", "leader", "members"}
 """The events that update the panel, the memory shared with the supervisor."""
 _LOG_LINES = {
     "state_damaged": "a majority has a different state after slot {slot}: this one is damaged and is being replaced",
-    "state_doubted": "states differ after slot {slot}, and no majority agrees on one. Start the replicas that are down, or "
+    "state_doubted": "states differ after slot {slot}, and no majority agrees on one. "
+    "Start the replicas that are down, or "
     "restart this one: its disk is not corrupted",
     "state_trusted": "the state matches the other replicas again, up to slot {slot}",
 }

@@ -60,7 +60,7 @@ class Word:
     """0: never set; odd: being changed."""
     CLOCK_SINCE_NS = 1
     CLOCK_READ_NS = 2
-    """What the clock showed at CLOCK_SINCE_NS."""
+    """The clock's reading at CLOCK_SINCE_NS."""
     CLOCK_RATE = 3
     """Nanoseconds on the agent's clock per ``RATE_ONE`` real nanoseconds."""
     DISK_FULL = 4

@@ -43,7 +43,7 @@ class ClientStarter:
         self._directories: list[int] = []
 
     def pin_directories(self, run_directory: Path) -> None:
-        """Call this before the tracer confines itself, so that the clients can still write to their working directory."""
+        """Call this before the tracer confines itself, so that clients can still write to their working directory."""
         self._directories = [os.open(place, os.O_PATH) for place in (run_directory, ".")]
 
     def start(

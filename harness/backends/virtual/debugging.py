@@ -13,7 +13,8 @@ from harness.backends.virtual.x86_64 import NAMES, RESULT
 
 PREVIEW_BYTES = 80
 _SIGNATURES = {
-    "d": "close fsync fdatasync syncfs exit exit_group fstat fstatfs alarm accept accept4 bind connect getsockname getpeername "
+    "d": "close fsync fdatasync syncfs exit exit_group fstat fstatfs alarm accept accept4 bind connect "
+    "getsockname getpeername "
     "recvmsg sendmsg epoll_wait epoll_pwait wait4 readv writev",
     "dd": "ftruncate listen shutdown kill tkill dup2 dup3 flock fcntl",
     "ddd": "socket tgkill setsockopt getsockopt",

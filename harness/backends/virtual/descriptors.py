@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from harness.backends.virtual.machine import Machine
 
 Result = Any
-"""What a system call handler returns: the call's result (int), None to let the kernel execute the call, ``UNLOGGED``,
+"""A handler's return value: the call's result (int), None to let the kernel execute the call, ``UNLOGGED``,
 or a ``Waiting`` generator that returns one of these. A handler may also raise OSError to fail the call with that
 errno."""
 UNLOGGED = object()

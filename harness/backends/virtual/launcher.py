@@ -60,7 +60,7 @@ class _Launcher(NamedTuple):
 
 
 _launchers: dict[tuple[int, str], _Launcher] = {}
-"""By the id of the process that started the launcher, and the code that it runs."""
+"""Keyed by the id of the process that started the launcher, and the code that it runs."""
 _lock = threading.Lock()
 
 

@@ -100,7 +100,7 @@ class Machine:
         return [thread for process in self.processes for thread in process.threads]
 
     def stable_number(self, device: int, inode: int) -> int:
-        """What the node's programs see in place of an inode number that differs between runs."""
+        """The number that the node's programs see in place of an inode number that differs between runs."""
         return self.stable_numbers.setdefault((device, inode), len(self.stable_numbers) + 1)
 
     def change_flags(self, *, may_block: bool) -> None:

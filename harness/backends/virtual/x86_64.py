@@ -1,4 +1,4 @@
-"""What depends on the processor architecture, apart from ``injected_code.py``: system call numbers,
+"""Everything that depends on the processor architecture, apart from ``injected_code.py``: system call numbers,
 registers and patches."""
 
 import struct

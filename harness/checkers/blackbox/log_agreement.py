@@ -39,7 +39,7 @@ class _NotANumber(Exception):
 
 
 def claims(logs: Logs, pattern: str) -> list[Claim]:
-    """What the nodes logged under one pattern, ordered by time."""
+    """The nodes' log lines that match one pattern, ordered by time."""
     compiled = re.compile(pattern)
     keys = groups(compiled, "key")
     values = groups(compiled, "value")
@@ -175,7 +175,8 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
             sides = zip(values, by_size, strict=True)
             described = ", ".join(f"`{value}` on {listed(nodes)}" for value, (_, nodes) in sides)
             after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
-            text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
+            waited_s = row.evidence["waited_s"]
+            text = f"Divergence: the state digests still differ {waited_s:.0f} s after {after}: {described}"
             rule = "agreement/states-differ"
             minority = tuple(by_size[0][1])
             return [Violation(rule, text, row.time_ns, agents=minority, values=values, anomaly="Divergence")], "", ""

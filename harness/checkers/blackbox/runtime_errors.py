@@ -45,7 +45,7 @@ _PYTHON_HANDLERS = (
     "Exception occurred during processing of request",  # socketserver
     "Process Process-",  # multiprocessing
 )
-"""What Python prints before the traceback of an exception that ends a thread, a task, a handler or a worker."""
+"""Python's text before the traceback of an exception that ends a thread, a task, a handler or a worker."""
 _PYTHON_BUG = re.compile(r"^(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b")
 _PYTHON_EXCEPTION = re.compile(r"^[A-Za-z_][\w.]*(: |$)")
 _PYTHON_CHAIN = ("During handling of the above", "The above exception was the direct cause")

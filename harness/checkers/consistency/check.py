@@ -7,8 +7,8 @@ Rules
 * consistency/stale-read (read-after-write): a read reflects every write that ended before it began.
 * consistency/read-your-writes, consistency/monotonic-reads (sequential, session): a client never reads an older state
   than it has written or read before.
-* consistency/causality (sequential,
-  session): a read that sees an add also sees what the adding client had added or read.
+* consistency/causality (sequential, session): a read that sees an add also sees what the adding client had
+  added or read.
 * consistency/lost-update (sequential): no two compare-and-sets replace the same write.
 * consistency/no-order (sequential, session): an order of the writes explains the results of all clients.
 * consistency/lost-write, consistency/not-converged: the final reads reflect the acknowledged writes, and agree.

@@ -98,7 +98,7 @@ class Counter(Model):
 
     @classmethod
     def amount(cls, op: Op) -> Any:
-        """What an operation other than a read adds to the counter."""
+        """The amount that an operation other than a read adds to the counter."""
         return cls.signs[op.f] * (1 if op.value is None else op.value)
 
     def check_history(self, history: History) -> Result | None:

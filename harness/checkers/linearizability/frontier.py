@@ -63,7 +63,7 @@ class _Enabled(msgspec.Struct):
 
 
 class _Candidates(msgspec.Struct):
-    """What all paths share while they are extended for one return."""
+    """The state that all paths share while they are extended for one return."""
 
     target: InFlight
     hiding: int

@@ -63,7 +63,7 @@ class History(msgspec.Struct):
     times_are_ns: bool = False
     """Whether ``call`` and ``ret`` are nanoseconds (else positions of events)."""
     notes: list[str] = []
-    """What the parser of the history file skipped or had to assume."""
+    """Notes on what the parser of the history file skipped or had to assume."""
     faults: list[tuple[int, int, str]] = []
     """(begin, end, name) of each fault, on the clock of ``call`` and ``ret``."""
     told_model: str = ""

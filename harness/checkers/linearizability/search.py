@@ -33,7 +33,7 @@ The states of a growing list would exhaust memory."""
 
 
 class SearchResult(msgspec.Struct):
-    """What the search found. ``legal`` is None if the budget was spent."""
+    """The outcome of a search. ``legal`` is None if the budget was spent."""
 
     legal: bool | None
     steps: int

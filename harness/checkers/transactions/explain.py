@@ -30,11 +30,11 @@ MEANINGS = {
     "lost-update": "lost update: two transactions read the same version of a key, and both overwrote it",
     "no-write-order": "no order of the writes explains what was read",
 }
-"""What each anomaly means. The suffix ``-process`` or ``-realtime`` marks a cycle that involves real-time order."""
+"""Each anomaly's meaning. The suffix ``-process`` or ``-realtime`` marks a cycle that involves real-time order."""
 
 
 def meaning(name: str, edges: int = 2) -> str:
-    """What an anomaly means, in a sentence. ``edges``: the length of its cycle."""
+    """Describe an anomaly in a sentence. ``edges``: the length of its cycle."""
     plain = name.removesuffix("-realtime").removesuffix("-process")
     if plain == name:
         return MEANINGS[name]
@@ -105,7 +105,7 @@ def _describe_edge(observed: Observed, a: _Transaction, kind: int, b: _Transacti
 
 
 def _reasons_on_key(key: Key, a: _Transaction, kind: int, b: _Transaction) -> Iterator[str]:
-    """What the steps on one key show about an edge from ``a`` to ``b``."""
+    """Explain an edge from ``a`` to ``b`` by their steps on one key."""
     name = show_value(key.name)
     both_write = a.number in key.final and b.number in key.final
     if kind == NEXT and both_write:
@@ -141,7 +141,7 @@ def _versions_read(key: Key, transaction: _Transaction) -> list[Any]:
 
 
 def _missed_values(key: Key, version: Any, transaction: _Transaction) -> list[Any]:
-    """What the transaction wrote to the key that this version lacks."""
+    """The transaction's writes to the key that this version lacks."""
     if key.is_list:
         written = [value for value, writer in key.writer.items() if writer == transaction.number]
         seen = version or ()

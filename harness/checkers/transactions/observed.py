@@ -1,4 +1,4 @@
-"""What transactions reveal about each key: who wrote which value, and who read which version.
+"""Indexes transactions by key: who wrote which value, and who read which version.
 
 A key is a *list* if values are appended to it, and otherwise a *register*. Versions can be told apart only if no value
 is written to a key twice; otherwise the key is *ambiguous* and contributes no dependencies.
@@ -101,12 +101,12 @@ def initial_values(ops: Sequence[Op], failed: Sequence[Op]) -> dict[Any, Any]:
 
 
 class _View(msgspec.Struct, gc=False):
-    """What one transaction has done to one key so far."""
+    """One transaction's reads and writes of one key so far."""
 
     own: tuple[Any, ...] = ()
     """The values that the transaction wrote or appended."""
     expected: Any = UNKNOWN
-    """What the transaction's next read must return under snapshot isolation."""
+    """The version that the transaction's next read must return under snapshot isolation."""
     external: Any = UNKNOWN
     """The last version that the transaction read, without its own writes."""
 

@@ -16,7 +16,7 @@ from harness.checkers.transactions.observed import Anomaly, Key, Observed
 
 
 def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Anomaly | None:
-    """What violates read uncommitted, if anything. Without ``list_order``, lists may disagree, as Elle allows."""
+    """A violation of read uncommitted, if any. Without ``list_order``, lists may disagree, as Elle allows."""
     for garbage in found.oddities:
         if garbage.name in ("phantom", "duplicate-elements"):
             return garbage

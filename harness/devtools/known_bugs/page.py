@@ -16,9 +16,11 @@ NOT_MEASURED = "not measured"
 INTRODUCTION = """\
 # Bugs in real systems
 
-Each row names a system, its settings and a workload. The [default search](../search.md) chooses the faults and their times.
+Each row names a system, its settings and a workload.
+The [default search](../search.md) chooses the faults and their times.
 The recorded results are those of the search of release `bc750b4d`.
-This page is generated from `harness/devtools/known_bugs/rows.toml` and `docs/real-bugs.jsonl`; do not edit it. To measure:
+This page is generated from `harness/devtools/known_bugs/rows.toml` and `docs/real-bugs.jsonl`; do not edit it.
+To measure:
 
 ```sh
 torture matrix --systems --write --trials 1 --for 30m     # the rows without a result; run it again to continue
@@ -28,7 +30,8 @@ torture matrix --systems --write --ids ID --again         # replace the results 
 * A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to ten runs in real time.
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
-* A row is *not measured* if the record has no trial of the current search for it. Trials are kept when the search is only
+* A row is *not measured* if the record has no trial of the current search for it.
+  Trials are kept when the search is only
   adjusted, so the same seed may take another time today.
 """
 SECTIONS = (

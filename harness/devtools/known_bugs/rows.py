@@ -49,9 +49,9 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     unaffected: str = ""
     """The result of the same command with a version that does not have the bug."""
     promised: str
-    """What a user expects, or what the manual promises."""
+    """The behaviour that a user expects, or that the manual promises."""
     seen: str = ""
-    """What happens instead."""
+    """The actual behaviour."""
     shows: tuple[str, ...] = ("durability", "linearizability")
     """The checks or rules that detect this row's failure. Others may fail for other reasons."""
     sentence: str = ""
@@ -74,7 +74,7 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
 
     @property
     def options(self) -> list[str]:
-        """What the row changes from the defaults of the bundled system. Planting a bug is not a change."""
+        """The row's changes to the defaults of the bundled system. Planting a bug is not a change."""
         numbers = {"nodes": self.nodes, "clients": self.clients, "rate": self.rate}
         options = [] if self.kind == "planted" else self.system.split(maxsplit=1)[1:]
         options += [f"{name}={value}" for name, value in self.settings.items()]

@@ -32,7 +32,7 @@ _CONSTANT_BYTES = {
     20: 2,
 }
 MALFORMED = (ValueError, LookupError, OverflowError, struct.error)
-"""What this package raises for a damaged class, or for one that would exceed a limit of the format."""
+"""The exceptions for a damaged class, or for one that would exceed a limit of the format."""
 
 
 class Reader:

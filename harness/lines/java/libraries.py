@@ -28,11 +28,11 @@ _UNREADABLE = (OSError, EOFError, RuntimeError, ValueError, zipfile.BadZipFile, 
 class Library(msgspec.Struct, frozen=True):
     table: LineTable
     classes: dict[int, ProbedClass]
-    """By the ``fingerprint`` of the original class file."""
+    """Keyed by the ``fingerprint`` of the original class file."""
 
 
 class _Listing(NamedTuple):
-    """What is known about a library before its classes are parsed."""
+    """The facts about a library that are known before its classes are parsed."""
 
     name: str
     key: str

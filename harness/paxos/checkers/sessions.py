@@ -66,7 +66,10 @@ def check(case: Case) -> CheckResult:
             if why is None:
                 if uses.must_exist(client):
                     before = opened.get(client, [entry.slot])[-1]
-                    what = f"opened another session for client {client}, whose session of slot {before} must still be there"
+                    what = (
+                        f"opened another session for client {client}, "
+                        f"whose session of slot {before} must still be there"
+                    )
                     violations.append(about_entry("sessions/opened-twice", entry, what))
                 opened.setdefault(client, []).append(entry.slot)
                 session_of.pop(client, None)

@@ -49,7 +49,7 @@ class Comparisons(BaseOracle):
         self.electorate = electorate
         self.learners = Term(0, sum(1 << one for one in learners), len(learners) // 2 + 1)
         self.views: defaultdict[tuple[int, int], _LearnerView] = defaultdict(_LearnerView)
-        """What each learner knows, keyed by (agent, incarnation)."""
+        """Each learner's view, keyed by (agent, incarnation)."""
         self.sees_messages = False
 
     def _majorities(self, slot: int, agents: int) -> list[bool]:

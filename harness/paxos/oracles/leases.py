@@ -57,7 +57,10 @@ class Leases(BaseOracle):
             return
         up_ns = time_ns - self.restarted_ns[agent]
         if up_ns < self.lease_ns - ROUNDING_NS:
-            what = f"promises {show(ballot)} {up_ns / 1e6:.1f} ms after its restart, when another node may still hold its lease"
+            what = (
+                f"promises {show(ballot)} {up_ns / 1e6:.1f} ms after its restart, "
+                "when another node may still hold its lease"
+            )
             self.sink.blame("lease/after-restart", agent, what, time_ns, ballot=ballot)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:

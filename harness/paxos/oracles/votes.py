@@ -46,7 +46,7 @@ class Tally:
 
 
 class Votes(BaseOracle):
-    """What acceptors voted for, and what leaders may therefore propose."""
+    """Tracks the acceptors' votes, and checks which values leaders may therefore propose."""
 
     def __init__(self, sink: Sink, voters: frozenset[int], quorum: int, promises: Promises) -> None:
         super().__init__(sink, cut=self.on_floor, installed=self.on_floor)

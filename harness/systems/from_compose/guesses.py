@@ -1,4 +1,4 @@
-"""What a Compose file does not say: which services run once, and which serve clients. ``init`` prints both guesses."""
+"""Guesses which services of a Compose file run once, and which serve clients. ``init`` prints both guesses."""
 
 import re
 from collections import Counter

@@ -53,7 +53,7 @@ def _subcommand(service: Translation) -> str:
 
 
 def _fixed_part(service: Translation) -> str:
-    """What a ``Service`` cannot override."""
+    """The settings that a ``Service`` cannot override."""
     if service.service.once or service.replicas > 1:
         return service.name
     image = service.image

@@ -1,4 +1,4 @@
-"""What remains of a file's unsynced data after a power cut.
+"""Decides which of a file's unsynced data survives a power cut.
 
 Before a sync, the kernel may or may not have written any given page to the disk.
 These modes model the possible outcomes:

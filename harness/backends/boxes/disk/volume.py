@@ -64,7 +64,7 @@ _ZEROS = bytes(1 << 20)
 
 
 class Coverage(msgspec.Struct):
-    """What a sync makes durable when it ends. It is fixed when the sync begins."""
+    """The changes that a sync makes durable when it ends. They are fixed when the sync begins."""
 
     files: list[Inode]
     last_change: int

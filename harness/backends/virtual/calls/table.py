@@ -19,11 +19,13 @@ PASSED = frozenset(
     rt_sigaction rt_sigprocmask rt_sigreturn rt_sigpending sigaltstack restart_syscall
     fork vfork set_tid_address set_robust_list get_robust_list arch_prctl set_thread_area get_thread_area
     modify_ldt
-    getpid getppid gettid getuid getgid geteuid getegid setuid setgid setreuid setregid setresuid getresuid setresgid getresgid
+    getpid getppid gettid getuid getgid geteuid getegid setuid setgid setreuid setregid setresuid getresuid
+    setresgid getresgid
     setfsuid setfsgid getgroups setgroups setpgid getpgid getpgrp setsid getsid capget capset umask uname sethostname
     setdomainname getrlimit setrlimit prlimit64 sched_getparam sched_get_priority_max sched_get_priority_min
     sched_getattr sched_rr_get_interval ioprio_get ioprio_set personality pidfd_open pidfd_getfd
-    pread64 preadv readahead fadvise64 sync_file_range access faccessat faccessat2 getdents getdents64 getcwd chdir fchdir
+    pread64 preadv readahead fadvise64 sync_file_range access faccessat faccessat2 getdents getdents64
+    getcwd chdir fchdir
     chown fchown lchown fchownat dup pipe pipe2 socketpair eventfd eventfd2
     epoll_create epoll_create1 epoll_ctl inotify_init inotify_init1 inotify_add_watch inotify_rm_watch
     setxattr lsetxattr fsetxattr getxattr lgetxattr fgetxattr listxattr llistxattr flistxattr removexattr lremovexattr

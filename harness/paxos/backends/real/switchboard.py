@@ -38,7 +38,8 @@ class Endpoint:
     """The switchboard's connection to one incarnation of a process."""
 
     __slots__ = (
-        "address", "incarnation", "packet_bytes", "packets", "queue", "read_in", "send_packet", "waiting", "waiting_bytes",
+        "address", "incarnation", "packet_bytes", "packets", "queue", "read_in", "send_packet",
+        "waiting", "waiting_bytes",
     )  # fmt: skip
 
     def __init__(self, queue_: SeqQueue, address: int, incarnation: int) -> None:
