@@ -15,7 +15,8 @@ def parse_duration(text: str, bare_unit: str = "") -> int:
     match = re.fullmatch(PATTERN, text.strip()) or re.fullmatch(PATTERN, text.strip() + bare_unit)
     if match is None:
         raise ValueError(f"{text[:40]!r} is not a duration; {EXAMPLES}")
-    length_ns = int(Decimal(match[1]) * UNITS_NS[match[2]])
+    number, unit = match.groups()
+    length_ns = int(Decimal(number) * UNITS_NS[unit])
     if length_ns > LONGEST_NS:
         raise ValueError(f"{text!r} is more than a week; {EXAMPLES}")
     return length_ns

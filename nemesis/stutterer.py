@@ -23,6 +23,15 @@ POLL_S = 0.2
 MAX_STOP_S = 1.0
 """The longest wait for the stop in ``stop_once`` to take effect."""
 
+# Indexes into the result of ``_stat``
+STATE = 0
+START_TIME = 19
+
+# The state letters of proc_pid_stat(5)
+DEAD = "ZX"
+STOPPED = "Tt"
+IDLE = "I"
+
 
 class Finished(Exception):
     """Ends the stuttering. The message is the reason: "told" (by ``q``),
@@ -48,18 +57,18 @@ class Stutterer:
         """The victim's state letter in /proc; for a tree, that of any running process.
         Raises Finished if it is gone."""
         fields = _stat(self.pid)
-        if fields[0] in "ZX" or fields[19] != self.start:
+        if fields[STATE] in DEAD or fields[START_TIME] != self.start:
             raise Finished("gone")
         if not self.tree:
-            return fields[0]
-        states = (_stat(pid)[0] for pid in _descendants(self.pid))
-        alive = [state for state in states if state not in "ZX"]
+            return fields[STATE]
+        states = (_stat(pid)[STATE] for pid in _descendants(self.pid))
+        alive = [state for state in states if state not in DEAD]
         if not alive:
-            return "I"
-        return next((state for state in alive if state not in "Tt"), alive[0])
+            return IDLE
+        return next((state for state in alive if state not in STOPPED), alive[0])
 
     def signal(self, number: int) -> None:
-        self.state()
+        self.state()  # raises if the pid now belongs to another process
         reached: set[int] = set()
         while True:
             pids = _descendants(self.pid) if self.tree else [self.pid]
@@ -104,7 +113,8 @@ class Stutterer:
         self.stops += 1
         try:
             self.wait(self.stop_s)
-            self.seen_stopped += self.state() in "Tt"
+            if self.state() in STOPPED:
+                self.seen_stopped += 1
         finally:
             self.stopped_s += time.monotonic() - began - (self.held_s - held_s)
         self.signal(signal.SIGCONT)
@@ -131,7 +141,8 @@ class Stutterer:
         self.stops += 1
         until = time.monotonic() + MAX_STOP_S
         while not self.seen_stopped and time.monotonic() < until:
-            self.seen_stopped += self.state() in "Tt"
+            if self.state() in STOPPED:
+                self.seen_stopped += 1
 
     def report(self, why: str) -> str:
         total = time.monotonic() - self.since - self.held_s
@@ -149,14 +160,14 @@ def _stat(pid: int) -> list[str]:
 
 
 def _descendants(pid: int) -> list[int]:
-    found: list[int] = []
+    pids: list[int] = []
     try:
         for thread in os.listdir(f"/proc/{pid}/task"):  # noqa: PTH208
             with open(f"/proc/{pid}/task/{thread}/children") as children:  # noqa: PTH123
-                found += [int(word) for word in children.read().split()]
+                pids += [int(word) for word in children.read().split()]
     except OSError:
         return []
-    return found + [lower for child in found for lower in _descendants(child)]
+    return pids + [descendant for child in pids for descendant in _descendants(child)]
 
 
 if __name__ == "__main__":

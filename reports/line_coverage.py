@@ -63,11 +63,11 @@ class Program:
 
 
 def programs(coverage: Coverage) -> list[Program]:
-    found = [
-        _program(one.outline(), from_bits(one.reached), from_bits(one.without_faults))
-        for one in coverage.programs.values()
+    summaries = [
+        _program(program.outline(), from_bits(program.reached), from_bits(program.without_faults))
+        for program in coverage.programs.values()
     ]
-    return sorted(found, key=lambda one: (one.unit != "line", -one.total.lines))
+    return sorted(summaries, key=lambda program: (program.unit != "line", -program.total.lines))
 
 
 def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> Program:
@@ -84,21 +84,21 @@ def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> P
             name, size = outline.functions[function]
             place = f"{posixpath.basename(outline.files[file])}:{number}" if number else ""
             functions[function, file] = Scope(name.rpartition("/")[2], place, size)
-        for part in (total, packages[package_of[file]], files[file], functions[function, file]):
-            part.lines += 1
+        for scope in (total, packages[package_of[file]], files[file], functions[function, file]):
+            scope.lines += 1
             if index in reached:
-                part.reached += 1
+                scope.reached += 1
                 if index not in without_faults:
-                    part.fault_only.append((index, number))
-    never_ran = (part for (function, _), part in functions.items() if function not in ran and part.size)
-    fault_only = (part for part in functions.values() if part.fault_only)
+                    scope.fault_only.append((index, number))
+    never_ran = (scope for (function, _), scope in functions.items() if function not in ran and scope.size)
+    fault_only = (scope for scope in functions.values() if scope.fault_only)
     return Program(
         total=total,
         unit="line" if outline.lines[0].number else "function",
-        packages=sorted(packages.values(), key=lambda one: -one.lines),
-        files=sorted(files, key=lambda one: -one.lines),
-        never_ran=sorted(never_ran, key=lambda one: (-one.lines, -one.size)),
-        fault_only=sorted(fault_only, key=lambda one: (-len(one.fault_only), -one.size)),
+        packages=sorted(packages.values(), key=lambda scope: -scope.lines),
+        files=sorted(files, key=lambda scope: -scope.lines),
+        never_ran=sorted(never_ran, key=lambda scope: (-scope.lines, -scope.size)),
+        fault_only=sorted(fault_only, key=lambda scope: (-len(scope.fault_only), -scope.size)),
     )
 
 
@@ -107,7 +107,7 @@ def _packages(outline: Outline) -> list[str]:
     directories = [_DEPENDENCY.sub("", posixpath.dirname(path)) for path in outline.files]
     absolute = [directory for directory in directories if directory.startswith("/")]
     root = posixpath.dirname(posixpath.commonpath(absolute)) if absolute else "/"
-    return [one.removeprefix(root).lstrip("/") or outline.program for one in directories]
+    return [directory.removeprefix(root).lstrip("/") or outline.program for directory in directories]
 
 
 def summary_line(directory: Path) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from harness.record.log_warnings import LogWarnings
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, FaultResult, Verdict, Violation
 from reports.log_warnings import frequency
 from reports.model import RunModel
 from reports.page import headline, reproduce
@@ -52,12 +52,11 @@ def github_annotations(model: RunModel) -> str:
     lines = []
     for check in results.checks:
         if check.verdict is Verdict.FAIL:
-            found = check.violations or (Violation(check.name, check.summary),)
-            lines += [workflow_command("error", violation.rule, violation.sentence) for violation in found]
+            violations = check.violations or (Violation(check.name, check.summary),)
+            lines += [workflow_command("error", violation.rule, violation.sentence) for violation in violations]
         elif check.verdict is not Verdict.PASS and not _had_no_input(check):
-            lines.append(
-                workflow_command("error" if check.verdict is Verdict.ERROR else "warning", check.name, check.summary)
-            )
+            level = "error" if check.verdict is Verdict.ERROR else "warning"
+            lines.append(workflow_command(level, check.name, check.summary))
     if not lines and results.verdict is not Verdict.PASS:
         lines.append(workflow_command("warning", str(results.verdict), results.sentence))
     if len(lines) > MAX_ANNOTATIONS:
@@ -89,23 +88,24 @@ def _blocks(model: RunModel) -> Iterator[str]:
         yield from warning_blocks(results.warnings)
     if model.faults:
         yield f"### Faults ({sum(fault.landed for fault in model.faults)} of {len(model.faults)} took effect)"
-        rows = [
-            (
-                str(fault.index),
-                code(fault.kind, 20),
-                code(" ".join(fault.targets), 60),
-                instant(fault.begin_ns),
-                "yes" if fault.landed else "**no**",
-                "not healed" if fault.end_ns is None else span(fault.first_ok_after_heal_ns),
-                code(evidence_text(fault.evidence, 100), 110),
-            )
-            for fault in model.faults[:MAX_FAULTS]
-        ]
+        rows = [_fault_row(fault) for fault in model.faults[:MAX_FAULTS]]
         yield table(("#", "kind", "targets", "begin", "took effect", "recovery", "evidence"), rows)
         if len(model.faults) > MAX_FAULTS:
             yield f"{MAX_FAULTS} of {count(len(model.faults), 'fault')}."
     if model.warnings:
         yield "### Warnings\n\n" + "\n".join(f"- {text(warning, 300)}" for warning in model.warnings[:20])
+
+
+def _fault_row(fault: FaultResult) -> tuple[str, ...]:
+    return (
+        str(fault.index),
+        code(fault.kind, 20),
+        code(" ".join(fault.targets), 60),
+        instant(fault.begin_ns),
+        "yes" if fault.landed else "**no**",
+        "not healed" if fault.end_ns is None else span(fault.first_ok_after_heal_ns),
+        code(evidence_text(fault.evidence, 100), 110),
+    )
 
 
 def warning_blocks(warnings: LogWarnings) -> Iterator[str]:

@@ -32,6 +32,7 @@ class LinkProxy(Generic[Message]):
     def __init__(self, seed: int, commands: Mapping[str, Callable[..., Evidence | None]]) -> None:
         self.links = Links(seed)
         self.delayed: list[tuple[int, int, Message]] = []
+        """A heap of (due time, serial number, message)."""
         self._number = 0
         self._handlers = {
             "add_links": lambda rules: self.links.add(msgspec.convert(rules, list[LinkRule])),
@@ -51,11 +52,18 @@ class LinkProxy(Generic[Message]):
 
     def timeout_s(self) -> float:
         """Return the time until the next message is due, in the form that ``epoll.poll`` takes."""
-        return max(0.0, (self.delayed[0][0] - time.monotonic_ns()) / 1e9) if self.delayed else -1
+        if not self.delayed:
+            return -1
+        return max(0.0, self._until_next_ns() / 1e9)
 
     def due(self) -> Iterator[Message]:
-        while self.delayed and self.delayed[0][0] <= time.monotonic_ns():
-            yield heapq.heappop(self.delayed)[2]
+        while self.delayed and self._until_next_ns() <= 0:
+            _, _, message = heapq.heappop(self.delayed)
+            yield message
+
+    def _until_next_ns(self) -> int:
+        due_ns, _, _ = self.delayed[0]
+        return due_ns - time.monotonic_ns()
 
 
 def answer_frames(number: int, result: Evidence) -> list[bytes]:

@@ -16,9 +16,9 @@ _NOT_THE_LEADER = re.compile(
 
 def declines(error: BaseException) -> bool:
     """Whether the error itself says that another node is responsible."""
-    return (isinstance(error, Refused) and not isinstance(error, ConnectionError)) or bool(
-        _NOT_THE_LEADER.search(f"{type(error).__name__} {error}")
-    )
+    if isinstance(error, Refused) and not isinstance(error, ConnectionError):
+        return True
+    return bool(_NOT_THE_LEADER.search(f"{type(error).__name__} {error}"))
 
 
 class FollowerErrors:

@@ -168,8 +168,8 @@ def _write_baseline(
     if exit_code == 0:
         click.echo(f"{path}: {len(plans)} plans, {salts} runs each")
     else:
-        for one in broken:
-            click.secho(f"✘ {one.what}: {one.rule}: {one.sentence} {one.run_directory}", fg="magenta")
+        for run in broken:
+            click.secho(f"✘ {run.what}: {run.rule}: {run.sentence} {run.run_directory}", fg="magenta")
         click.echo("no baseline was written, because the measurement was incomplete or a check failed")
     return exit_code
 
@@ -179,9 +179,9 @@ def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> 
     from harness.regression import gate
 
     progress = None if as_json else Counter("runs").show
-    found = calibrate_virtual(gate.read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
-    exit_code = 130 if found.interrupted else 0
+    calibration = calibrate_virtual(gate.read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
+    exit_code = 130 if calibration.interrupted else 0
     if as_json:
-        return emit_result(exit_code, found)
-    click.echo(table(found))
+        return emit_result(exit_code, calibration)
+    click.echo(table(calibration))
     return exit_code

@@ -68,9 +68,9 @@ class Calibration(msgspec.Struct, frozen=True):
 
 def _slower(metric: str, factor: float) -> Slowdown:
     if metric == LOST:
-        return lambda one: replace(one, succeeded=one.wanted - round((one.wanted - one.succeeded) * factor))
+        return lambda plan: replace(plan, succeeded=plan.wanted - round((plan.wanted - plan.succeeded) * factor))
     name = {RECOVERY: "recovery_ns", P99: "p99_ns", MESSAGES: "messages"}[metric]
-    return lambda one: replace(one, **{name: round(getattr(one, name) * factor)})
+    return lambda plan: replace(plan, **{name: round(getattr(plan, name) * factor)})
 
 
 def with_election_timeout(plan: Plan, factor: float) -> Plan:
@@ -115,11 +115,11 @@ def calibrate_virtual(
         sample = [choice(draw, range(len(plans))) for _ in plans]
         base = _pooled_figures(same, sample, chosen[:SALTS])
         head = _pooled_figures(same, sample, chosen[SALTS:])
-        found = compare_virtual(base, head, resamples=RESAMPLES)
-        alarms += bool(found.having("worse"))
-        undecided += bool(found.having("unknown"))
+        comparison = compare_virtual(base, head, resamples=RESAMPLES)
+        alarms += bool(comparison.having("worse"))
+        undecided += bool(comparison.having("unknown"))
         for metric in (RECOVERY, P99, MESSAGES, LOST):
-            slower = [_slower(metric, 1.0 + MUST_DETECT)(one) for one in head]
+            slower = [_slower(metric, 1.0 + MUST_DETECT)(run) for run in head]
             worse = compare_virtual(base, slower, resamples=RESAMPLES).having("worse")
             seen[f"{metric} + {MUST_DETECT:.0%}"] += metric in worse
         for (name, _), figures in zip(REAL_SLOWDOWNS, slow, strict=True):
@@ -148,9 +148,9 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
     seen: Counter[str] = Counter()
     for _ in range(comparisons):
         base, head = _sample_pairs(runs, pairs, draw)
-        found = compare_wall(base, head, resamples=RESAMPLES)
-        alarms += bool(found.having("worse"))
-        undecided += bool(found.having("unknown"))
+        comparison = compare_wall(base, head, resamples=RESAMPLES)
+        alarms += bool(comparison.having("worse"))
+        undecided += bool(comparison.having("unknown"))
         head = [WallFigures(run.throughput_per_s / factor, run.p50_ns * factor, run.p99_ns * factor) for run in head]
         slower = compare_wall(base, head, resamples=RESAMPLES)
         worse = slower.having("worse")

@@ -11,6 +11,7 @@ from harness.histories.pairing import Block
 from harness.histories.task import ReadTask
 
 _PREFIX = r'^[^{"#\nA-Za-z0-9]*+[A-Za-z0-9][^{"#\n]*+'
+"""Text with a letter or digit, and without a brace, a quote or a comment sign."""
 _JSON = re.compile(_PREFIX + r'(\{\s*"[^"]+"\s*:.*\})\s*$', re.MULTILINE)
 _EDN = re.compile(_PREFIX + r"(\{\s*:[\w-]+ .*\})\s*$", re.MULTILINE)
 _EVENT = re.compile(r'"?:?\b(type|f|op|operation|start|call)\b"?', re.IGNORECASE)
@@ -22,8 +23,8 @@ def matches(head: str) -> bool:
 
 def _pattern(head: str) -> re.Pattern[str] | None:
     for pattern in (_JSON, _EDN):
-        found = pattern.findall(head)
-        if found and all(_EVENT.search(record) for record in found[:20]):
+        records = pattern.findall(head)
+        if records and all(_EVENT.search(record) for record in records[:20]):
             return pattern
     return None
 

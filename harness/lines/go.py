@@ -19,28 +19,38 @@ _HEADER = re.compile(rb"[\xfa\xf0\xf1]\xff\xff\xff\0\0\x01\x08")
 _GO_1_16 = 0xFA
 _BUILD_INFORMATION = re.compile(rb"\xe6\xd6\x18\xe6path\t(\S+)\n(?:mod\t(\S+))?")
 _TEXT_IN_MODULE_DATA = 22 * 8
-_RELATIVE = 8
+_RELATIVE = 8  # R_X86_64_RELATIVE
+
+
+class _Segment(NamedTuple):
+    offset: int
+    address: int
+    size: int
 
 
 def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | None:
     """The functions that ``own`` selects, with their lines; None if the binary was not built by Go 1.16 or newer."""
     if not (elf.has_section(".go.buildinfo") or elf.has_section(".gopclntab")):
         return None
-    segments = [(one["p_offset"], one["p_vaddr"], one["p_filesz"]) for one in elf.iter_segments("PT_LOAD")]
+    segments = [_Segment(load["p_offset"], load["p_vaddr"], load["p_filesz"]) for load in elf.iter_segments("PT_LOAD")]
     data = _relocated(elf, image, segments)
     for header in _HEADER.finditer(image):
         base = header.start()
-        old = image[header.start()] == _GO_1_16
-        count, *tables = struct.unpack_from("<Q8x5Q" if old else "<Q16x5Q", data, base + 8)
+        before_1_18 = image[base] == _GO_1_16
+        # The number of functions, and the offsets of five tables from the header.
+        count, *tables = struct.unpack_from("<Q8x5Q" if before_1_18 else "<Q16x5Q", data, base + 8)
+        if tables[0] >= len(data):
+            continue  # other bytes that look like a header
         address = next((start + base - offset for offset, start, size in segments if 0 <= base - offset < size), 0)
         # The runtime's moduledata begins with pointers to the header and to the first table.
-        if tables[0] < len(data) and (module := data.find(struct.pack("<2Q", address, address + tables[0]))) >= 0:
-            text = 0 if old else struct.unpack_from("<Q", data, module + _TEXT_IN_MODULE_DATA)[0]
+        module = data.find(struct.pack("<2Q", address, address + tables[0]))
+        if module >= 0:
+            text = 0 if before_1_18 else struct.unpack_from("<Q", data, module + _TEXT_IN_MODULE_DATA)[0]
             return _own_routines(data, [base + table for table in tables], count, text, own)
     return None
 
 
-def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]]) -> bytes:
+def _relocated(elf: ELFFile, image: bytes, segments: list[_Segment]) -> bytes:
     """Return the image with relocations applied,
     because a position-independent program may store its pointers only there."""
     if elf["e_type"] != "ET_DYN":
@@ -85,7 +95,7 @@ def _add_own_lines(function: _Function, path: Callable[[int], str], is_own: Call
 def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: OwnCode) -> list[Routine]:
     """``text`` is the base address for function offsets.
     It is 0 before Go 1.18, which stored absolute 64-bit addresses."""
-    names, units, files, values, functions = tables
+    names_at, units_at, paths_at, values_at, functions_at = tables
     word = "I" if text else "Q"
     view = memoryview(data)
 
@@ -94,24 +104,27 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
 
     @cache
     def path(number: int) -> str:
-        return string(files + struct.unpack_from("<I", data, units + 4 * number)[0])
+        return string(paths_at + struct.unpack_from("<I", data, units_at + 4 * number)[0])
 
-    found = []
-    index = struct.unpack_from(f"<{2 * count + 1}{word}", data, functions)
+    functions = []
+    # The index alternates between a function's address and the offset of its record, and ends with an address.
+    index = struct.unpack_from(f"<{2 * count + 1}{word}", data, functions_at)
     for start, record, end in zip(index[::2], index[1::2], index[2::2], strict=False):
-        _, name, files_at, lines_at, unit = struct.unpack_from(f"<{word}I12x2I4xI", data, functions + record)
+        _, name, files_at, lines_at, unit = struct.unpack_from(f"<{word}I12x2I4xI", data, functions_at + record)
         if files_at and lines_at:
-            without_type_arguments = re.sub(r"\[.*\]|\s", "", string(names + name))
+            without_type_arguments = re.sub(r"\[.*\]|\s", "", string(names_at + name))
             routine = Routine(without_type_arguments, text + start, end - start)
-            file_table = view[values + files_at :]
+            file_table = view[values_at + files_at :]
             _, first_number = next(_pc_values(file_table, 0))
-            found.append(_Function(routine, file_table, view[values + lines_at :], unit, path(unit + first_number)))
+            functions.append(
+                _Function(routine, file_table, view[values_at + lines_at :], unit, path(unit + first_number))
+            )
 
-    package_of = [_package(function.routine.name) for function in found]
+    package_of = [_package(function.routine.name) for function in functions]
     own_packages = own_go_packages(Counter(package_of), _main_names(data))
     # A function may begin with code that was inlined from elsewhere, so the majority decides about a directory.
     votes: Counter[str] = Counter()
-    for function, package in zip(found, package_of, strict=True):
+    for function, package in zip(functions, package_of, strict=True):
         directory, _, _ = function.first_file.rpartition("/")
         votes[directory] += 1 if package in own_packages else -1
 
@@ -120,10 +133,10 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
         directory, _, _ = file.rpartition("/")
         return own.has_file(file, votes[directory] > 0)
 
-    for function, package in zip(found, package_of, strict=True):
+    for function, package in zip(functions, package_of, strict=True):
         if package in own_packages or is_own(function.first_file):
             _add_own_lines(function, path, is_own)
-    return [function.routine for function in found if function.routine.lines]
+    return [function.routine for function in functions if function.routine.lines]
 
 
 def _package(function: str) -> str:
@@ -135,12 +148,11 @@ def _package(function: str) -> str:
 
 
 def _pc_values(table: memoryview, address: int) -> Iterator[tuple[int, int]]:
-    """Decode one of Go's pc-value tables: yield (address,
-    new value) wherever the value (a line or file number) changes."""
+    """Decode a pc-value table. Yields (address, new value) wherever the value, a line or file number, changes."""
     data = iter(table)
     value = -1
     first = address
     while (change := leb128(data)) or address == first:
-        value += ~(change >> 1) if change & 1 else change >> 1
+        value += ~(change >> 1) if change & 1 else change >> 1  # zigzag encoding: the lowest bit is the sign
         yield address, value
         address += leb128(data)

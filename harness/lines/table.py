@@ -95,28 +95,39 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
 EMPTY = LineTable("", Outline("", [], [], []), {}, {}, {})
 
 
+_INCLUDE_ADVICE = "; if it is in a library or an interpreter, add that to the system's `include_code`"
+
+
 def site_error(kind: str, tables: Sequence[LineTable]) -> str:
     """An error message if the line or function ``kind`` cannot be used as a fault trigger; otherwise ""."""
-    advice = "; if it is in a library or an interpreter, add that to the system's `include_code`"
     programs = " and ".join(dict.fromkeys(table.outline.program for table in tables if table.lines_at))
     if not programs:
-        return f"no node runs a compiled program{advice}"
+        return f"no node runs a compiled program{_INCLUDE_ADVICE}"
     if kind.startswith(FUNCTION):
-        name = kind.removeprefix(FUNCTION)
-        if any(table.offsets(kind) for table in tables):
-            return ""
-        known = {re.split(r"/", one.name)[-1] for table in tables for one in table.outline.functions}
-        hint = did_you_mean(name, sorted(known | {re.split(r"\.|::", one)[-1] for one in known}))
-        return f"{programs} has no function {name!r}, or it is always inlined{hint or advice}"
+        return _function_error(kind, tables, programs)
+    return _line_error(kind, tables, programs)
+
+
+def _function_error(kind: str, tables: Sequence[LineTable], programs: str) -> str:
+    if any(table.offsets(kind) for table in tables):
+        return ""
+    name = kind.removeprefix(FUNCTION)
+    qualified = {function.name.split("/")[-1] for table in tables for function in table.outline.functions}
+    unqualified = {re.split(r"\.|::", function)[-1] for function in qualified}
+    hint = did_you_mean(name, sorted(qualified | unqualified))
+    return f"{programs} has no function {name!r}, or it is always inlined{hint or _INCLUDE_ADVICE}"
+
+
+def _line_error(kind: str, tables: Sequence[LineTable], programs: str) -> str:
     name, number = _file_and_number(kind)
     if number < 1:
         return "expected line:FILE:NUMBER, such as line:raft.go:120"
-    found = [(table, table.files_named(name)) for table in tables]
-    for table, files in found:
+    matches = [(table, table.files_named(name)) for table in tables]
+    for table, files in matches:
         if len(files) > 1:
             short = _shortest_suffixes(table.outline.files)
             return f"{name} is ambiguous; write one of {', '.join(short[file] for file in files)}"
-    numbers = {line.number for table, files in found for line in table.outline.lines if line.file in files}
+    numbers = {line.number for table, files in matches for line in table.outline.lines if line.file in files}
     if number in numbers:
         return ""
     if numbers - {0}:
@@ -124,8 +135,8 @@ def site_error(kind: str, tables: Sequence[LineTable]) -> str:
         return f"no code begins at line {number} of {name}; the nearest lines with code: {', '.join(map(str, nearest))}"
     if not any(line.number for table in tables for line in table.outline.lines):
         return f"{programs} has no line information; compile it with -g, install its debug file, or use function:NAME"
-    hint = did_you_mean(name, [one for table in tables for one in _shortest_suffixes(table.outline.files)])
-    return f"{programs} has no source file {name!r}{hint or advice}"
+    hint = did_you_mean(name, [path for table in tables for path in _shortest_suffixes(table.outline.files)])
+    return f"{programs} has no source file {name!r}{hint or _INCLUDE_ADVICE}"
 
 
 def _file_and_number(kind: str) -> tuple[str, int]:

@@ -50,8 +50,11 @@ class SimulatorRunner:
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
         """Use a worker if the plan once hung or killed one, or has a user's planted bug and no recorded result."""
-        own_bug = plan.mutant is not None and ":" in plan.mutant.id
-        if not (own_bug if recorded_rule is None else recorded_rule.startswith("harness/")):
+        if recorded_rule is None:
+            is_risky = _has_users_bug(plan)
+        else:
+            is_risky = recorded_rule.startswith("harness/")
+        if not is_risky:
             return None
         tried = in_worker(plan)
         return Attempt(tried.rule, tried.sentence, digest=tried.digest)
@@ -112,6 +115,11 @@ RUNNERS: dict[str, Callable[[str], Runner]] = {
 }
 
 
+def _has_users_bug(plan: Plan) -> bool:
+    """A user's planted bug is named FILE.py:ID."""
+    return plan.mutant is not None and ":" in plan.mutant.id
+
+
 def _attempt_of(run: SimulatedRun) -> Attempt:
     first = run.violations[0] if run.violations else None
     return Attempt(
@@ -161,7 +169,7 @@ def digest_entries(plan: Plan) -> list[Any]:
 
 def must_be_deterministic(plan: Plan) -> None:
     """After two runs of the plan differed, raise UserError if the user's own planted bug is the likely cause."""
-    if plan.mutant is not None and ":" in plan.mutant.id:
+    if plan.mutant is not None and _has_users_bug(plan):
         raise UserError(
             f"{plan.mutant.id} is not deterministic (strategy {plan.strategy}, seed {plan.seed}): get random numbers "
             "from self.context.draw() (in a client, self._draw()), do not read a clock, and keep no state in the "

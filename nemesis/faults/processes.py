@@ -73,8 +73,8 @@ class OnProcess(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         process = active.fault.process
-        for one in active.targets:
-            nodes.processes.setdefault((one, process, self.pauses), set()).add(active.index)
+        for node in active.targets:
+            nodes.processes.setdefault((node, process, self.pauses), set()).add(active.index)
         evidence = self.begin(host, active)
         missed = [name for name in active.names if name not in evidence]
         return evidence | {"process": process} | ({"already_down": missed} if missed else {})
@@ -82,10 +82,10 @@ class OnProcess(Steps):
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if not isinstance(nodes.backend, ProcessHost):
             return {}
-        holds = {one: nodes.processes.get((one, active.fault.process, self.pauses), set()) for one in active.targets}
+        holds = {node: nodes.processes.get((node, active.fault.process, self.pauses), set()) for node in active.targets}
         for faults in holds.values():
             faults.discard(active.index)
-        return self.end(nodes.backend, active, nodes, [one for one, faults in holds.items() if not faults])
+        return self.end(nodes.backend, active, nodes, [node for node, faults in holds.items() if not faults])
 
 
 class KillProcess(OnProcess):
@@ -100,7 +100,9 @@ class PauseProcess(OnProcess):
         return host.pause_process(active.targets, active.fault.process, True)
 
     def end(self, host: ProcessHost, active: Active, nodes: Nodes, released: list[int]) -> Evidence:
-        return host.pause_process([one for one in released if not nodes.paused.get(one)], active.fault.process, False)
+        return host.pause_process(
+            [node for node in released if not nodes.paused.get(node)], active.fault.process, False
+        )
 
 
 class TerminateProcess(OnProcess):

@@ -21,10 +21,11 @@ def stable_device(machine: Machine, device: int, path: bytes) -> int:
     """The device number that the node's programs see instead of ``device``.
     ``path``: a file on it, as the tracer sees it."""
     if device not in machine.devices:
-        changes = machine.image or _real_path(path, device).startswith(CHANGING)
-        own = changes and not os.major(device) and device != os.stat("/").st_dev  # noqa: PTH116
+        may_differ = machine.image or _real_path(path, device).startswith(CHANGING)
+        # File systems without a disk have major 0, and their minor numbers follow the order of mounting.
+        needs_number = may_differ and not os.major(device) and device != os.stat("/").st_dev  # noqa: PTH116
         renumbered = sum(real != shown for real, shown in machine.devices.items())
-        machine.devices[device] = os.makedev(0, _FIRST_MINOR + renumbered) if own else device
+        machine.devices[device] = os.makedev(0, _FIRST_MINOR + renumbered) if needs_number else device
     return machine.devices[device]
 
 
@@ -34,8 +35,9 @@ def _real_path(path: bytes, device: int) -> bytes:
     for flags in (os.O_PATH, os.O_PATH | os.O_NOFOLLOW):
         with suppress(OSError):
             fd = os.open(path, flags)
-            found, real = os.fstat(fd).st_dev, os.readlink(b"/proc/self/fd/%d" % fd)  # noqa: PTH115
+            its_device = os.fstat(fd).st_dev
+            real = os.readlink(b"/proc/self/fd/%d" % fd)  # noqa: PTH115
             os.close(fd)
-            if found == device:
+            if its_device == device:
                 return real
     return b"/proc"  # such as /proc/thread-self, which the tracer cannot follow

@@ -35,6 +35,7 @@ START_NS = 10_000_000_000
 _DELIBERATE = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
 """The exit codes of a clean shutdown, or of a kill from outside, such as by the kernel when memory runs out."""
 _REASON_NS = 1_000_000_000
+"""How far before an exit the log is searched for its reason."""
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 
 
@@ -48,13 +49,14 @@ def check(case: Case) -> CheckResult:
     for node in dict.fromkeys(ended.node for ended in run.exits):
         exits = [ended for ended in run.exits if ended.node == node and ended.time_ns >= 0]
         unexplained = [ended for ended in exits if not _excused(case, ended, expected)]
-        found = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
-        if found:
-            violations.append(found)
+        violation = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
+        if violation:
+            violations.append(violation)
         elif exits:
             excused.append(node)
-    earliest = {(one.rule, one.agents): one for one in sorted(reported, key=lambda one: -one.time_ns)}
-    violations = sorted([*earliest.values(), *violations], key=lambda one: one.time_ns)
+    latest_first = sorted(reported, key=lambda report: -report.time_ns)
+    earliest = {(report.rule, report.agents): report for report in latest_first}
+    violations = sorted([*earliest.values(), *violations], key=lambda violation: violation.time_ns)
     summary = "no panic, failed assertion or crash"
     if excused:
         summary += f"; {listed(excused)} stopped deliberately or for a reason that faults explain"
@@ -90,8 +92,11 @@ def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
     """Whether the process exited during a restart, before it served any client."""
     exit_ns = ended.time_ns + case.started_ns
     node = ended.node.partition(".")[0]
-    down_ns, up_ns = max((span for span in restarts(case, ended.node) if span[0] < exit_ns), default=(None, None))
-    if down_ns is None or up_ns is None or exit_ns - up_ns > START_NS:
+    outages = [(down_ns, up_ns) for down_ns, up_ns in restarts(case, ended.node) if down_ns < exit_ns]
+    if not outages:
+        return False
+    down_ns, up_ns = max(outages)
+    if exit_ns - up_ns > START_NS:
         return False
     number = run.nodes.index(node) if node in run.nodes else -1
     served = (call for call in case.calls if call.node == number and call.type == "ok")
@@ -101,7 +106,8 @@ def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
     """If the node's last starts all failed, including one after the faults were healed,
     report the first of these failures."""
-    failed = list(takewhile(lambda one: _exited_while_starting(case, run, one), reversed(exits)))[::-1]
+    failed = list(takewhile(lambda ended: _exited_while_starting(case, run, ended), reversed(exits)))
+    failed.reverse()
     if not failed or case.healed_ns is None:
         return None
     last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0)
@@ -137,10 +143,7 @@ def _describe_exit(ended: Exit) -> str:
 
 
 def _reason(case: Case, ended: Exit) -> str:
-    recent = [
-        line.text
-        for line in case.logs.lines
-        if line.source == ended.node and -_REASON_NS <= line.time_ns - ended.time_ns <= 1_000_000
-    ] or ended.output.strip().splitlines()
-    reason = runtime_errors.reason(recent)
+    own_lines = (line for line in case.logs.lines if line.source == ended.node)
+    recent = [line.text for line in own_lines if -_REASON_NS <= line.time_ns - ended.time_ns <= 1_000_000]
+    reason = runtime_errors.reason(recent or ended.output.strip().splitlines())
     return f" after printing `{shortened(reason, 200)}`" if reason else ""

@@ -15,7 +15,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -24,6 +24,7 @@ from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.log_lines import LogLine, Logs
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.rows import FaultEvent
 from harness.systems.declared import groups
 
 NAME = "agreement"
@@ -32,6 +33,14 @@ MAX_VALUE_LENGTH = 100
 
 Claim = tuple[LogLine, str, str | None]
 """A log line with its key and its value. The value is None if the pattern has no value group."""
+
+
+class _Reading(NamedTuple):
+    """A logged value that must not decrease."""
+
+    line: LogLine
+    text: str
+    numbers: tuple[float, ...]
 
 
 class _NotANumber(Exception):
@@ -65,15 +74,15 @@ def check(case: Case) -> CheckResult | None:
         (settings.never_decreases_until_restart, partial(_decreases, across_restarts=False)),
     ):
         for name, pattern in patterns.items():
-            found = claims(case.logs, pattern)
-            matched[name] += len(found)
+            matches = claims(case.logs, pattern)
+            matched[name] += len(matches)
             try:
-                violations += find_violations(run, name, found)
+                violations += find_violations(run, name, matches)
             except _NotANumber as error:
                 gaps.append(f"the pattern {name!r} captured {error}, which is not a number")
     if not matched and not settings.digest:
         return None
-    violations.sort(key=lambda one: one.time_ns)
+    violations.sort(key=lambda violation: violation.time_ns)
     parts = [f"{name}: {count:,} matched" for name, count in matched.items()]
     if settings.digest:
         differences, gap, summary = _digests(case)
@@ -86,50 +95,53 @@ def check(case: Case) -> CheckResult | None:
     stats: dict[str, Any] = {"matched_lines": dict(matched)}
     if gaps and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, summary=gaps[0], violations=(), stats=stats, about=ABOUT)
-    compared = len(+matched) + settings.digest
-    coverage = Coverage(
-        compared, len(matched) + settings.digest, "invariants", why="no log line matched", optional=True
-    )
+    compared = sum(count > 0 for count in matched.values())
+    total = len(matched)
+    if settings.digest:
+        compared += 1
+        total += 1
+    coverage = Coverage(compared, total, "invariants", why="no log line matched", optional=True)
     return conclude(NAME, ABOUT, case, (), violations, f"no conflict ({'; '.join(parts)})", stats, coverage=coverage)
 
 
-def _conflicts(run: Recording, name: str, found: Iterable[Claim]) -> Iterator[Violation]:
+def _conflicts(run: Recording, name: str, matches: Iterable[Claim]) -> Iterator[Violation]:
     first: dict[str, tuple[LogLine, str]] = {}
     reported: set[str] = set()
-    for line, key, logged in found:
+    for line, key, logged in matches:
         value = line.source if logged is None else logged
         before, known = first.setdefault(key, (line, value))
         if known == value or key in reported:
             continue
         reported.add(key)
         what = f"{name} {key}".strip()
-        one = shortened(known, MAX_VALUE_LENGTH)
-        two = shortened(value, MAX_VALUE_LENGTH)
+        old = shortened(known, MAX_VALUE_LENGTH)
+        new = shortened(value, MAX_VALUE_LENGTH)
         if logged is None:
-            text = f"{one} (at {seconds(before.time_ns)}) and {two} (at {seconds(line.time_ns)}) both claimed `{what}`"
+            text = f"{old} (at {seconds(before.time_ns)}) and {new} (at {seconds(line.time_ns)}) both claimed `{what}`"
             violation = run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
         else:
             restarted = line.source == before.source and line.incarnation != before.incarnation
             again = " after a restart" if restarted else ""
             text = (
-                f"{before.source} logged {what} as `{one}` at {seconds(before.time_ns)}, "
-                f"but {line.source} logged it as `{two}` at {seconds(line.time_ns)}{again}"
+                f"{before.source} logged {what} as `{old}` at {seconds(before.time_ns)}, "
+                f"but {line.source} logged it as `{new}` at {seconds(line.time_ns)}{again}"
             )
             violation = run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
-        yield replace(violation, values=(one, two), details={"pattern": name, "key": key})
+        yield replace(violation, values=(old, new), details={"pattern": name, "key": key})
         if len(reported) > MAX_VIOLATIONS:
             return
 
 
-def _decreases(run: Recording, name: str, found: Iterable[Claim], across_restarts: bool) -> Iterator[Violation]:
+def _decreases(run: Recording, name: str, matches: Iterable[Claim], across_restarts: bool) -> Iterator[Violation]:
     losses = [fault for fault in run.faults if fault.kind in LOSES_DATA]
-    last: dict[tuple[str, int, str], tuple[LogLine, str, tuple[float, ...]]] = {}
-    for line, key, value in found:
+    last: dict[tuple[str, int, str], _Reading] = {}
+    for line, key, value in matches:
         if not value:
             continue
-        owner = line.source, 0 if across_restarts else line.incarnation, key
+        incarnation = 0 if across_restarts else line.incarnation
+        owner = (line.source, incarnation, key)
         numbers = tuple(map(_number, value.split()))
-        now = (line, value, numbers)
+        now = _Reading(line, value, numbers)
         before, high, numbers_before = last.get(owner, now)
         last[owner] = now
         if numbers >= numbers_before:
@@ -170,16 +182,7 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
         for node, digest in row.evidence["digests"].items():
             nodes_by_digest.setdefault(digest, []).append(node)
         if len(nodes_by_digest) > 1 and row.evidence["stable"]:
-            by_size = sorted(nodes_by_digest.items(), key=lambda side: len(side[1]))
-            values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest, _ in by_size)
-            sides = zip(values, by_size, strict=True)
-            described = ", ".join(f"`{value}` on {listed(nodes)}" for value, (_, nodes) in sides)
-            after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
-            waited_s = row.evidence["waited_s"]
-            text = f"Divergence: the state digests still differ {waited_s:.0f} s after {after}: {described}"
-            rule = "agreement/states-differ"
-            minority = tuple(by_size[0][1])
-            return [Violation(rule, text, row.time_ns, agents=minority, values=values, anomaly="Divergence")], "", ""
+            return [_states_differ(row, nodes_by_digest)], "", ""
         if len(nodes_by_digest) > 1 and row is rows[-1]:
             gap = "the state digests kept changing after the load stopped"
             gap += "; exclude timestamps and similar values from digest()"
@@ -188,3 +191,14 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
         node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))
         gap = f"digest() failed on {node}: {error}" if node else "digest() returned a value for fewer than two nodes"
     return [], gap, f"state digests equal on {compared} of {len(case.roster.names)} nodes"
+
+
+def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Violation:
+    digests = sorted(nodes_by_digest, key=lambda digest: len(nodes_by_digest[digest]))
+    values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest in digests)
+    sides = [nodes_by_digest[digest] for digest in digests]
+    described = ", ".join(f"`{value}` on {listed(nodes)}" for value, nodes in zip(values, sides, strict=True))
+    after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
+    text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
+    minority = tuple(sides[0])
+    return Violation("agreement/states-differ", text, row.time_ns, agents=minority, values=values, anomaly="Divergence")

@@ -45,7 +45,8 @@ def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
 
 def _masked(result: CheckResult, mask: Mask) -> CheckResult:
     violations = tuple(
-        replace(one, sentence=mask.text(one.sentence), details=mask.nested(one.details)) for one in result.violations
+        replace(violation, sentence=mask.text(violation.sentence), details=mask.nested(violation.details))
+        for violation in result.violations
     )
     return replace(result, summary=mask.text(result.summary), violations=violations, stats=mask.nested(result.stats))
 
@@ -57,8 +58,9 @@ def _run(checker: Any, name: str, case: Case) -> CheckResult:
     run = Recording(case)
     try:
         instance: Any = checker() if inspect.isclass(checker) else checker
-        for found in _as_list(getattr(instance, "check", instance)(run)):
-            violations.append(_as_violation(found, name))  # noqa: PERF401 (keeps those before an exception)
+        check = getattr(instance, "check", instance)
+        for produced in _as_list(check(run)):
+            violations.append(_as_violation(produced, name))  # noqa: PERF401 (keeps those before an exception)
     except AssertionError as error:
         frame = _checker_frame(error)
         message = str(error) or f"`{frame.line}` failed"
@@ -85,17 +87,17 @@ def _as_list(returned: Any) -> Iterable[Any]:
     return [returned]
 
 
-def _as_violation(found: object, name: str) -> Violation:
-    if isinstance(found, str):
-        found = Violation("", found)
-    if not isinstance(found, Violation):
+def _as_violation(produced: object, name: str) -> Violation:
+    if isinstance(produced, str):
+        produced = Violation("", produced)
+    if not isinstance(produced, Violation):
         raise TypeError(
-            f"the checker produced {found!r:.80}; yield run.violation(...) or a message for each violation, and "
+            f"the checker produced {produced!r:.80}; yield run.violation(...) or a message for each violation, and "
             "nothing if there is none"
         )
-    if "/" in found.rule:
-        return found
-    return replace(found, rule=f"{name}/{found.rule or 'violated'}")
+    if "/" in produced.rule:
+        return produced
+    return replace(produced, rule=f"{name}/{produced.rule or 'violated'}")
 
 
 def _checker_frame(error: BaseException) -> traceback.FrameSummary:

@@ -33,17 +33,17 @@ def expand_drains(ops: Sequence[Op], *, only_shared: bool = False) -> list[Op]:
     """Replace each drain by concurrent dequeues and a final empty one.
     ``only_shared`` keeps drains that overlap no dequeue."""
     dequeues = [op for op in ops if op.f != "enqueue"]
-    found: list[Op] = []
+    expanded: list[Op] = []
     for op in ops:
         if op.f != "drain":
-            found.append(op)
+            expanded.append(op)
         elif op.pending or op.result is UNKNOWN:
-            found.append(replace(op, f="dequeue", value=None, result=UNKNOWN, ret=NEVER))
+            expanded.append(replace(op, f="dequeue", value=None, result=UNKNOWN, ret=NEVER))
         elif only_shared and not _overlaps(op, dequeues):
-            found.append(op)
+            expanded.append(op)
         else:
-            found += [replace(op, f="dequeue", value=None, result=value) for value in (*(op.result or ()), None)]
-    return found
+            expanded += [replace(op, f="dequeue", value=None, result=value) for value in (*(op.result or ()), None)]
+    return expanded
 
 
 def _overlaps(op: Op, others: list[Op]) -> bool:
@@ -76,13 +76,14 @@ def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
     demands = [(enqueued[value].call, op.ret) for value, op in dequeued.items() if value in enqueued]
     demands += [(op.call, op.ret) for op in completed if op.result is None]
     demands.sort()  # (t1, t2): whatever was enqueued before t1 must be gone at t2
+    # soonest[n]: the earliest t2 among demands[n:]
     soonest = list(itertools.accumulate((end for _, end in reversed(demands)), min))[::-1]
-    urgent: list[tuple[int, Any]] = []
+    urgent: list[tuple[int, Any]] = []  # (deadline, value)
     for op in lost:
         at = bisect.bisect_right(demands, (op.ret, NEVER))
         if at < len(demands):
             urgent.append((soonest[at], op.value))
-    urgent.sort(key=lambda one: one[0])
+    urgent.sort(key=lambda entry: entry[0])
     pending = [op for op in ops if op.f == "dequeue" and op.pending]
     pending.sort(key=lambda op: op.call)
     instants = [op.call for op in ops] + [op.ret for op in ops]
@@ -126,8 +127,9 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
 
 def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
     """Check one FIFO queue that began empty. All dequeues must have completed."""
-    if found := check_unordered(ops, failed, frozenset()):
-        return found
+    finding = check_unordered(ops, failed, frozenset())
+    if finding:
+        return finding
     enqueued = {op.value: op for op in ops if op.f == "enqueue"}
     dequeued = {op.result: op for op in ops if op.f == "dequeue" and op.result is not None}
     for drain in (op for op in ops if op.f == "drain"):
@@ -135,8 +137,15 @@ def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
         for value in drain.result or ():
             if latest is not None and enqueued[value].ret < latest.call:
                 return _out_of_order(enqueued[value], latest, drain, drain)
-            latest = enqueued[value] if latest is None or enqueued[value].call > latest.call else latest
+            if latest is None or enqueued[value].call > latest.call:
+                latest = enqueued[value]
             dequeued[value] = drain
+    empty_dequeues = [op for op in ops if op.f == "dequeue" and op.result is None]
+    return _overtaken(enqueued, dequeued) or _impossible_empty(empty_dequeues, enqueued, dequeued, [], frozenset())
+
+
+def _overtaken(enqueued: dict[Any, Op], dequeued: dict[Any, Op]) -> QueueFinding | None:
+    """Find a value that was dequeued while one that had been enqueued before it was still in the queue."""
     dequeued_last: Op | None = None  # the enqueue so far whose value was dequeued last, or never
     before = sorted((op for op in enqueued.values() if not op.pending), key=lambda op: op.ret)
     at = 0
@@ -147,8 +156,7 @@ def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
             at += 1
         if dequeued_last is not None and dequeued[enqueue.value].ret < _dequeue_call(dequeued_last, dequeued):
             return _out_of_order(dequeued_last, enqueue, dequeued[enqueue.value], dequeued.get(dequeued_last.value))
-    empty_dequeues = [op for op in ops if op.f == "dequeue" and op.result is None]
-    return _impossible_empty(empty_dequeues, enqueued, dequeued, [], frozenset())
+    return None
 
 
 def _dequeue_call(enqueue: Op, dequeued: dict[Any, Op]) -> int:
@@ -191,6 +199,7 @@ def _impossible_empty(
         at = bisect.bisect_left(empty, drain.call)
         if may_be_empty(drain.call) or (at < len(empty) and empty[at] <= drain.ret):
             continue
+        # Blame the value that stayed longest, preferring those that were present before the drain began.
         lost = max(spans, key=lambda value: (spans[value][0] < drain.call, spans[value][1]))
         why = f"{show_value(lost)} was still in the queue, but the queue was reported as empty"
         if lost not in dequeued:

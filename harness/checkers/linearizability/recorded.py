@@ -20,22 +20,26 @@ def history_of(rows: Iterable[Operation]) -> History:
             in_flight[row.process, row.seq] = op
             history.ops.append(op)
             continue
-        found = in_flight.pop((row.process, row.seq), None)
-        if found is None or row.type == "info":
+        completed = in_flight.pop((row.process, row.seq), None)
+        if completed is None or row.type == "info":
             continue
-        found.ret = row.time_ns
+        completed.ret = row.time_ns
         if row.type == "fail":
-            history.failed.append(found)
+            history.failed.append(completed)
         else:
-            found.result = _answer(row)
+            completed.result = _answer(row)
     failed = {id(op) for op in history.failed}
     history.ops = [op for op in history.ops if id(op) not in failed]
     return history
 
 
 def _answer(row: Operation) -> Any:
-    if row.f == "cas":
-        if isinstance(row.value, (list, tuple)):
-            return bool(row.value[0]), None if row.value[0] else freeze(row.value[1])
-        return (True, None) if row.value else (False, UNKNOWN)
-    return None if row.f in WITHOUT_RESULT else freeze(row.value)
+    if row.f != "cas":
+        return None if row.f in WITHOUT_RESULT else freeze(row.value)
+    # A compare-and-set returns whether it was applied, or a pair of that and the value that it found.
+    is_pair = isinstance(row.value, list | tuple)
+    applied = row.value[0] if is_pair else row.value
+    if applied:
+        return True, None
+    found = freeze(row.value[1]) if is_pair else UNKNOWN
+    return False, found

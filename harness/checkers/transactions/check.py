@@ -49,7 +49,7 @@ def _check_by_dependencies(history: History, model: MultiRegister, initial: dict
     weakest = model.level == READ_UNCOMMITTED
     level = Level.READ_COMMITTED if weakest else Level(model.level)
     levels = check_levels(history.ops, history.failed, initial, wanted=level, steps=steps)
-    stats = {"levels": {one.value: levels.holds[one] for one in reversed(LEVELS)}}
+    stats = {"levels": {other.value: levels.holds[other] for other in reversed(LEVELS)}}
     holds = levels.holds[level]
     unsuitable = levels.found.unsuitable
     if weakest and not holds:

@@ -31,8 +31,7 @@ torture matrix --systems --write --ids ID --again         # replace the results 
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
 * A row is *not measured* if the record has no trial of the current search for it.
-  Trials are kept when the search is only
-  adjusted, so the same seed may take another time today.
+  Trials are kept when the search is only adjusted, so the same seed may take another time today.
 """
 SECTIONS = (
     (
@@ -159,7 +158,9 @@ def _shrunk_plan(smallest: Smallest) -> str:
     if not smallest.minimal and len(smallest.faults) > MAX_FAULTS_SHOWN:
         return f"{len(smallest.faults)} faults; fewer may be enough"
     faults = [FAULT_NUMBER.sub("", fault) for fault in smallest.faults]
-    text = "; ".join(faults + ["the final power cut of all nodes"] * smallest.last_cut) or "no fault"
+    if smallest.last_cut:
+        faults.append("the final power cut of all nodes")
+    text = "; ".join(faults) or "no fault"
     if smallest.shown < smallest.of:
         text += f" (failed again in {smallest.shown} of {smallest.of} runs)"
     return text if smallest.minimal else f"{text}; fewer faults may be enough"

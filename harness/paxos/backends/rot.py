@@ -24,10 +24,10 @@ def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
     """Corrupt a stored value (``part`` "entry") or a session's cached result ("session").
     Trace and return what was changed."""
     learner = learner_of(node.agent)
-    found = NOTHING if learner is None else _damage(learner, part, seed)
-    if "after" in found:
-        trace("state_rotted", None, found["after"], None, found)
-    return found
+    evidence = NOTHING if learner is None else _damage(learner, part, seed)
+    if "after" in evidence:
+        trace("state_rotted", None, evidence["after"], None, evidence)
+    return evidence
 
 
 def _damage(learner: Learner, part: str, seed: str) -> Evidence:
@@ -43,7 +43,8 @@ def _damage(learner: Learner, part: str, seed: str) -> Evidence:
     clients = sorted(client for client, session in machine.sessions.items() if session.result != FORGOTTEN)
     if not clients:
         return NOTHING
-    session = machine.sessions[client := draw.choice(clients)]
+    client = draw.choice(clients)
+    session = machine.sessions[client]
     session.result = changed(session.result)
     return {"after": learner.applied_slot(), "client": client, "seq": session.seq, "answer": session.result}
 
@@ -62,7 +63,7 @@ def changed(value: Any) -> Any:
     if isinstance(value, str):
         return value[:-1] + ("?" if value.endswith("!") else "!")
     if isinstance(value, dict):
-        return {name: changed(one) for name, one in value.items()}
+        return {name: changed(item) for name, item in value.items()}
     if isinstance(value, list | tuple) and value:
         return [*value[:-1], changed(value[-1])]
     if isinstance(value, bool):

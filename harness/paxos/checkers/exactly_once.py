@@ -33,8 +33,9 @@ def check(case: Case) -> CheckResult:
             if before is not entry:
                 again.setdefault(entry.operation, [(before.slot, before.place)]).append((entry.slot, entry.place))
     violations = list(_wrongly_skipped(case))
-    for operation, where in sorted(again.items(), key=lambda one: one[1]):
-        if violation := _executed_twice(case, operation, where):
+    for operation in sorted(again, key=lambda operation: again[operation]):
+        violation = _executed_twice(case, operation, again[operation])
+        if violation:
             violations.append(violation)
     violations.sort(key=lambda violation: violation.time_ns)
     repeated = sum(len(where) - 1 for where in again.values())
@@ -48,12 +49,14 @@ def _executed_twice(case: Case, operation: OperationName, where: list[Place]) ->
     """Return a violation that names the first learner to execute the command a second time, or None."""
     executions = []
     for slot, index in where:
-        rows = [(learner, row) for learner, row in case.applied_rows.get(slot, ()) if index not in skipped(row)]
-        executions += [(slot, index, *first) for first in rows[:1]]
+        for learner, row in case.applied_rows.get(slot, ()):
+            if index not in skipped(row):
+                executions.append((slot, index, learner, row))
+                break
     if len(executions) < 2:
         return None
-    first_slot = executions[0][0]
-    (slot, index, (agent, incarnation), row) = executions[1]
+    first_slot, *_ = executions[0]
+    slot, index, (agent, incarnation), row = executions[1]
     command = case.log[slot].value[index]
     text = brief((command,))
     again = f"by {agent} (incarnation {incarnation}) again in slot {slot}"

@@ -36,14 +36,14 @@ class Search:
         recorded = {_key(trial): trial for trial in read_trials(state)} if state is not None else {}
         hashes = {task.mutant: hash_of(find(task.mutant)) if task.mutant else "" for task in self.tasks}
         for task in self.tasks:
-            found = recorded.get((bare(task.mutant), hashes[task.mutant], task.strategy, task.base))
-            if found is None:
+            earlier = recorded.get((bare(task.mutant), hashes[task.mutant], task.strategy, task.base))
+            if earlier is None:
                 continue
-            found = replace(found, mutant=task.mutant)
-            if found.over or found.budget >= task.budget:
-                self.ended[task] = found
-            elif found.code == short_code():
-                self.reached[task] = found
+            earlier = replace(earlier, mutant=task.mutant)
+            if earlier.over or earlier.budget >= task.budget:
+                self.ended[task] = earlier
+            elif earlier.code == short_code():
+                self.reached[task] = earlier
 
     def parts(self, up_to: int) -> Sequence[Task]:
         """The parts to run so that each task ends or reaches ``up_to`` schedules."""

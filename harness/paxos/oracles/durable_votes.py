@@ -56,6 +56,7 @@ class DurableVotes(BaseOracle):
         self.without_power.add(agent)
 
     def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """``extra``: the (slot, ballot) of each vote that the agent has read from its log."""
         if agent not in self.syncing:
             return
         bit = 1 << agent
@@ -64,8 +65,8 @@ class DurableVotes(BaseOracle):
         written.clear()
         durable = agent in self.without_power
         self.without_power.discard(agent)
-        for at, voted in extra or ():
-            tally = self.votes.slots.get(int(at), {}).get((int(voted[0]), int(voted[1])))
+        for voted_slot, (round_, owner) in extra or ():
+            tally = self.votes.slots.get(int(voted_slot), {}).get((int(round_), int(owner)))
             if tally is None:
                 continue
             if durable:
@@ -78,9 +79,11 @@ class DurableVotes(BaseOracle):
     ) -> None:
         tallies = self.votes.slots.get(slot)
         tally = None if tallies is None else tallies.get(ballot)
-        if (tally is not None and tally.durable >> agent & 1) or not self.sees_syncs:
+        bit = 1 << agent
+        is_durable = tally is not None and tally.durable & bit
+        if is_durable or not self.sees_syncs:
             return
-        was_cast = tally is not None and tally.ever >> agent & 1
+        was_cast = tally is not None and tally.ever & bit
         why = "before a sync has covered it" if was_cast else "that it has not cast"
         what = f"sends a vote in slot {slot} at {show(ballot)} {why}"
         self.sink.blame("vote/not-durable", agent, what, time_ns, slot, ballot=ballot)

@@ -33,6 +33,8 @@ from harness.record.rows import Ballot
 IDLE_TIMEOUTS = 10
 """The most election timeouts that a node without a leader may wait before it campaigns.
 The largest backoff is below eight."""
+_UP_TO_DATE = 1 << 62
+"""The position of a candidate whose progress is unknown, so that it never counts as lagging."""
 
 
 class Elections(BaseOracle):
@@ -94,7 +96,7 @@ class Elections(BaseOracle):
         self.asked.setdefault(agent, set()).add(ballot)
         if self.lag_slots:
             learned = self.decisions.learned_by(agent, inc)
-            self.position[ballot] = max(self.position.get(ballot, 0), 1 << 62 if learned is None else learned)
+            self.position[ballot] = max(self.position.get(ballot, 0), _UP_TO_DATE if learned is None else learned)
         since_ns = self.acted_ns.get(agent)
         self.acted_ns[agent] = time_ns
         if extra is None or since_ns is None or not self.timeout_ns:
@@ -116,33 +118,38 @@ class Elections(BaseOracle):
             return
         self._check_lag(agent, inc, time_ns, ballot)
         led, heard_ns = extra
-        if self.timeout_ns // 2 < time_ns - heard_ns < self.timeout_ns and led >= self.promises.promise.get(agent, led):
+        silence_ns = time_ns - heard_ns
+        leader_is_current = led >= self.promises.promise.get(agent, led)
+        if self.timeout_ns // 2 < silence_ns < self.timeout_ns and leader_is_current:
+            _, candidate = ballot
             what = (
-                f"grants {self.sink.name(ballot[1])} a pre-vote of {show(ballot)}, {(time_ns - heard_ns) / 1e9:.3f} s "
+                f"grants {self.sink.name(candidate)} a pre-vote of {show(ballot)}, {silence_ns / 1e9:.3f} s "
                 f"after it heard the leader of {show(led)}"
             )
-            self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=ballot[1], ballot=ballot, led=led)
+            self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=candidate, ballot=ballot, led=led)
 
     def _check_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
         is_member = self.electorate.latest.has(agent)  # a removed voter is no alternative as leader
         own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
         if own is not None and learned is not None and own - learned > 2 * self.lag_slots:
+            _, candidate = ballot
             what = (
-                f"grants a pre-vote for {show(ballot)} to the lagging candidate {self.sink.name(ballot[1])}, which has "
+                f"grants a pre-vote for {show(ballot)} to the lagging candidate {self.sink.name(candidate)}, which has "
                 f"learned {learned} slots while the voter has learned {own}"
             )
-            self.sink.blame("election/lagging", agent, what, time_ns, other=ballot[1], ballot=ballot)
+            self.sink.blame("election/lagging", agent, what, time_ns, other=candidate, ballot=ballot)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
         covers_earlier_slots = slot < self.first_slot.get(agent, 0)
         self.first_slot[agent] = slot
         if (self.electorate.last_change or covers_earlier_slots) and self.led_until_ns.get(agent) == time_ns:
-            return
+            return  # the leader repeats phase 1
         members = self.electorate.at(slot)
         polls = {self.last_asked.get(agent, NO_BALLOT), *self.asked_before_restart.get(agent, ())}
-        granted = max(((self.granted.get(poll, 0) | 1 << agent) & members.bits).bit_count() for poll in polls)
+        with_own_grant = (self.granted.get(poll, 0) | 1 << agent for poll in polls)
+        granted = max((voters & members.bits).bit_count() for voters in with_own_grant)
         if members.quorum > 1 and granted < members.quorum:
             what = f"begins phase 1 of {show(ballot)} with {granted} granted pre-votes; a quorum is {members.quorum}"
             self.sink.blame("election/no-pre-vote", agent, what, time_ns, ballot=ballot)

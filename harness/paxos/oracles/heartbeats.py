@@ -25,7 +25,7 @@ Assumptions about the events
   leader's clock.
 """
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.leaderships import Snapshots
@@ -40,6 +40,13 @@ DEAF_TIMEOUTS = 2
 UNREACHABLE_TIMEOUTS = 6
 """The stable slot may ignore a learner that has been silent for this many election timeouts. The nodes wait for ten;
 the margin allows for heartbeat events that lack the list of agents heard from."""
+
+
+class _Compaction(NamedTuple):
+    ballot: Ballot
+    """The ballot of the leader that heard of it."""
+    slot: int
+    heard_ns: int
 
 
 class Heartbeats(BaseOracle):
@@ -63,9 +70,8 @@ class Heartbeats(BaseOracle):
         self.deaf_ns = DEAF_TIMEOUTS * election_timeout_ns
         self.prefix = 0
         """Every slot up to this is chosen."""
-        self.overtaken: dict[int, tuple[Ballot, int, int]] = {}
-        """For each leader that heard of a compaction above its commit index: (its ballot, the compacted slot,
-        the time)."""
+        self.overtaken: dict[int, _Compaction] = {}
+        """The leaders that have heard of a compaction above their commit index."""
         self.leader_since: dict[int, tuple[Ballot, int]] = {}
         self.unreachable_ns = UNREACHABLE_TIMEOUTS * election_timeout_ns
         self.heard_ns: dict[tuple[int, int], int] = {}
@@ -93,8 +99,11 @@ class Heartbeats(BaseOracle):
         if stable <= snapshots.stable():
             return
         _, since_ns = self.leader_since.get(agent, (ballot, time_ns))
-        heard_ns = {one: max(self.heard_ns.get((agent, one), since_ns), since_ns) for one in snapshots.learners}
-        reachable = [one for one, at_ns in heard_ns.items() if time_ns - at_ns < self.unreachable_ns]
+        reachable = []
+        for learner in snapshots.learners:
+            heard_ns = max(self.heard_ns.get((agent, learner), since_ns), since_ns)
+            if time_ns - heard_ns < self.unreachable_ns:
+                reachable.append(learner)
         if reachable and stable <= snapshots.by_majority(reachable):
             snapshots.announced = stable
         else:
@@ -120,8 +129,8 @@ class Heartbeats(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         known = self.overtaken.get(agent)
-        if known is None or known[0] != ballot or slot > known[1]:
-            self.overtaken[agent] = (ballot, slot, time_ns)
+        if known is None or known.ballot != ballot or slot > known.slot:
+            self.overtaken[agent] = _Compaction(ballot, slot, time_ns)
             self.wanted.add("told_accept")
 
     def on_told_accept(
@@ -148,7 +157,7 @@ class Heartbeats(BaseOracle):
         members = self.votes.electorate.at(open_slot)
         if members.first and not members.has(agent):
             return  # the leader was removed from the membership; the rule members/goes-on covers that case
-        reached = {one for one in (*heard, agent) if members.has(one)}
+        reached = {node for node in (*heard, agent) if members.has(node)}
         if len(reached) < members.quorum:
             what = (
                 f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(reached)} "

@@ -54,7 +54,7 @@ class Reads(BaseOracle):
 
     def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """``extra``: (client, seq)."""
-        self.applied = max(self.applied, *(one.slot for one in self.decisions.progress_of.values()))
+        self.applied = max(self.applied, *(progress.slot for progress in self.decisions.progress_of.values()))
         self.arrived.setdefault(agent, {}).setdefault(extra, (self.applied, time_ns))
         self.latest[agent, extra] = (self.applied, time_ns)
 
@@ -64,8 +64,10 @@ class Reads(BaseOracle):
         self.answers.executed.add((client, seq))
         applied, arrived_ns = self.arrived.get(agent, {}).pop((client, seq), (0, 0))
         latest = self.latest.pop((agent, (client, seq)), None)
-        if latest is not None and arrived_ns < latest[1] == time_ns:
-            self.arrived[agent][client, seq] = latest
+        if latest is not None:
+            _, latest_ns = latest
+            if arrived_ns < latest_ns == time_ns:  # this copy may get an answer of its own
+                self.arrived[agent][client, seq] = latest
         last_open = self.first_new.get(agent, 1) - 1
         if slot < applied:
             rule = "read/old"
@@ -84,4 +86,4 @@ class Reads(BaseOracle):
     def _is_confirmed(self, leader: int, ballot: Ballot, slot: int, since_ns: int) -> bool:
         confirmed = self.confirmed.get(ballot, {}).items()
         followers = {acceptor for (acceptor, first), at_ns in confirmed if at_ns >= since_ns and first <= slot}
-        return self.members.electorate.is_quorum(slot, sum(1 << one for one in followers | {leader}))
+        return self.members.electorate.is_quorum(slot, sum(1 << agent for agent in followers | {leader}))

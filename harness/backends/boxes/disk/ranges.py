@@ -8,14 +8,17 @@ PAGE = 4096
 
 
 def whole_pages(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Round each range outwards to page boundaries."""
     return [(start - start % PAGE, end + -end % PAGE) for start, end in ranges]
 
 
 def merge(ranges: list[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Sort the ranges, and join those that overlap or touch."""
     merged: list[tuple[int, int]] = []
     for start, end in sorted(ranges):
         if merged and start <= merged[-1][1]:
-            merged[-1] = (merged[-1][0], max(end, merged[-1][1]))
+            last_start, last_end = merged[-1]
+            merged[-1] = (last_start, max(end, last_end))
         else:
             merged.append((start, end))
     return merged
@@ -29,6 +32,7 @@ def gaps(ranges: list[tuple[int, int]], start: int, end: int) -> list[tuple[int,
 
 
 def written_ranges(fd: int, until: int, since: int = 0) -> list[tuple[int, int]]:
+    """The parts of a sparse file that are not holes."""
     ranges = []
     end = since
     while end < until:

@@ -5,15 +5,17 @@ from typing import Any
 
 def is_map(value: Any) -> bool:
     """Whether this is a frozen map, not a list of other things."""
-    return isinstance(value, tuple) and bool(value) and all(isinstance(one, tuple) and len(one) == 2 for one in value)
+    if not isinstance(value, tuple) or not value:
+        return False
+    return all(isinstance(pair, tuple) and len(pair) == 2 for pair in value)
 
 
 def field(value: Any, *names: str) -> Any:
     """The first of these fields that the map has, with or without a colon. None if it has none or is not a map."""
     if not is_map(value):
         return None
-    held = {without_colon(name): one for name, one in value}
-    return next((held[name] for name in names if name in held), None)
+    fields = {without_colon(name): content for name, content in value}
+    return next((fields[name] for name in names if name in fields), None)
 
 
 def without_colon(name: Any) -> str:

@@ -27,9 +27,10 @@ class InvariantModel(Model):
 
     def check_history(self, history: History) -> Result:
         try:
-            found = self.examine(history)
+            outcome = self.examine(history)
         except RuleViolation as violation:
             return Result.violation(self.name, violation.rule, violation.key, violation.why, violation.ops)
-        if found is None:
+        if outcome is None:
             return Result(None, "no reply could have revealed a violation, so nothing was checked", self.name)
-        return Result(True, found[0], self.name, stats=found[1])
+        summary, stats = outcome
+        return Result(True, summary, self.name, stats=stats)
