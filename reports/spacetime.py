@@ -226,6 +226,7 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
         remarks, reader = _remarks(model, wanted, sent_at)
     total = len(wanted)
     if total > MAX_STEPS:
+        # A quarter of the rows show the beginning, and the others the end.
         kept = [*range(MAX_STEPS // 4), *range(total - 3 * MAX_STEPS // 4, total)]
         wanted = [wanted[index] for index in kept]
         remarks = [remarks[index] for index in kept]
@@ -234,23 +235,7 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     layout = Layout(lanes, [item.time_ns for item in wanted], MARGIN)
     arrows = _arrows(model, layout, slots, {item.event.ballot for item in wanted if item.event.ballot is not None})
     durable = tuple(dict.fromkeys(_durable(wanted, sent_at or {}, reader, layout, slots)))
-    steps = tuple(
-        Step(
-            number=row + 1,
-            lane=item.agent,
-            x=layout.xs[item.agent],
-            y=layout.ys[row],
-            mark=_MARKS[item.event.kind][0],
-            letter=reader.letters.of(item.event.value),
-            hue=reader.letters.hue(item.event.value),
-            label=_label(item, slots),
-            when=f"+{span(item.time_ns - layout.begin_ns)}",
-            sentence=remarks[row].sentence,
-            conflict=remarks[row].conflict,
-            pause=layout.pauses[row],
-        )
-        for row, item in enumerate(wanted)
-    )
+    steps = tuple(_step(row, item, remarks[row], reader.letters, layout, slots) for row, item in enumerate(wanted))
     last_labels = (20 + LETTER_WIDTH * len(step.label) for step in steps if step.lane == lanes[-1])
     return Diagram(
         width=layout.xs[lanes[-1]] + max([MARGIN, *last_labels]),
@@ -268,6 +253,26 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     )
 
 
+def _step(
+    row: int, item: ProtocolEvent, remark: Remark, letters: Letters, layout: Layout, slots: tuple[int, ...]
+) -> Step:
+    shape, _ = _MARKS[item.event.kind]
+    return Step(
+        number=row + 1,
+        lane=item.agent,
+        x=layout.xs[item.agent],
+        y=layout.ys[row],
+        mark=shape,
+        letter=letters.of(item.event.value),
+        hue=letters.hue(item.event.value),
+        label=_label(item, slots),
+        when=f"+{span(item.time_ns - layout.begin_ns)}",
+        sentence=remark.sentence,
+        conflict=remark.conflict,
+        pause=layout.pauses[row],
+    )
+
+
 def first_diagram(model: RunModel) -> Diagram | None:
     diagrams = (diagram(model, violation) for check in model.checks for violation in check.violations[:3])
     return next(filter(None, diagrams), None)
@@ -281,15 +286,15 @@ def run_time(model: RunModel, time_ns: int) -> int:
 
 def _slots(model: RunModel, violation: Violation) -> tuple[int, ...]:
     """The violation's slot, and any other slots in which the violation's command was chosen."""
-    found = [] if violation.slot is None else [violation.slot]
+    slots = [] if violation.slot is None else [violation.slot]
     named = violation.details.get("operation")
     if isinstance(named, list | tuple) and len(named) == 2:
         wanted = tuple(named)
         holds = [any((command.client, command.seq) == wanted for command in value) for value in model.values]
         for slot, value_id in zip(model.learned["slot"].tolist(), model.learned["value_id"].tolist(), strict=True):
-            if holds[value_id] and slot not in found:
-                found.append(slot)
-    return tuple(sorted(found[:MAX_SLOTS]))
+            if holds[value_id] and slot not in slots:
+                slots.append(slot)
+    return tuple(sorted(slots[:MAX_SLOTS]))
 
 
 def _steps_of_slots(
@@ -305,7 +310,7 @@ def _steps_of_slots(
     end = max(about[-1].time_ns, visible_ns if violation.agents else 0)
     letters = Letters()
     seen: set[tuple[str, str, Ballot | None, int, str]] = set()
-    found = []
+    steps = []
     for item in model.protocol:
         event = item.event
         if event.kind in _SLOT_KINDS or event.kind == "applied":
@@ -320,8 +325,8 @@ def _steps_of_slots(
                 continue
         elif event.kind not in EXPLAINED or event.kind == "stopped" or not begin <= item.time_ns <= end:
             continue
-        found.append(item)
-    return found
+        steps.append(item)
+    return steps
 
 
 def _steps_before(model: RunModel, violation: Violation) -> list[ProtocolEvent]:
@@ -348,14 +353,14 @@ def _fault_steps(model: RunModel, wanted: Sequence[ProtocolEvent]) -> list[Proto
     begin = wanted[0].time_ns
     end = wanted[-1].time_ns
     names = {item.agent for item in wanted}
-    found = []
+    steps = []
     for fault in model.all_faults:
         hit = [name for name in fault.targets if name in names]
         for word, time in (("begins", fault.begin_ns), ("ends", fault.end_ns)):
             if fault.landed and hit and time is not None and begin <= time <= end:
                 extra = {"kind": fault.kind, "word": word, "fault": fault.describe}
-                found.append(ProtocolEvent(time, hit[0], 0, AgentEvent(time, FAULT, extra=extra)))
-    return sorted(found, key=_time)
+                steps.append(ProtocolEvent(time, hit[0], 0, AgentEvent(time, FAULT, extra=extra)))
+    return sorted(steps, key=_time)
 
 
 def _first_sent(model: RunModel) -> _SentAt | None:
@@ -365,7 +370,7 @@ def _first_sent(model: RunModel) -> _SentAt | None:
     and its vote when it learns the value.
     """
     acceptors = {item.agent for item in model.protocol if item.event.kind == "promised"}
-    found: _SentAt = {}
+    sent_at: _SentAt = {}
     recorded = False
     for item in model.protocol:
         event = item.event
@@ -378,10 +383,10 @@ def _first_sent(model: RunModel) -> _SentAt | None:
             step = _DURABLE_BEFORE.get(str(event.extra.get("name")))
             if step is not None and isinstance(sent, int):
                 name = (source, event.ballot, event.slot if step == "accepted" else 0)
-                found[name] = min(found.get(name, sent - model.started_ns), sent - model.started_ns)
+                sent_at[name] = min(sent_at.get(name, sent - model.started_ns), sent - model.started_ns)
         elif event.kind in ("leader", "chosen") and item.agent in acceptors:
-            found.setdefault((item.agent, event.ballot, event.slot if event.kind == "chosen" else 0), item.time_ns)
-    return found if recorded else None
+            sent_at.setdefault((item.agent, event.ballot, event.slot if event.kind == "chosen" else 0), item.time_ns)
+    return sent_at if recorded else None
 
 
 def _clear_of_notes(arrow: Arrow, durable: Sequence[Durable]) -> Arrow:
@@ -432,7 +437,7 @@ def _remarks(model: RunModel, wanted: Sequence[ProtocolEvent], sent_at: _SentAt 
 def _label(item: ProtocolEvent, slots: tuple[int, ...]) -> str:
     if item.event.kind == FAULT:
         return f"{shown(item.event.extra['kind'], 12)} {item.event.extra['word']}"
-    word = _MARKS[item.event.kind][1]
+    _, word = _MARKS[item.event.kind]
     if item.event.kind == "recovered":
         ballot = item.event.ballot
         state = [f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"]
@@ -449,10 +454,12 @@ def _label(item: ProtocolEvent, slots: tuple[int, ...]) -> str:
 def _arrows(model: RunModel, layout: Layout, slots: tuple[int, ...], ballots: set[Ballot]) -> Iterator[Arrow]:
     """The messages between these lanes about these slots or these ballots' phase 1."""
     for item in model.protocol:
-        if item.event.kind != "message" or not isinstance(extra := item.event.extra, dict):
+        extra = item.event.extra
+        if item.event.kind != "message" or not isinstance(extra, dict):
             continue
         name = extra.get("name")
-        if not (item.event.ballot in ballots if name in PHASE_1 else item.event.slot in slots):
+        is_relevant = item.event.ballot in ballots if name in PHASE_1 else item.event.slot in slots
+        if not is_relevant:
             continue
         source = extra.get("source")
         target = extra.get("target")

@@ -200,7 +200,8 @@ def _single(task: Task, backend: str | None, store: Path, listener: Listener) ->
     for warning in done.warnings:
         listener.warning(warning)
     results = done.results
-    if results.verdict == "FAIL" and (explained := find_causes(runner_for(backend), done.directory, listener.step)):
+    explained = find_causes(runner_for(backend), done.directory, listener.step) if results.verdict == "FAIL" else None
+    if explained:
         results = explained
         for warning in render(done.directory):
             listener.warning(warning)
@@ -264,7 +265,8 @@ def _campaign(
 
 def _reported_runs(result: CampaignResult) -> list[Path]:
     """A shrunk run comes before its original, whose report links to it."""
-    kept = [one.directory for one in result.findings] + [one.directory for one in (*result.clusters, *result.undecided)]
+    kept = [finding.directory for finding in result.findings]
+    kept += [group.directory for group in (*result.clusters, *result.undecided)]
     runs = list(dict.fromkeys(kept))[:MAX_REPORTS]
     return [path for run in runs for path in (Path(run, SHRUNK_RUN), Path(run))]
 
@@ -286,7 +288,9 @@ def warn_of_limits(plan: Plan, backend: str, listener: Listener) -> None:
     remarks = find_mistakes(plan) if find_mistakes else ()
     for remark in remarks:
         listener.note(remark)
-    planned = {*(fault.kind for fault in plan.faults), *((plan.storm.kinds or ["power"]) if plan.storm else ())}
+    planned = {fault.kind for fault in plan.faults}
+    if plan.storm:
+        planned.update(plan.storm.kinds or ["power"])
     kinds_by_reason: dict[str, list[str]] = {}
     for kind, reason in entry.unsupported_kinds().items():
         if kind in planned:

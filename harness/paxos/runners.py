@@ -50,10 +50,7 @@ class SimulatorRunner:
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
         """Use a worker if the plan once hung or killed one, or has a user's planted bug and no recorded result."""
-        if recorded_rule is None:
-            is_risky = _has_users_bug(plan)
-        else:
-            is_risky = recorded_rule.startswith("harness/")
+        is_risky = _has_users_bug(plan) if recorded_rule is None else recorded_rule.startswith("harness/")
         if not is_risky:
             return None
         tried = in_worker(plan)

@@ -42,9 +42,10 @@ from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import raise_sigpipe
 from nemesis.faults.messages import CLIENTS
 
-NEW, LISTENING, CONNECTING, ACCEPTING, OPEN, CLOSED = range(6)
-SYN, SYN_ACK, ACK, FIN, RESET, PROBE = range(6)
+NEW, LISTENING, CONNECTING, ACCEPTING, OPEN, CLOSED = range(6)  # the states of a socket
+SYN, SYN_ACK, ACK, FIN, RESET, PROBE = range(6)  # the control segments
 Segment = bytes | int
+"""Data, or a control segment."""
 
 WINDOW_BYTES = 1 << 20
 """The most bytes in flight: sent by the program, but not yet in the peer's receive buffer."""
@@ -88,14 +89,26 @@ class TcpSocket(InetSocket):
         self._unsent: deque[tuple[int, Segment]] = deque()
         self._unread: deque[Segment] = deque()
         """Segments that have arrived, and wait for room in the receive buffer or for accept."""
-        self._in_flight_bytes = self._delivered_bytes = self._doublings = self._backlog = 0
+        self._in_flight_bytes = 0
+        self._delivered_bytes = 0
+        self._doublings = 0
+        """How often the buffers have grown; see ``_grow_buffers``."""
+        self._backlog = 0
         self._window_bytes = WINDOW_BYTES
         self._capacity_bytes = RECEIVE_BUFFER_BYTES
         self._low_water_bytes = 0
         self._last_arrival_ns = 0
         """When the last segment that this socket has sent reaches the other machine."""
-        self._stalled = self._plugged = self._congested = self._defers_writes = False
-        self._sent_fin = self._received_fin = self._connect_returned = self._connect_failed = False
+        self._stalled = False
+        """A segment was lost, and nothing is transmitted until its retry."""
+        self._plugged = False
+        self._congested = False
+        """The socket pair is full, so the tracer waits until it becomes writable."""
+        self._defers_writes = False
+        self._sent_fin = False
+        self._received_fin = False
+        self._connect_returned = False
+        self._connect_failed = False
         self._retry_ns = FIRST_RETRY_NS
         self._keepalive_due_ns = self._probe_answered_ns = 0
         self._lost = False
@@ -147,12 +160,13 @@ class TcpSocket(InetSocket):
         if self.state not in (NEW, LISTENING):
             return -errno.EINVAL
         if self.state == NEW:
-            if not self.local[1]:
+            if not self.local_port:
                 self.bind(self.local)
             elif self.port_is_taken():
                 return -errno.EADDRINUSE
             self._plug(thread, fd)  # a listener is never writable
-        self.state, self._backlog = LISTENING, min(backlog & 0xFFFFFFFF, MAX_BACKLOG)
+        self.state = LISTENING
+        self._backlog = min(backlog & 0xFFFFFFFF, MAX_BACKLOG)
         return 0
 
     def accept(self, thread: Thread, fd: int, name: int, size_at: int, flags: int) -> Waiting:
@@ -179,8 +193,9 @@ class TcpSocket(InetSocket):
             return (yield from self.disconnect(thread, fd).connect(thread, fd, address))
         fresh = self.state == NEW
         if fresh:
-            self.target, self.remote = self.route(address[0]), destination(address)
-            port = self.local[1] or self.network.free_port(self.machine, self.kind)
+            self.target = self.route(address[0])
+            self.remote = destination(address)
+            port = self.local_port or self.network.free_port(self.machine, self.kind)
             self.local = (self.source_for(self.remote[0]), port)
             self.state = CONNECTING
             self._retry_ns = FIRST_SYN_RETRY_NS
@@ -189,8 +204,10 @@ class TcpSocket(InetSocket):
             self._send(SYN)
         if (fresh or self.state == CONNECTING) and not self.blocks(thread, fd, 0):
             return -errno.EINPROGRESS if fresh else -errno.EALREADY
-        if self.state == CONNECTING and (error := (yield from self.wait(thread, fd, select.POLLOUT))) is not None:
-            return -errno.EINPROGRESS if error == -errno.EAGAIN else error
+        if self.state == CONNECTING:
+            error = yield from self.wait(thread, fd, select.POLLOUT)
+            if error is not None:
+                return -errno.EINPROGRESS if error == -errno.EAGAIN else error
         if self.state == CLOSED and not self._connect_returned:
             self._connect_failed = True
             return -(self.take_error(thread, fd) or errno.ECONNABORTED)
@@ -202,7 +219,8 @@ class TcpSocket(InetSocket):
         """Replace this socket by an unconnected one with the same options,
         because a closed socket pair cannot be reopened."""
         flags = self.flags(thread, fd) & os.O_NONBLOCK
-        flags |= int(thread.proc_file(f"fdinfo/{signed(fd)}").split()[3], 8) & os.O_CLOEXEC
+        octal_flags = thread.proc_file(f"fdinfo/{signed(fd)}").split()[3]  # the file begins "pos: N flags: N"
+        flags |= int(octal_flags, 8) & os.O_CLOEXEC
         self.abort()
         new = TcpSocket(self.machine, self.family)
         new.options.values.update(self.options.values)
@@ -234,7 +252,10 @@ class TcpSocket(InetSocket):
             return 0
         reads = not self._unread and self._low_water_bytes <= 1 and not self.blocks(thread, fd, 0)
         self._defers_writes = not (self._plugged or self._sent_fin)
-        return DIRECT_READ * reads | DEFERRED_WRITE * self._defers_writes
+        shortcuts = DIRECT_READ if reads else 0
+        if self._defers_writes:
+            shortcuts |= DEFERRED_WRITE
+        return shortcuts
 
     def _withdraw_shortcuts(self) -> None:
         if self._defers_writes:
@@ -248,7 +269,8 @@ class TcpSocket(InetSocket):
         and then any pending error."""
         if not (self.error or self._unread) or flags & _URGENT or queued_bytes(own_fd):
             return None
-        if self._unread and isinstance(data := self._unread[0], bytes):
+        data = self._unread[0] if self._unread else None
+        if isinstance(data, bytes):
             done = thread.scatter(spans, data)
             if not flags & PEEK:
                 self._consume(data, done)
@@ -262,8 +284,10 @@ class TcpSocket(InetSocket):
         return -error or None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        if len(spans) == 1 and spans[0][1] > self._window_bytes and not self.blocks(thread, fd, flags):
-            spans = [(spans[0][0], self._window_bytes)]  # do not copy what cannot be sent
+        if len(spans) == 1:
+            address, size = spans[0]
+            if size > self._window_bytes and not self.blocks(thread, fd, flags):
+                spans = [(address, self._window_bytes)]  # do not copy what cannot be sent
         return self.send(thread, fd, thread.gather(spans), flags)
 
     def room_bytes(self) -> int:
@@ -287,7 +311,8 @@ class TcpSocket(InetSocket):
         return -error
 
     def _send_what_fits(self, thread: Thread, fd: int, data: bytes, start: int, flags: int) -> int:
-        if part := data[start : start + self.room_bytes()]:
+        part = data[start : start + self.room_bytes()]
+        if part:
             self.queue(thread, fd, part, flags)
         return len(part)
 
@@ -300,8 +325,11 @@ class TcpSocket(InetSocket):
         machine.log_data(thread, data)
         self._in_flight_bytes += len(data)
         self.last_sent_ns = scheduler.now
-        for segment in filter(None, (data[:-1], Urgent(data[-1:]))) if flags & _URGENT else (data,):
-            self._send(segment)
+        if flags & _URGENT:
+            for segment in filter(None, (data[:-1], Urgent(data[-1:]))):
+                self._send(segment)
+        else:
+            self._send(data)
         if machine.disk is not None:
             machine.disk.volume.risks.sent()
         if "sent" in scheduler.watched:
@@ -364,7 +392,8 @@ class TcpSocket(InetSocket):
         if not half_open:
             self.machine.known_files.pop(self._inode, None)
         linger = self.options.values.get((socket.SOL_SOCKET, socket.SO_LINGER), bytes(8))
-        abruptly = events & select.EPOLLERR or self._unread or (any(linger[:4]) and not any(linger[4:]))
+        lingers_for_zero_s = any(linger[:4]) and not any(linger[4:])  # struct linger: enabled, seconds
+        abruptly = events & select.EPOLLERR or self._unread or lingers_for_zero_s
         state = self.state
         self.state = CLOSED
         if state == CONNECTING:
@@ -400,12 +429,12 @@ class TcpSocket(InetSocket):
     def lose_power(self) -> None:
         if self.state == ACCEPTING and self._unsent and self.peer is not None:  # the SYN-ACK will never be sent now
             self.peer._retransmit_syn_later()
-        for one in (self, *self.items):
-            one._powered_off = True
-            one._lost = True
-            one.state = CLOSED
-            one._unsent.clear()
-            one.unbind()
+        for sock in (self, *self.items):
+            sock._powered_off = True
+            sock._lost = True
+            sock.state = CLOSED
+            sock._unsent.clear()
+            sock.unbind()
 
     def hold(self, change: int) -> None:
         self.held += change
@@ -429,10 +458,12 @@ class TcpSocket(InetSocket):
         """Probe an idle peer, or give up on it. A probe and its answer can be lost, but take no time."""
         if due_ns != self._keepalive_due_ns:
             return
-        self._keepalive_due_ns, now_ns = 0, self.machine.scheduler.now
+        self._keepalive_due_ns = 0
+        now_ns = self.machine.scheduler.now
         if self.state != OPEN or self.peer is None or not self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
             return
-        unanswered *= self._active_ns() == active_before_ns
+        if self._active_ns() != active_before_ns:
+            unanswered = 0
         if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
             timed_out = unanswered > 0 and now_ns - self._active_ns() >= limit_ms * 10**6
         else:
@@ -484,10 +515,13 @@ class TcpSocket(InetSocket):
             rest = segment
             if type(segment) is bytes:
                 # Split only messages to nodes: a client that mishandles short reads would cause a false violation.
-                if network.split_share and self.target.number != CLIENTS and (split := network.split(len(segment))):
-                    scheduler.at(arrives_ns, self._arrive, segment[: split[0]])
-                    arrives_ns = arrives_ns + split[1]
-                    rest = segment[split[0] :]
+                may_split = network.split_share and self.target.number != CLIENTS
+                split = network.split(len(segment)) if may_split else None
+                if split:
+                    first_bytes, gap_ns = split
+                    scheduler.at(arrives_ns, self._arrive, segment[:first_bytes])
+                    arrives_ns += gap_ns
+                    rest = segment[first_bytes:]
                 network.record_message(sent_ns, arrives_ns, self.machine, self.target, segment)
             self._last_arrival_ns = arrives_ns
             scheduler.at(arrives_ns, self._arrive, rest)
@@ -525,19 +559,22 @@ class TcpSocket(InetSocket):
         """Simulate the reset that the other machine's kernel sends for a connection that it does not know."""
         if self.peer is None or self.peer._powered_off:
             self.peer = TcpSocket(self.target, self.family)
-            self.peer.peer, self.peer.target, self.peer.state, self.peer._lost = self, self.machine, CLOSED, True
+            self.peer.peer = self
+            self.peer.target = self.machine
+            self.peer.state = CLOSED
+            self.peer._lost = True
             self.peer.unbind()
         self.peer._send(RESET)
 
     def _on_syn(self) -> None:
         if self.state != CONNECTING or self.remote is None:
             return
-        listeners = [one for one in self.network.find(self.target, self.kind, self.remote) if one.is_listening()]
+        listeners = [sock for sock in self.network.find(self.target, self.kind, self.remote) if sock.is_listening()]
         if not listeners:
             self._answer_with_reset()
             return
-        listeners = [one for one in listeners if one.local == listeners[0].local]
-        listener = listeners[self.local[1] % len(listeners)]
+        listeners = [sock for sock in listeners if sock.local == listeners[0].local]
+        listener = listeners[self.local_port % len(listeners)]  # there are several with SO_REUSEPORT
         assert isinstance(listener, TcpSocket)
         if len(listener.items) > listener._backlog:  # Linux drops the SYN
             self._retransmit_syn_later()
@@ -547,7 +584,9 @@ class TcpSocket(InetSocket):
         peer.target = self.machine
         peer._listener = listener
         peer.state = ACCEPTING
-        peer.local, peer.remote, peer._connect_returned = self.remote, self.local, True
+        peer.local = self.remote
+        peer.remote = self.local
+        peer._connect_returned = True
         peer.options.values.update(listener.options.values)
         peer._send(SYN_ACK)
 
@@ -599,7 +638,7 @@ class TcpSocket(InetSocket):
                 self._consume(segment, end.send(segment, _QUIETLY | (_URGENT if type(segment) is Urgent else 0)))
             except OSError as error:  # the pair is full, or the program has shut down reading
                 if error.errno == errno.EOPNOTSUPP:  # this kernel's Unix sockets have no urgent data
-                    unread[0] = segment[:]
+                    unread[0] = segment[:]  # a slice of ``Urgent`` is plain bytes
                     continue
                 congested = error.errno == errno.EAGAIN
                 break
@@ -613,7 +652,10 @@ class TcpSocket(InetSocket):
         if self._congested or peer is None or peer._plugged or FIN in self._unread:
             return False
         in_pair = any(fcntl.ioctl(end, termios.TIOCOUTQ, bytes(4)))
-        return not in_pair and sum(len(one) for one in self._unread if isinstance(one, bytes)) < self._low_water_bytes
+        if in_pair:
+            return False
+        waiting_bytes = sum(len(segment) for segment in self._unread if isinstance(segment, bytes))
+        return waiting_bytes < self._low_water_bytes
 
     def _consume(self, segment: bytes, count: int) -> None:
         """Remove the first ``count`` bytes from ``_unread``, which gives the sender room."""

@@ -52,47 +52,49 @@ def format_time(time: int, in_ns: bool) -> str:
 
 def describe_edge(earlier: Op | None, later: Op | None, how: str, in_ns: bool) -> str:
     """Describe why one operation precedes another. None stands for the initial value."""
-    one = "the initial value" if earlier is None else show(earlier)
-    two = "the initial value" if later is None else show(later)
+    first = "the initial value" if earlier is None else show(earlier)
+    second = "the initial value" if later is None else show(later)
     if how == "real time":
         if earlier is None:
-            return f"{one} comes before {two}: it was there from the start"
+            return f"{first} comes before {second}: it was there from the start"
         end = format_time(earlier.ret, in_ns)
         begin = "the start" if later is None else format_time(later.call, in_ns)
-        return f"{one} comes before {two}: the first returned at {end}, the second was called at {begin}"
+        return f"{first} comes before {second}: the first returned at {end}, the second was called at {begin}"
     if how == "shown":
-        return f"{one} comes before {two}: a read returned the values in this order"
+        return f"{first} comes before {second}: a read returned the values in this order"
     if how == "less":
-        what = f"the value of {two}" if later is None or later.f != "append" else show_value(later.value)
-        return f"{one} comes before {two}: its result does not contain {what}"
+        what = f"the value of {second}" if later is None or later.f != "append" else show_value(later.value)
+        return f"{first} comes before {second}: its result does not contain {what}"
     if how == "chain":
-        return f"{one} comes before {two}: compare-and-sets lead from the first value to the second"
-    return f"{one} comes before {two}: the second saw the value that the first produced"
+        return f"{first} comes before {second}: compare-and-sets lead from the first value to the second"
+    return f"{first} comes before {second}: the second saw the value that the first produced"
+
+
+def _op_at(encoded: Encoded, position: int) -> Op | None:
+    """None stands for the initial value."""
+    return encoded.ops[position] if position >= 0 else None
 
 
 def zones_violation(
     finding: Finding, encoded: Encoded, in_ns: bool
 ) -> tuple[str, tuple[Op, ...], tuple[str, ...], str]:
     """(rule, operations, edges in prose, sentence) of a violation that the zones found."""
-
-    def op_of(position: int) -> Op | None:
-        return encoded.ops[position] if position >= 0 else None
-
     ops = tuple(encoded.ops[position] for position in finding.operations)[:MAX_OPERATIONS]
     rule = finding.rule
     edges = finding.edges
     if rule == "chain-order" and any(op.f == "append" for op in ops):
-        late = op_of(edges[0][1])  # called after the other returned, yet it saw an earlier value
+        _, late_position, _ = edges[0]
+        late = _op_at(encoded, late_position)  # called after the other returned, yet it saw an earlier value
         rule = "stale-list" if late is not None and late.f == "read" else "append-order"
         chain = "less" if rule == "stale-list" else "shown"
         edges = tuple((a, b, chain if how == "chain" else how) for a, b, how in edges)
-    because = [describe_edge(op_of(a), op_of(b), how, in_ns) for a, b, how in edges]
+    because = [describe_edge(_op_at(encoded, a), _op_at(encoded, b), how, in_ns) for a, b, how in edges]
     values = [show_value(encoded.values[cluster]) for cluster in finding.clusters]
     if rule in ("overlapping-values", "stale-value"):
         because = _two_values(finding, encoded, in_ns)
     elif rule == "chain-order":
-        one, two = values
-        because.append(f"but the chain of compare-and-sets leads from {one} back to before {two}: impossible")
+        first, second = values
+        because.append(f"but the chain of compare-and-sets leads from {first} back to before {second}: impossible")
     elif rule in ("phantom-read", "phantom-source"):
         because.append(f"nobody wrote {values[0]}, and it is not the initial value (failed writes do not count)")
         because += _type_mismatch_hint(finding.clusters[0], encoded)
@@ -104,11 +106,7 @@ def zones_violation(
 def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
     """Explain two groups of operations that each precede the other.
     A group is a value with its appends or compare-and-sets."""
-
-    def op_at(index: int) -> Op | None:
-        return encoded.ops[index] if index >= 0 else None
-
-    ends = [(op_at(source), op_at(target)) for source, target, _ in finding.edges]
+    ends = [(_op_at(encoded, source), _op_at(encoded, target)) for source, target, _ in finding.edges]
     first_a, first_b = ends[0]
     last_b, last_a = ends[-1]
     names = []
@@ -120,10 +118,12 @@ def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
         if names[-1] != show_value(root) and seen:
             origin = "the initial value" if None in group else show_value(root)
             because.append(f"{names[-1]} was built from {origin} with no other write in between")
-    one, two = names
-    because.append(f"the operations on {one} and those on {two} cannot interleave, since each value was written once")
+    first, second = names
+    because.append(
+        f"the operations on {first} and those on {second} cannot interleave, since each value was written once"
+    )
     because += [describe_edge(a, b, how, in_ns) for (a, b), (_, _, how) in zip(ends, finding.edges, strict=True)]
-    return [*because, f"so {one} comes before {two}, and {two} before {one}: impossible"]
+    return [*because, f"so {first} comes before {second}, and {second} before {first}: impossible"]
 
 
 def _type_mismatch_hint(cluster: int, encoded: Encoded) -> list[str]:
@@ -163,7 +163,7 @@ def add_witnesses(
             break
         ops = (*ops, op)
         if op.pending:
-            values.append(op.value[1])
+            values.append(written_value(op))
         reasons.append(f"{show(op)} shows that {show_value(value)} took effect, and fixes its place in the order")
     return ops, tuple(reasons)
 
@@ -181,7 +181,10 @@ def _witness(value: Any, ops: Sequence[Op]) -> Op | None:
 def _size_of_result_with(op: Op, value: Any) -> int:
     """The number of values in the operation's result if it contains this one; otherwise 0."""
     if op.f == "cas":
-        return int((op.value[0] if op.result[0] else op.result[1]) == value)
+        expected, _ = op.value
+        applied, found = op.result
+        seen = expected if applied else found
+        return 1 if seen == value else 0
     if op.f != "read":
         return 0
     if op.result == value:

@@ -40,11 +40,10 @@ def shrink(history: History, model: Model, result: Result, *, checks: int = 400,
         raise ValueError("only an illegal history can be shrunk: check it first")
     ops, still_illegal, _ = _drop_operations(history, model, result, checks, steps)
     for number, op in enumerate(ops):  # step 6
-        if (
-            not op.pending
-            and op.f != "read"
-            and still_illegal(relaxed := [*ops[:number], as_pending(op), *ops[number + 1 :]])
-        ):
+        if op.pending or op.f == "read":
+            continue
+        relaxed = [*ops[:number], as_pending(op), *ops[number + 1 :]]
+        if still_illegal(relaxed):
             ops = relaxed
     return ops
 
@@ -89,7 +88,7 @@ def shrink_result(history: History, model: Model, result: Result) -> Result:
     if result.engine != "search":
         return result
     originals = {op.index: op for op in history.ops}
-    ops, _, starting_write = _drop_operations(history, model, result, 150, 20_000)
+    ops, _, starting_write = _drop_operations(history, model, result, checks=150, steps=20_000)
     replaced: tuple[str, ...] = ()
     if starting_write is not None:
         replaced = (
@@ -131,19 +130,24 @@ def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple
     writes = [op for op in ops if op.f in model.overwrites and not op.pending]
     writes.sort(key=lambda op: op.call)
 
-    found = -1
+    latest_illegal = -1
     too_late = len(writes)
     stride = 1
-    while too_late - found > 1:  # go back in growing strides until a suffix is illegal, and then bisect
-        position = max(too_late - stride, 0) if found < 0 else (found + too_late) // 2
+    while too_late - latest_illegal > 1:  # go back in growing strides until a suffix is illegal, and then bisect
+        position = max(too_late - stride, 0) if latest_illegal < 0 else (latest_illegal + too_late) // 2
         if still_illegal(from_write(writes[position], ops, model)):
-            found = position
+            latest_illegal = position
         else:
             too_late = position
             stride = stride * 2
-    if found < 0:
+    if latest_illegal < 0:
         return ops, None
-    return from_write(writes[found], ops, model), writes[found]
+    return from_write(writes[latest_illegal], ops, model), writes[latest_illegal]
+
+
+def _expected_value(swap: Op) -> Any:
+    """The argument of a compare-and-set is (expected, new)."""
+    return swap.value[0]
 
 
 def _queries(ops: list[Op], model: Model) -> set[int]:
@@ -151,7 +155,7 @@ def _queries(ops: list[Op], model: Model) -> set[int]:
     queries = {op.index for op in ops if model.is_query(op)}
     if isinstance(model, CasRegister):
         swaps = (op for op in ops if op.f == "cas")
-        queries |= {op.index for op in swaps if op.value[0] == op.value[1]}
+        queries |= {op.index for op in swaps if _expected_value(op) == written_value(op)}
     return queries
 
 
@@ -164,7 +168,7 @@ def _never_applied(ops: list[Op], model: Model) -> set[int]:
     swaps = [op for op in ops if op.f == "cas"]
     written = {op.value for op in ops if op.f == "write"}
     possible = _reachable({model.init, *written}, [op.value for op in swaps])
-    return {op.index for op in swaps if op.pending and op.value[0] not in possible}
+    return {op.index for op in swaps if op.pending and _expected_value(op) not in possible}
 
 
 def _reachable(values: set[Any], edges: list[tuple[Any, Any]]) -> set[Any]:
@@ -180,7 +184,7 @@ def _unobserved_changes(ops: list[Op], model: Model) -> set[int]:
     observed = _observed_values(ops, model)
     if observed is None:
         return set()
-    observed |= {op.value[0] for op in ops if op.f == "cas"}
+    observed |= {_expected_value(op) for op in ops if op.f == "cas"}
     return {op.index for op in ops if op.f in ("write", "cas") and written_value(op) not in observed}
 
 
@@ -190,8 +194,8 @@ def _unobserved_cas_chains(ops: list[Op], model: Model) -> set[int]:
     if observed is None:
         return set()
     swaps = [op for op in ops if op.f == "cas"]
-    needed = _reachable(observed, [op.value[::-1] for op in swaps])
-    return {op.index for op in swaps if op.value[1] not in needed}
+    needed = _reachable(observed, [(written_value(op), _expected_value(op)) for op in swaps])
+    return {op.index for op in swaps if written_value(op) not in needed}
 
 
 def _observed_values(ops: list[Op], model: Model) -> set[Any] | None:
@@ -202,8 +206,10 @@ def _observed_values(ops: list[Op], model: Model) -> set[Any] | None:
     for op in ops:
         if op.f == "read":
             observed.add(None if op.result == () else op.result)
-        elif op.f == "cas" and (op.result is UNKNOWN or not op.result[0]):
-            found = op.result if op.result is UNKNOWN else op.result[1]
+        elif op.f == "cas":
+            applied, found = (False, UNKNOWN) if op.result is UNKNOWN else op.result
+            if applied:
+                continue
             if found is not UNKNOWN:
                 observed.add(found)
             elif not op.pending:

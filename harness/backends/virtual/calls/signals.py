@@ -24,10 +24,10 @@ from harness.backends.virtual.waiting import announce_signal, sleep_until, takes
 from harness.backends.virtual.x86_64 import NUMBERS
 
 _INFO = struct.Struct("iii4xiiq96x")
+"""siginfo_t: number, error, code, sender or timer, user or overrun, value or status."""
 _FILE_INFO = struct.Struct("iiiii4xi4xi4xiiq72x")
-"""siginfo_t: number, error, code, sender or timer, user or overrun,
-value or status. signalfd_siginfo has a field for each."""
-_FROM_TIMER = -2
+"""signalfd_siginfo: number, error, code, sender, user, timer, overrun, status, and the value as int and as pointer."""
+_FROM_TIMER = -2  # SI_TIMER
 
 
 class SignalFile(Queue):
@@ -133,7 +133,7 @@ def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None
     if not 0 < number <= signal.SIGRTMAX:
         return None
     if number == signal.SIGKILL:
-        for process in sorted(targets, key=lambda one: one is thread.process):
+        for process in sorted(targets, key=lambda target: target is thread.process):  # the caller dies last
             send_signal(process, number)
         return 0
     result = thread.execute_call()
@@ -149,7 +149,7 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
     pid = signed(pid)
     processes = thread.machine.processes
     if pid == -1:
-        others = [one for one in processes if one is not thread.process]
+        others = [process for process in processes if process is not thread.process]
         if signed(number):
             for process in others:
                 send_signal(process, signed(number))
@@ -157,18 +157,23 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
     if pid == 1:  # the tracer acts as init, which ignores signals
         return 0
     if pid > 0:
-        targets = [one for one in processes if one.pid == pid or any(other.tid == pid for other in one.threads)]
+        targets = [process for process in processes if _has_id(process, pid)]
     else:
         group = -pid or os.getpgid(thread.process.pid)
-        targets = [one for one in processes if os.getpgid(one.pid) == group]
+        targets = [process for process in processes if os.getpgid(process.pid) == group]
     if not targets and thread.machine.supervisor.owners.get(abs(pid)) is thread.machine:
         return None  # only the kernel knows whether a zombie is left
     return _send(thread, targets, signed(number))
 
 
+def _has_id(process: Process, pid: int) -> bool:
+    """The id of any thread also names its process."""
+    return process.pid == pid or any(thread.tid == pid for thread in process.threads)
+
+
 @handles("tkill")
 def kill_thread(thread: Thread, tid: int, number: int, *_: int) -> Result:
-    target = next((one for one in thread.machine.threads() if one.tid == signed(tid)), None)
+    target = next((other for other in thread.machine.threads() if other.tid == signed(tid)), None)
     if target is None:
         return -errno.ESRCH
     return _send(thread, [target.process], signed(number), target)
@@ -183,7 +188,8 @@ def kill_by_descriptor(thread: Thread, fd: int, number: int, *_: int) -> Result:
     words = thread.proc_file(f"fdinfo/{signed(fd)}").partition(b"Pid:")[2].split()
     if not words:
         return -errno.EBADF
-    return kill(thread, int(words[0]), number) if int(words[0]) > 0 else -errno.ESRCH
+    pid = int(words[0])
+    return kill(thread, pid, number) if pid > 0 else -errno.ESRCH
 
 
 @handles("pause", "rt_sigsuspend")
