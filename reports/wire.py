@@ -126,10 +126,13 @@ def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item],
                 )
             )
             foci.append(_Focus(begin_ns, time_ns, node))
+        elif kind == "leader":
+            items.append(_Item(time_ns, node, "star", text, sentence=f"{node} {text}"))
         else:
-            mark, verb = {"leader": ("star", ""), "log": ("diamond", "logs: ")}.get(kind, ("cross", ""))
-            items.append(_Item(time_ns, node, mark, text, sentence=f"{node} {verb}{text}", notable=kind != "leader"))
-            foci += [_Focus(time_ns, time_ns, node)] * (kind != "leader")
+            mark = "diamond" if kind == "log" else "cross"
+            sentence = f"{node} logs: {text}" if kind == "log" else f"{node} {text}"
+            items.append(_Item(time_ns, node, mark, text, sentence, notable=True))
+            foci.append(_Focus(time_ns, time_ns, node))
     last = max((index for index, item in enumerate(items) if item.notable), default=None)
     if last is None:
         node = violation.agents[0] if violation.agents else CLIENTS
@@ -202,10 +205,10 @@ def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool
 
 def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int], bool]) -> list[_Item]:
     """The first lines that match ``log_events`` in the gaps between the violation's events."""
-    lines = (line for found in model.log_events.values() for line in found)
-    between = {one for one in lines if begin_ns <= one.time_ns <= end_ns and not near(one.time_ns)}
-    first = sorted(between, key=lambda one: (one.time_ns, one.source))[:6]
-    return [_Item(one.time_ns, one.node, "diamond", one.text, f"{one.source} logs: {one.text}") for one in first]
+    lines = (line for matches in model.log_events.values() for line in matches)
+    between = {line for line in lines if begin_ns <= line.time_ns <= end_ns and not near(line.time_ns)}
+    first = sorted(between, key=lambda line: (line.time_ns, line.source))[:6]
+    return [_Item(line.time_ns, line.node, "diamond", line.text, f"{line.source} logs: {line.text}") for line in first]
 
 
 def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
@@ -248,5 +251,16 @@ def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
             to_y = y + ROW / 2 if item.arrives_ns is None else max(y + ROW / 2, layout.y_at(item.arrives_ns))
             arrows.append(Arrow(x, y, stop, to_y, lost, sentence))
     bands = tuple(replace(band, label="") for band in layout.fault_bands(model))
-    parts = tuple(layout.xs.items()), tuple(steps), bands, tuple(arrows)
-    return Diagram(width, layout.height, layout.lane_width, *parts, (), total, layout.begin_ns, messages_recorded=True)
+    return Diagram(
+        width=width,
+        height=layout.height,
+        lane_width=layout.lane_width,
+        lanes=tuple(layout.xs.items()),
+        steps=tuple(steps),
+        bands=bands,
+        arrows=tuple(arrows),
+        letters=(),
+        total=total,
+        begins_ns=layout.begin_ns,
+        messages_recorded=True,
+    )

@@ -69,15 +69,15 @@ def compare_revisions(
         checked_out(head, repository) as after,
         tempfile.TemporaryDirectory(prefix="torture-compare-") as scratch,
     ):
-        both = _Comparer(before, after, Path(scratch), say)
+        comparer = _Comparer(before, after, Path(scratch), say)
         try:
             if virtual:
-                both.in_virtual_time(plans, salts, jobs)
-            if wall and not both.result.broken:
-                both.in_real_time(pairs, duration_ns, hard_wall)
+                comparer.in_virtual_time(plans, salts, jobs)
+            if wall and not comparer.result.broken:
+                comparer.in_real_time(pairs, duration_ns, hard_wall)
         except KeyboardInterrupt:
-            return replace(both.result, interrupted=True)
-    return both.result
+            return replace(comparer.result, interrupted=True)
+    return comparer.result
 
 
 class _Comparer:
@@ -91,6 +91,7 @@ class _Comparer:
         self.result = GateResult(f"{base.name} ({base.commit})", f"{head.name} ({head.commit})", 0, (), ())
 
     def _add(self, field: str, *items: object) -> None:
+        """Append to one of the result's tuples."""
         self.result = replace(self.result, **{field: (*getattr(self.result, field), *items)})
 
     def in_virtual_time(self, plans: Path, salts: int, jobs: int) -> None:
@@ -108,7 +109,8 @@ class _Comparer:
             else:
                 self._add("unknown", f"{revision.name} could not measure the plans: {_error_of(answer)}")
         if len(measured) == 2:
-            self._add("comparisons", compare_virtual(measured[0].figures, measured[1].figures))
+            base, head = measured
+            self._add("comparisons", compare_virtual(base.figures, head.figures))
         self.result = replace(self.result, schedules=len(read_plans(plans)) * salts)
 
     def in_real_time(self, pairs: int, duration_ns: int, hard: bool) -> None:
@@ -121,13 +123,13 @@ class _Comparer:
             order = (base, head) if number % 2 else (head, base)
             self._say(f"pair {number} of {pairs}: {order[0].name}, {order[1].name}")
             for revision in order:
-                found = real_run(revision, plan, self._scratch)
-                if isinstance(found, WallFigures):
-                    figures[revision].append(found)
-                elif revision is head and isinstance(found, Broken):
-                    return self._add("broken", found)
+                outcome = real_run(revision, plan, self._scratch)
+                if isinstance(outcome, WallFigures):
+                    figures[revision].append(outcome)
+                elif revision is head and isinstance(outcome, Broken):
+                    return self._add("broken", outcome)
                 else:
-                    return self._add("unknown", f"a real run of {revision.name} failed: {_describe(found)}")
+                    return self._add("unknown", f"a real run of {revision.name} failed: {_describe(outcome)}")
         return self._add("comparisons", compare_wall(figures[base], figures[head], hard=hard))
 
 
@@ -149,8 +151,8 @@ def _error_of(answer: Answer) -> str:
     return str(answer.told.get("sentence") or (lines[-1] if lines else "it printed nothing"))
 
 
-def _describe(found: Broken | str) -> str:
-    return found if isinstance(found, str) else f"{found.rule}: {found.sentence}"
+def _describe(failure: Broken | str) -> str:
+    return failure if isinstance(failure, str) else f"{failure.rule}: {failure.sentence}"
 
 
 def figures_of(metrics: dict[str, Any]) -> WallFigures:
@@ -224,25 +226,24 @@ def repeated_runs(
 ) -> list[WallFigures]:
     """Make ``count`` real-time runs of the working tree, resuming from the file ``kept``.
     Raises HarnessFault if one fails."""
-    found = [] if kept is None else read_runs(kept)
+    runs = [] if kept is None else read_runs(kept)
     with (
         checked_out(WORKING_TREE, repository) as revision,
         tempfile.TemporaryDirectory(prefix="torture-runs-") as scratch,
     ):
         plan = Path(scratch) / "plan.json"
         plan.write_bytes(encode_plan(wall_plan(duration_ns)))
-        while len(found) < count:
-            one = real_run(revision, plan, Path(scratch))
-            if not isinstance(one, WallFigures):
+        while len(runs) < count:
+            run = real_run(revision, plan, Path(scratch))
+            if not isinstance(run, WallFigures):
                 raise HarnessFault(
-                    f"calibration needs passing runs, but run {len(found) + 1} of {count} did not pass: "
-                    f"{_describe(one)}"
+                    f"calibration needs passing runs, but run {len(runs) + 1} of {count} did not pass: {_describe(run)}"
                 )
-            found.append(one)
+            runs.append(run)
             if kept is not None:
-                state_file.append(kept, one)
-            say(f"run {len(found)} of {count}: {one.throughput_per_s:,.0f} op/s, p99 {one.p99_ns / 1e6:.2f} ms")
-    return found[:count]
+                state_file.append(kept, run)
+            say(f"run {len(runs)} of {count}: {run.throughput_per_s:,.0f} op/s, p99 {run.p99_ns / 1e6:.2f} ms")
+    return runs[:count]
 
 
 def read_runs(kept: Path) -> list[WallFigures]:

@@ -70,8 +70,8 @@ def parse_atom(token: str) -> Any:
     return value
 
 
-def _unescape(found: re.Match[str]) -> str:
-    text = found[1]
+def _unescape(escape: re.Match[str]) -> str:
+    text = escape[1]
     return chr(int(text[1:], 16)) if len(text) == 5 else _ESCAPES.get(text, text)
 
 
@@ -85,9 +85,9 @@ def _parse_number(token: str) -> Any:
     """Integers (``-3``, ``12N``, ``0x1F``, ``017``, ``2r101``), ratios, floats, decimals (``1.5M``);
     all else is a symbol."""
     try:
-        found = _NUMBER.match(token)
-        if found is not None:
-            sign, decimal, hexadecimal, octal, base, digits = found.groups()
+        integer = _NUMBER.match(token)
+        if integer is not None:
+            sign, decimal, hexadecimal, octal, base, digits = integer.groups()
             if decimal:
                 value = int(decimal)
             elif hexadecimal:
@@ -198,11 +198,11 @@ def forms(
             matches = [match for match in matches if not match[0].startswith(";")]
         counted = 0
         try:
-            for at, found in _maps([match[0] for match in matches]):
+            for at, form in _maps([match[0] for match in matches]):
                 start = matches[at].start()
                 line += text.count("\n", counted, start)
                 counted = start
-                yield found, line
+                yield form, line
         except Incomplete as open_form:
             end = matches[open_form.at].start()
         except ParseError as bad:
@@ -223,8 +223,8 @@ def _maps(tokens: list[str]) -> Iterator[tuple[int, dict[Any, Any]]]:
         token = tokens[at]
         try:
             if token == "{":
-                found, at = parse(tokens, at)
-                yield start, found
+                form, at = parse(tokens, at)
+                yield start, form
             elif token in "[]()":
                 at += 1
             elif (after := _skip_prefixes(tokens, at)) > at:
@@ -242,6 +242,6 @@ def maps_on_line(text: str) -> list[dict[Any, Any]] | None:
     if "#_" in tokens:
         return None
     try:
-        return [found for _, found in _maps(tokens)]
+        return [form for _, form in _maps(tokens)]
     except (Incomplete, ParseError):
         return None

@@ -98,17 +98,23 @@ def check_file(
             return _check_export(export, stream, options._replace(nothing="strict"))
         has_plain_options = engine == order == "auto" and not (level or names) and init != ANY
         if model in ("auto", Register.name) and has_plain_options:
-            fast = check_registers(stream, init, guessed=model == "auto")
-            if isinstance(fast, CheckResult):
-                return fast
-            if fast and nothing in (None, "strict"):
-                failure = _explain_illegal_key(fast, stream, options)
-                if failure:
-                    return failure
+            fast_result = _check_fast(stream, options)
+            if fast_result is not None:
+                return fast_result
         result = _check_history(stream.history(), stream, options)
         if stream.task.unclear_cas and result.verdict is Verdict.PASS:
             _expect_same_verdict(Stream(stored, given._replace(fails="differed")), options)
     return result
+
+
+def _check_fast(stream: Stream, options: _Options) -> CheckResult | None:
+    """Try the fast path for long histories of registers. None if the general path must decide."""
+    outcome = check_registers(stream, options.init, guessed=options.model == "auto")
+    if not isinstance(outcome, IllegalKey):
+        return outcome
+    if options.nothing in (None, "strict"):
+        return _explain_illegal_key(outcome, stream, options)
+    return None
 
 
 def _check_export(export: Export, stream: Stream, options: _Options) -> CheckResult:
@@ -185,7 +191,8 @@ def _check_history(
     result = options.check(history, chosen)
     if result.legal is False and options.nothing is None and stream.format.jepsen:
         history, result = _retry_nil_as_unknown(history, chosen, result, options)
-    if result.legal is False and (unified := unify_numbers_and_strings(history)) is not None:
+    unified = unify_numbers_and_strings(history) if result.legal is False else None
+    if unified is not None:
         history = unified
         result = options.check(unified, chosen)
     if model == "auto" and chosen.consistency not in WEAK:
@@ -233,7 +240,8 @@ def _expect_supported(history: History, name: str, model: Model) -> None:
             f"the model {model.name} does not support {', '.join(sorted(unsupported))}; it supports "
             f"{', '.join(sorted(model.functions))}; translate a name with --names NAME=MEANING"
         )
-    if name == "multi-register" and (malformed := malformed_transaction(history.ops)) is not None:
+    malformed = malformed_transaction(history.ops) if name == "multi-register" else None
+    if malformed is not None:
         raise ValueError(
             f"operation {malformed.index}: the model multi-register expects the value [[f key value], …] "
             f"with r, w or append as f, found {show(malformed)}"

@@ -100,23 +100,23 @@ class Pairing:
                 op = in_flight[process] = Op(rank, process, f, key, value, UNKNOWN, at, NEVER)
                 add(op)
                 continue
-            found = pop_in_flight(process, None)
-            if found is None or event.type != "ok" or found.f != event.f or at < found.call:
-                self._finish(event, found, at)
+            invoked = pop_in_flight(process, None)
+            if invoked is None or event.type != "ok" or invoked.f != event.f or at < invoked.call:
+                self._finish(event, invoked, at)
                 continue
-            found.ret = at
+            invoked.ret = at
             value = event.value
             if in_value:
                 if value.__class__ is not tuple or len(value) != 2:
-                    self._complete_keyed(found, event)
+                    self._complete_keyed(invoked, event)
                     continue
                 value = event.value = value[1]
-            if found.f == "read" and value is not None:
-                found.result = value
-            elif found.f == "write" and value == found.value:
-                found.result = None
+            if invoked.f == "read" and value is not None:
+                invoked.result = value
+            elif invoked.f == "write" and value == invoked.value:
+                invoked.result = None
             else:
-                self._complete(found, event)
+                self._complete(invoked, event)
         self._rank = ranks.stop
 
     def _times(self, events: list[Event]) -> Iterable[int]:
@@ -128,38 +128,38 @@ class Pairing:
             raise self.error(events[times.index(None)], what)
         return times  # type: ignore[return-value]
 
-    def _finish(self, event: Event, found: Op | None, at: int) -> None:
+    def _finish(self, event: Event, invoked: Op | None, at: int) -> None:
         """Handle any completion other than a plain ``ok`` of the operation in flight."""
         process = event.process
         type_ = event.type
         if process == NEMESIS:
-            if found is not None:
-                self._in_flight[process] = found
+            if invoked is not None:
+                self._in_flight[process] = invoked
             self.faults.add(event, at)
             return
-        found = found or self._late_completion(event, self._crashed.pop(process, None))
-        if found is None:
+        invoked = invoked or self._late_completion(event, self._crashed.pop(process, None))
+        if invoked is None:
             return
-        if found.f != event.f:
-            raise self.error(event, f"client {process} completes {event.f}, but it had invoked {found.f}")
+        if invoked.f != event.f:
+            raise self.error(event, f"client {process} completes {event.f}, but it had invoked {invoked.f}")
         if type_ == "info" or (type_ == "fail" and self.reading.fails == "unknown"):
-            self._crashed[process] = found
+            self._crashed[process] = invoked
             return
-        if at < found.call:
-            raise self.error(event, f"client {process} completes {event.f} at {at}, before it began at {found.call}")
+        if at < invoked.call:
+            raise self.error(event, f"client {process} completes {event.f} at {at}, before it began at {invoked.call}")
         ran = type_ != "ok" and self.reading.fails == "differed" and not event.error and event.f != "read"
-        if ran and isinstance(event.value, str) and event.value[:1] == ":" and event.value != found.value:
+        if ran and isinstance(event.value, str) and event.value[:1] == ":" and event.value != invoked.value:
             self.note(event, f"{event.f} failed with {event.value}; it counts as unknown")
             return
-        found.ret = at
+        invoked.ret = at
         if type_ == "ok" and self.reading.key_in_value:
-            self._complete_keyed(found, event)
+            self._complete_keyed(invoked, event)
         elif type_ == "ok":
-            self._complete(found, event)
+            self._complete(invoked, event)
         elif ran and event.f == "cas":
-            found.result = (False, event.seen)
+            invoked.result = (False, event.seen)
         else:
-            self.history.failed.append(found)
+            self.history.failed.append(invoked)
 
     def _complete(self, op: Op, event: Event) -> None:
         reading = self.reading
@@ -260,10 +260,13 @@ def _matches(invocation: Event, event: Event) -> bool:
 def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
     """Find the process of a completion that names none: that of the only operation in flight,
     or of the only matching one."""
-    fitting = [one for one in in_flight if len(in_flight) == 1 or _matches(one[1], event)]
+    fitting = in_flight
+    if len(in_flight) > 1:
+        fitting = [(process, invocation) for process, invocation in in_flight if _matches(invocation, event)]
     if len(fitting) == 1:
-        in_flight.remove(fitting[0])
-        return fitting[0][0]
+        process, invocation = fitting[0]
+        in_flight.remove((process, invocation))
+        return process
     what = "this completion matches no operation in flight" if not in_flight else "several operations are in flight"
     raise FormatError(path, event.line, f"{what}, and no event names its process")
 

@@ -112,7 +112,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
             )
         far.close()
         far_load.close()
-        self._proxy, self.clients.load = ProxyConnection(near), Helper(0, load)
+        self._proxy = ProxyConnection(near)
+        self.clients.load = Helper(0, load)
         clients = self.cluster.nodes[0].address
         setup = Setup(encode_plan(self.plan), str(self.directory), clients, self.cluster, self.started_ns)
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
@@ -127,16 +128,16 @@ class MaelstromBackend(RealTimeBackend[Member]):
         Raises BackendError if a node clearly will never answer ``init``."""
         began_s = time.monotonic()
         detector = IdleDetector()
-        tried = False
+        diagnosed = False
         while not self._wait(self._all_ready_or_exited, POLL_S, for_system=True):
             for name, state in self.clients.nodes.items():
                 if state not in ("ready", SILENT):
                     raise BackendError(f"{name}: {state}")
             waited_s = time.monotonic() - began_s
-            silent = next(one for one in self._members if self.clients.nodes[one.name] != "ready")
+            silent = next(member for member in self._members if self.clients.nodes[member.name] != "ready")
             idle = isinstance(silent.victim, ProcessGroup) and detector.poll(silent.name, silent.victim.members())
-            if idle and not tried:
-                tried = True
+            if idle and not diagnosed:
+                diagnosed = True
                 command = self.system.command(self.cluster.nodes[silent.id], self.cluster)
                 names = [member.name for member in self._members]
                 init = line_of(0, HOST, silent.name, init_body(silent.name, names))
@@ -214,11 +215,13 @@ class MaelstromBackend(RealTimeBackend[Member]):
             log = self.directory / "logs" / self.switch_log
             raise BackendError(f"the process that delivers the nodes' messages died; see {log}") from None
         while self._proxy.pending:
-            self._on_notice(*self._proxy.pending.popleft()[2])
+            _, _, notice = self._proxy.pending.popleft()
+            self._on_notice(*notice)
         if self.clients.poll_load():
             self.silent_probes = 0
 
     def _on_notice(self, word: str, number: int, incarnation: int, *rest: Any) -> None:
+        """Handle a report of the host. ``number`` is the node's, or for ``load_ended`` the clients' exit code."""
         if word == "load_ended":
             assert self.clients.load is not None
             self.clients.load.exit_code = number
@@ -238,10 +241,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         elif word == "ready":
             self.clients.nodes[member.name] = "ready"
         elif word == "mistake":
-            self.note("mistake", (member.name,), {"kind": rest[0], "text": rest[1]})
-            ignored = self._strict and rest[0] in BAD_LINES and self.clients.nodes[member.name] != "ready"
-            if rest[0] == "init" or ignored:
-                self.clients.nodes[member.name] = rest[1]
+            self._on_mistake(member, *rest)
         elif word == "exited":
             member.alive = False
             member.victim = None
@@ -250,6 +250,13 @@ class MaelstromBackend(RealTimeBackend[Member]):
             if not member.expected_to_die:
                 output = last_output(self.directory / "logs" / f"{member.name}.{incarnation}.log")
                 self.note("exit", (member.name,), {"code": member.exit_code, "said": "\n".join(output)})
+
+    def _on_mistake(self, member: Member, kind: str, text: str) -> None:
+        """Record a breach of the protocol. If it keeps the node from getting ready, it becomes the node's state."""
+        self.note("mistake", (member.name,), {"kind": kind, "text": text})
+        ignored = self._strict and kind in BAD_LINES and self.clients.nodes[member.name] != "ready"
+        if kind == "init" or ignored:
+            self.clients.nodes[member.name] = text
 
     # -- faults -------------------------------------------------------------------------------------------------------
 

@@ -23,7 +23,7 @@ Assumptions about the events
 """
 
 from bisect import bisect_right
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.elections import Elections
@@ -35,6 +35,12 @@ from paxos_impl.decrees import CHANGE
 LAG_TIMEOUTS = 4
 """A new member must have applied what others had applied this many election timeouts ago.
 The nodes' own limit is one."""
+
+
+class _Change(NamedTuple):
+    time_ns: int
+    slot: int
+    members: frozenset[int]
 
 
 class MemberChanges(BaseOracle):
@@ -64,8 +70,8 @@ class MemberChanges(BaseOracle):
         case."""
         self.removed_since_ns: dict[tuple[int, Ballot], int] = {}
         """(leader, ballot) -> the time of its first heartbeat after its last slot as a member."""
-        self.last_decree: dict[int, tuple[int, int, frozenset[int]]] = {}
-        """Replica -> (time, slot, members) of the last decree that it applied."""
+        self.last_decree: dict[int, _Change] = {}
+        """Replica -> the last decree that it applied."""
         self.asked_ns: dict[int, int] = {}
         """Agent that knows of its removal -> when it first asked for pre-votes anyway."""
         self.last_slot: dict[Ballot, int] = {}
@@ -105,7 +111,7 @@ class MemberChanges(BaseOracle):
 
     def on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         members = frozenset(extra)
-        self.last_decree[agent] = time_ns, slot - self.electorate.window, members
+        self.last_decree[agent] = _Change(time_ns, slot - self.electorate.window, members)
         term = self.electorate.at(slot)
         if (term.first > slot or members != frozenset(term.agents)) and self.electorate.window:
             what = (
@@ -115,10 +121,9 @@ class MemberChanges(BaseOracle):
             self.sink.blame("members/not-as-decreed", agent, what, time_ns, slot)
 
     def _names(self, agents: Any) -> str:
-        return ", ".join(self.sink.name(one) for one in sorted(agents))
+        return ", ".join(self.sink.name(agent) for agent in sorted(agents))
 
     # -- who votes and proposes
-    # -----------------------------------------------------------------------------------------
 
     def on_accepted(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -164,28 +169,29 @@ class MemberChanges(BaseOracle):
             self.sink.blame("members/not-filled", agent, what, time_ns, commit + 1)
 
     def _check_proposed_change(self, agent: int, time_ns: int, slot: int, change: str) -> None:
+        """``change`` lists the nodes to add and remove, as in "+3 -1"."""
         if not self.fault_free.get(agent) or not self.timeout_ns:
             return
         members = set(self.electorate.latest.agents)
         for word in change.split():
-            one = int(word[1:])
+            node = int(word[1:])
             if word[0] == "-":
-                members.discard(one)
+                members.discard(node)
                 continue
-            members.add(one)
-            progress = self.decisions.progress(one)
+            members.add(node)
+            progress = self.decisions.progress(node)
             applied = max(progress.slot, progress.covered)
-            before, restarted_ns = self.before_restart.get(one, (0, 0))
+            before, restarted_ns = self.before_restart.get(node, (0, 0))
             if time_ns - restarted_ns < LAG_TIMEOUTS * self.timeout_ns:
                 applied = max(applied, before)  # the leader may not know of the restart yet
             known = bisect_right(self.applied_ns, time_ns - LAG_TIMEOUTS * self.timeout_ns)
             if applied < known:
                 what = (
-                    f"proposes {self.sink.name(one)} as a member in slot {slot}, but that node lags: it has applied "
+                    f"proposes {self.sink.name(node)} as a member in slot {slot}, but that node lags: it has applied "
                     f"only slot {applied}, while {known} slots were already applied {LAG_TIMEOUTS} election timeouts "
                     "ago"
                 )
-                self.sink.blame("members/lagging", agent, what, time_ns, slot, other=one)
+                self.sink.blame("members/lagging", agent, what, time_ns, slot, other=node)
         self.pending[agent] = time_ns, slot, members
 
     def _check_quorum_reachable(self, agent: int, time_ns: int, heard: list[int]) -> None:
@@ -199,13 +205,12 @@ class MemberChanges(BaseOracle):
             self.sink.blame("members/no-quorum-left", agent, what, since_ns, slot)
 
     # -- removed nodes
-    # --------------------------------------------------------------------------------------------------
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
-        heard = extra[1]
+        _, heard = extra
         caught_up = (self.decisions.learned_by(agent, inc) or 0) >= slot
         self.fault_free[agent] = heard is not None
         if heard is not None:
@@ -227,9 +232,9 @@ class MemberChanges(BaseOracle):
     def on_told_pre_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        _, decree, members = self.last_decree.get(agent, (0, 0, frozenset((agent,))))
+        decree = self.last_decree.get(agent)
         learned = self.decisions.learned_by(agent, inc) or 0
-        if agent in members or learned < decree + self.electorate.window - 1:
+        if decree is None or agent in decree.members or learned < decree.slot + self.electorate.window - 1:
             self.asked_ns.pop(agent, None)
             return
         since_ns = self.asked_ns.setdefault(agent, time_ns)
@@ -240,13 +245,16 @@ class MemberChanges(BaseOracle):
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        since_ns, decree, members = self.last_decree.get(agent, (time_ns, 0, frozenset((ballot[1],))))
-        if self.elections is None or ballot[1] in members or time_ns - since_ns <= self.timeout_ns // 2:
+        _, candidate = ballot
+        decree = self.last_decree.get(agent)
+        if self.elections is None or decree is None or candidate in decree.members:
             return
-        if self.elections.position.get(ballot, decree) < decree:
+        if time_ns - decree.time_ns <= self.timeout_ns // 2:
+            return
+        if self.elections.position.get(ballot, decree.slot) < decree.slot:
             what = (
-                f"grants a pre-vote to {self.sink.name(ballot[1])}, a node that was removed in slot {decree} and has "
-                f"not learned of its removal ({show(ballot)})"
+                f"grants a pre-vote to {self.sink.name(candidate)}, a node that was removed in slot {decree.slot} and "
+                f"has not learned of its removal ({show(ballot)})"
             )
             sentence = f"{self.sink.name(agent)} {what}"
-            self.sink.add("members/disturbs", sentence, time_ns, tuple({agent, ballot[1]}), ballot=ballot)
+            self.sink.add("members/disturbs", sentence, time_ns, tuple({agent, candidate}), ballot=ballot)
