@@ -64,7 +64,7 @@ class Mask:
     def data(self, data: bytes) -> bytes:
         if not self.may_occur_in(data):  # much faster than the pattern
             return data
-        return self._pattern.sub(lambda found: self._placeholders.get(found[0], found[0]), data)
+        return self._pattern.sub(lambda match: self._placeholders.get(match[0], match[0]), data)
 
     def text(self, text: str) -> str:
         return self.data(text.encode(errors="surrogatepass")).decode(errors="surrogatepass")

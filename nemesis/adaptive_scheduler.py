@@ -110,10 +110,10 @@ class AdaptiveScheduler(ChainedScheduler):
         up = {view.id for view in self.backend.agents() if view.up}
         targets, _ = self._targets(index, None)
         if KINDS[kind].leaves == "stopped":
-            up = {one for one in up if not self.nodes.paused.get(one)}
+            up = {node for node in up if not self.nodes.paused.get(node)}
         if up.intersection(targets):
             return False
-        return any(self._will_recover(one) for one in targets)
+        return any(self._will_recover(node) for node in targets)
 
     def _will_recover(self, agent: int) -> bool:
         holds = self.nodes.down.get(agent) or self.nodes.paused.get(agent) or set()

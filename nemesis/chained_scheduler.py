@@ -132,13 +132,13 @@ class ChainedScheduler(Scheduler):
             if self._leader not in (None, agent):
                 kinds.append(FAILOVER)
             self._leader = agent
-        for one in kinds:
-            for index in self._end_triggers.observe(agent, role, one, slot):
-                if one == FAILOVER and agent in self._active[index].targets:
+        for event_kind in kinds:
+            for index in self._end_triggers.observe(agent, role, event_kind, slot):
+                if event_kind == FAILOVER and agent in self._active[index].targets:
                     self._end_triggers.add(index, FAILOVER)
                 else:
                     self._end_soon(index, now_ns)
-            super().observe(agent, role, one, slot, now_ns)
+            super().observe(agent, role, event_kind, slot, now_ns)
 
     def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
         self._windows.clear()

@@ -40,8 +40,8 @@ def plans(
         cluster=origin.cluster if base else drawn,
         duration_ns=draw(st.integers(SECOND // MILLISECOND, longest_ns // MILLISECOND)) * MILLISECOND,
     )
-    one = faults(plan, kinds=kinds, triggers=triggers)
-    return msgspec.structs.replace(plan, faults=tuple(draw(st.lists(one, max_size=most_faults))))
+    any_fault = faults(plan, kinds=kinds, triggers=triggers)
+    return msgspec.structs.replace(plan, faults=tuple(draw(st.lists(any_fault, max_size=most_faults))))
 
 
 @st.composite

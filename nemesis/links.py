@@ -76,7 +76,7 @@ class Links:
             active = _ON_MESSAGES[rule.kind](rule, tally, key)
             links.add(link)
             tally.links = len(links)
-            self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda one: one.stage))
+            self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda other: other.stage))
         if not rules:
             return {"links": 0, "untouched": "it matched no link"}
         return {"links": len({(rule.source, rule.target) for rule in rules})}

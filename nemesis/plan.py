@@ -49,9 +49,9 @@ def validate(plan: Plan, where: str = "the plan") -> None:
     """Check what the types cannot express. Raises PlanError with all problems found."""
     if plan.version != PLAN_VERSION:
         raise PlanError(where, [_version_problem(plan.version)])
-    found = list(islice(problems(plan, members(plan.cluster), FUNCTIONS), MAX_PROBLEMS + 1))
-    if found:
-        raise PlanError(where, found)
+    mistakes = list(islice(problems(plan, members(plan.cluster), FUNCTIONS), MAX_PROBLEMS + 1))
+    if mistakes:
+        raise PlanError(where, mistakes)
 
 
 def load_plan(path: Path) -> Plan:

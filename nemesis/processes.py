@@ -87,10 +87,10 @@ class Tree(Victim):
     """
 
     def members(self) -> list[psutil.Process]:
-        found = _children(self.process)
-        for process in found:  # the list grows during the iteration
-            found += _children(process)
-        return found
+        processes = _children(self.process)
+        for process in processes:  # the list grows during the iteration
+            processes += _children(process)
+        return processes
 
     def state(self) -> str:
         """The combined status: ``gone`` or stopped if all processes are;
@@ -125,7 +125,7 @@ class Tree(Victim):
 
 def _children(process: psutil.Process) -> list[psutil.Process]:
     """Read the children from /proc. psutil would scan every process, which takes seconds on a busy machine."""
-    found = []
+    children = []
     with suppress(psutil.NoSuchProcess, FileNotFoundError, ProcessLookupError):
         if not _LISTS_CHILDREN:
             return process.children()
@@ -135,8 +135,8 @@ def _children(process: psutil.Process) -> list[psutil.Process]:
             with suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
                 for pid in listing.read_text().split():
                     with suppress(psutil.NoSuchProcess):
-                        found.append(psutil.Process(int(pid)))
-    return list(dict.fromkeys(found))
+                        children.append(psutil.Process(int(pid)))
+    return list(dict.fromkeys(children))
 
 
 def _state(process: psutil.Process) -> str:
@@ -208,7 +208,12 @@ class ProcessFaults:
         }
 
     def _stutters_of(self, victim: Victim) -> list[_Stutter]:
-        return [one for group in self._stutters.values() for one in group if one.victim.identity == victim.identity]
+        return [
+            stutter
+            for group in self._stutters.values()
+            for stutter in group
+            if stutter.victim.identity == victim.identity
+        ]
 
     def hog(self, fault: int, victims: Sequence[Victim], hogs: int) -> Evidence:
         """Pin all victims to one CPU, together with ``hogs`` busy loops, until ``end_hog``."""

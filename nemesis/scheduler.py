@@ -114,7 +114,7 @@ class Scheduler:
 
     def broken(self) -> list[int]:
         """The nodes that a fault has made unavailable to the others, the most recently affected first."""
-        hit = [one for active in self._active.values() for one in self._disabled_by(active)]
+        hit = [node for active in self._active.values() for node in self._disabled_by(active)]
         return list(dict.fromkeys(reversed(hit)))
 
     def minority(self) -> frozenset[int]:
@@ -158,13 +158,13 @@ class Scheduler:
         agents = KINDS[fault.kind].steps.candidates(fault_params(fault), self.backend.agents())
         targets = resolve(fault.target, agents, leader=self.backend.leader(), it=trigger_node, draw=draw)
         named = {view.id for view in agents}
-        return [one for one in targets if one in named], draw
+        return [node for node in targets if node in named], draw
 
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         fault = self._fault(index)
         targets, draw = self._targets(index, trigger_node)
         named = {view.id: view.name for view in self.backend.agents()}
-        names = tuple(named[one] for one in targets)
+        names = tuple(named[node] for node in targets)
         key = fault_key(self.plan, index)
         active = Active(
             index,

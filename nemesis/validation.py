@@ -328,9 +328,9 @@ def _target(where: str, fault: Fault, members: list[tuple[str, str]], has_own_ro
     if colon and kind == "role":
         yield from () if has_own_roles else _role(where, name, members)
     elif colon and kind in ("agent", "others"):
-        for one in name.split(","):
-            if one not in dict(members):
-                yield _unknown_node(where, one, members)
+        for agent in name.split(","):
+            if agent not in dict(members):
+                yield _unknown_node(where, agent, members)
     elif fault.target not in simple:
         yield f"{where}: {unknown_name('target', fault.target, simple)}, role:ROLE, agent:NAME"
     elif fault.target == "it" and fault.trigger is None:

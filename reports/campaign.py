@@ -178,7 +178,7 @@ def _cluster_row(directory: Path, campaign: Campaign, cluster: Cluster) -> Clust
 
 def strategies(directory: Path, warnings: list[str]) -> list[Strategy]:
     """Totals per strategy, the most used first. Damaged rows are skipped with a warning."""
-    found: dict[str, Strategy] = {}
+    by_name: dict[str, Strategy] = {}
     decode = msgspec.json.Decoder(Row).decode
     damaged = 0
     try:
@@ -189,12 +189,12 @@ def strategies(directory: Path, warnings: list[str]) -> list[Strategy]:
                 except msgspec.MsgspecError:
                     damaged += 1
                     continue
-                found.setdefault(row.strategy, Strategy(row.strategy)).add(row)
+                by_name.setdefault(row.strategy, Strategy(row.strategy)).add(row)
     except OSError as error:
         warnings.append(f"rows.jsonl cannot be read ({error.strerror}): the table of strategies is empty")
     if damaged:
         warnings.append(f"rows.jsonl: {damaged:,} damaged rows are left out")
-    return sorted(found.values(), key=lambda one: (-one.runs, one.name))
+    return sorted(by_name.values(), key=lambda strategy: (-strategy.runs, strategy.name))
 
 
 def situations(campaign: Campaign) -> list[tuple[str, str, int]]:

@@ -80,7 +80,7 @@ def classify_lines(model: RunModel, violation: Violation, lines: list[LogLine]) 
     """Classify each line as evidence, notable or routine."""
     quoted = [event for event in violation.events if event["kind"] == "log"]
     evidence = {(event["time_ns"], event["node"], event["text"][:100]) for event in quoted}
-    events = {(line.time_ns, line.text) for found in model.log_events.values() for line in found}
+    events = {(line.time_ns, line.text) for matches in model.log_events.values() for line in matches}
     mentioned = value_pattern(model, violation)
     shapes = [_shape(line.text) for line in lines]
     counts = Counter(shapes)
@@ -108,7 +108,7 @@ def value_pattern(model: RunModel, violation: Violation) -> re.Pattern[str]:
     for row in operation_rows(model, violation):
         value = model.operations["value"][row]
         parts = value[-2:] if isinstance(value, list | tuple) else [value]
-        words |= {one for one in parts if isinstance(one, str) and one}
+        words |= {part for part in parts if isinstance(part, str) and part}
     if not words:
         return re.compile("(?!)")  # matches nothing
     return re.compile("|".join(rf"(?<![A-Za-z0-9]){re.escape(word)}(?![0-9])" for word in sorted(words)))

@@ -21,7 +21,7 @@ CLIENTS = "clients"
 
 def write_messages_page(directory: Path, results: Results) -> Path:
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
-    times_ns = [one.time_ns for check in results.checks for one in check.violations if one.time_ns]
+    times_ns = [violation.time_ns for check in results.checks for violation in check.violations if violation.time_ns]
     data = page_data(case, min(times_ns) // 1000 if times_ns else None)
     page = (HERE / "templates" / "messages.html").read_text().replace("/*CSS*/", asset("report.css"), 1)
     path = directory / "messages.html"

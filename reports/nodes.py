@@ -40,14 +40,14 @@ def moments(model: RunModel) -> tuple[Moment, ...]:
     event_times = [row.time_ns - model.started_ns for row in rows]
     start_ns = min([0, *times[:1], *event_times[:1]])
     events = [(start_ns, "start"), *zip(event_times, map(_event_text, rows), strict=True)]
-    found: list[Moment] = []
+    moments: list[Moment] = []
     end = 0
     for (time_ns, what), (until_ns, _) in pairwise([*events, (model.duration_ns + 1, "")]):
         first = bisect_left(times, time_ns, end)
         end = bisect_left(times, until_ns, first)
         kept = lines[first : min(end, first + MAX_LINES)]
-        found.append(Moment(time_ns, what, tuple(kept), end - first - len(kept)))
-    return tuple(found[:MAX_MOMENTS])
+        moments.append(Moment(time_ns, what, tuple(kept), end - first - len(kept)))
+    return tuple(moments[:MAX_MOMENTS])
 
 
 def _event_text(row: FaultEvent) -> str:

@@ -267,13 +267,17 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
     panel.set_yticks([row + 0.5 for row in range(len(kinds))], list(kinds))
     panel.tick_params(axis="y", length=0)
     panel.spines["left"].set_visible(False)
-    for row, found in enumerate(kinds.values()):
-        served = [(at * found.width_ns / 1e9, found.width_ns / 1e9) for at, ok in enumerate(found.succeeded) if ok]
-        outages = [(begin / 1e9, (end - begin) / 1e9) for begin, end in found.outages]
+    for row, availability in enumerate(kinds.values()):
+        served = [
+            (at * availability.width_ns / 1e9, availability.width_ns / 1e9)
+            for at, ok in enumerate(availability.succeeded)
+            if ok
+        ]
+        outages = [(begin / 1e9, (end - begin) / 1e9) for begin, end in availability.outages]
         panel.broken_barh(served, (row + 0.12, 0.76), color=OUTCOME_COLOURS["ok"], linewidth=0)
         panel.broken_barh(outages, (row + 0.12, 0.76), linewidth=0, **_OUTAGE)
     handles = [Patch(color=OUTCOME_COLOURS["ok"], label="available"), Patch(label="outage", **_OUTAGE)]
-    _legend(panel, handles, ", ".join(f"{kind} {share(found.share)}" for kind, found in kinds.items()))
+    _legend(panel, handles, ", ".join(f"{kind} {share(availability.share)}" for kind, availability in kinds.items()))
 
 
 def _draw_quantiles(panel: Axes, model: RunModel) -> None:
@@ -285,15 +289,15 @@ def _draw_quantiles(panel: Axes, model: RunModel) -> None:
         return
     starts_ns = table["intended_ns"].to_numpy(np.int64)
     values = _latency_ms(table)
-    found = windowed_quantiles(starts_ns, values, model.duration_ns, width, list(QUANTILE_COLOURS))
-    middle = (np.arange(found.shape[1]) + 0.5) * width / 1e9
+    quantiles = windowed_quantiles(starts_ns, values, model.duration_ns, width, list(QUANTILE_COLOURS))
+    middle = (np.arange(quantiles.shape[1]) + 0.5) * width / 1e9
     overall = np.quantile(values, list(QUANTILE_COLOURS))
     panel.set_yscale("log")
     _label_decades(panel.yaxis, _plain_number)
     for row, (quantile, colour) in enumerate(QUANTILE_COLOURS.items()):
         label = f"p{quantile * 100:g} (whole run {_ascii_span(overall[row] * 1e6)})"
         marker_and_line = ("s-", "o--", "^:")[row]
-        panel.plot(middle, found[row], marker_and_line, color=colour, linewidth=1.8, markersize=2.6, label=label)
+        panel.plot(middle, quantiles[row], marker_and_line, color=colour, linewidth=1.8, markersize=2.6, label=label)
     _legend(panel, None, f"{count(len(table), 'successful operation')}, windows of {_ascii_span(width)}")
 
 
@@ -337,21 +341,24 @@ def _draw_success_share(panel: Axes, model: RunModel, kind: str) -> None:
     if table.empty:
         _empty(panel, "no operations recorded")
         return
-    found = model.availability_by_kind[kind]
-    width = found.width_ns
+    availability = model.availability_by_kind[kind]
+    width = availability.width_ns
     ended = table["end_ns"].to_numpy(np.int64)
     good = windowed_counts(ended[(table["outcome"] == "ok").to_numpy()], model.duration_ns, width)
     total = windowed_counts(ended, model.duration_ns, width)
     part = np.divide(100.0 * good, total, out=np.zeros(len(total)), where=total > 0)
     edges = np.append(np.arange(len(part)) * width, model.duration_ns) / 1e9
     panel.stairs(part, edges, fill=True, color=OUTCOME_COLOURS["ok"], alpha=0.85, zorder=2)
-    for begin, end in found.outages:
+    for begin, end in availability.outages:
         panel.axvspan(begin / 1e9, end / 1e9, linewidth=0, zorder=3, **_OUTAGE)
     handles = [
         Patch(color=OUTCOME_COLOURS["ok"], label="succeeded, of those that ended"),
-        Patch(label=f"outage: none succeeded ({len(found.outages)}, {_ascii_span(found.outage_ns)} in all)", **_OUTAGE),
+        Patch(
+            label=f"outage: none succeeded ({len(availability.outages)}, {_ascii_span(availability.outage_ns)} in all)",
+            **_OUTAGE,
+        ),
     ]
-    _legend(panel, handles, f"available in {share(found.share)} of windows of {_ascii_span(width)}")
+    _legend(panel, handles, f"available in {share(availability.share)} of windows of {_ascii_span(width)}")
 
 
 def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:

@@ -86,7 +86,7 @@ class SearchSummary:
         if self.risks:
             noun = "state" if len(self.risks) == 1 else "states"
             parts.append(f"; {len(self.risks):,} risky disk {noun}")
-        added = [f"{one.recent:,} {one.name}" for one in self.curves if one.recent]
+        added = [f"{curve.recent:,} {curve.name}" for curve in self.curves if curve.recent]
         if added:
             parts.append(f"; the last quarter of the runs added {', '.join(added)}")
         elif self.curves:

@@ -37,18 +37,18 @@ _HOLLOW = frozenset({"triangle", "diamond", "ring"})
 def spacetime_png(model: RunModel) -> bytes | None:
     """None if no violation of the run can be drawn."""
     first = leading_violation(model.checks)
-    found = wire_diagram(model, first) if first and model.is_black_box else first_diagram(model)
-    if found is None:
+    diagram = wire_diagram(model, first) if first and model.is_black_box else first_diagram(model)
+    if diagram is None:
         return None
-    lines = _caption(found)
-    height = found.height / DPI + 0.25
+    lines = _caption(diagram)
+    height = diagram.height / DPI + 0.25
     below = 0.3 + 0.19 * len(lines)
     with matplotlib.style.context(["default", STYLE]):
         figure, (panel,) = figure_with_header(model, (height,), shared=False, below=below)
         panel.set_axis_off()
-        panel.set_xlim(0, max(found.width, WIDTH_INCHES * DPI * 0.855))
-        panel.set_ylim(found.height, 0)
-        _draw(panel, found)
+        panel.set_xlim(0, max(diagram.width, WIDTH_INCHES * DPI * 0.855))
+        panel.set_ylim(diagram.height, 0)
+        _draw(panel, diagram)
         total = figure.get_figheight()
         figure.text(0.13, (below - 0.05) / total, "\n".join(lines), color=INK, va="top", linespacing=1.4, fontsize=9)
         return png_bytes(figure)

@@ -24,13 +24,13 @@ Floats = npt.NDArray[np.float64]
 def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_ns: int, at: Sequence[float]) -> Floats:
     """Quantiles of ``values`` in each window of time: shape (len(at), windows); NaN where a window has none."""
     windows = max(1, -(-duration_ns // width_ns))
-    found = np.full((len(at), windows), np.nan)
+    table = np.full((len(at), windows), np.nan)
     window_of = np.clip(times_ns // width_ns, 0, windows - 1)
     order = np.argsort(window_of, kind="stable")
     occupied, starts = np.unique(window_of[order], return_index=True)
     for window, inside in zip(occupied, np.split(values[order], starts[1:]), strict=False):
-        found[:, window] = np.quantile(inside, at)
-    return found
+        table[:, window] = np.quantile(inside, at)
+    return table
 
 
 def windowed_counts(times_ns: Ints, duration_ns: int, width_ns: int) -> Ints:

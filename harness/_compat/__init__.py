@@ -121,7 +121,7 @@ def _add_old_names(module: ModuleType) -> None:
         if name in planted_bugs:
             return _resolve("harness._compat.paxos_roles:bundled_bug")(planted_bugs[name])
         if name == "__all__" and (names or planted_bugs):  # for `from module import *`
-            return [one for one in dir(module) if not one.startswith("_")]
+            return [attribute for attribute in dir(module) if not attribute.startswith("_")]
         if here in SPLIT and not name.startswith("__") and not find_spec(f"{here}.{name}"):
             return _resolve(name, SPLIT[here])
         raise AttributeError(f"module {here!r} has no attribute {name!r}")

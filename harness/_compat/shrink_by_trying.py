@@ -69,21 +69,28 @@ class TryingShrinker:
                 tactics=BlackBoxTactics(deterministic=False, tries=self.tries),
                 scratch=Path(scratch),
             )
-            found = shrinker.shrink(None if recorded is None else self._runner.read(read_results(recorded), recorded))
+            shrunk = shrinker.shrink(None if recorded is None else self._runner.read(read_results(recorded), recorded))
             if shrinker.last.directory:
                 shutil.rmtree(self.keep, ignore_errors=True)
-                self._runner.keep(found.plan, shrinker.last, self.keep)
-        self.plan = found.plan
+                self._runner.keep(shrunk.plan, shrinker.last, self.keep)
+        self.plan = shrunk.plan
         kind = ", ".join(sorted(kinds_of_rules(shrinker.last.rules)))
-        counts = (found.faults_before, found.replays, found.shown, self.tries)
+        counts = (shrunk.faults_before, shrunk.replays, shrunk.shown, self.tries)
         return Shrunk(
-            found.plan, kind, found.rule or "", found.sentence, *counts, found.wall_s, found.minimal, found.sentences
+            shrunk.plan,
+            kind,
+            shrunk.rule or "",
+            shrunk.sentence,
+            *counts,
+            shrunk.wall_s,
+            shrunk.minimal,
+            shrunk.sentences,
         )
 
 
 def kinds_of(results: Results) -> frozenset[str]:
     """The kinds of failure that a run shows."""
-    return kinds_of_rules(one.rule for check in results.checks for one in check.violations)
+    return kinds_of_rules(violation.rule for check in results.checks for violation in check.violations)
 
 
 def earlier(plan: Plan) -> Plan:

@@ -78,7 +78,7 @@ def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
     if "strategy" in given:
         given["strategy"] = released(given["strategy"])
     faults = given.get("faults")
-    if faults is not None and all(isinstance(one, str) for one in faults):
+    if faults is not None and all(isinstance(fault, str) for fault in faults):
         given["kinds"] = fault_kinds(given.pop("faults"))
     if "settings" in given:
         settings = _as_assignments(given["settings"])
@@ -113,7 +113,7 @@ def check_positive(**counts: object) -> None:
 
 
 def fault_kinds(names: str | Sequence[str]) -> tuple[str, ...]:
-    kinds = tuple(one.strip() for one in (names.split(",") if isinstance(names, str) else names))
+    kinds = tuple(name.strip() for name in (names.split(",") if isinstance(names, str) else names))
     if kinds == ("none",):
         return ()
     for kind in kinds:

@@ -201,7 +201,9 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def agents(self) -> list[AgentView]:
         self.listen()
-        return [AgentView(one.id, one.name, one.role, one.up, self._votes(one)) for one in self._members]
+        return [
+            AgentView(member.id, member.name, member.role, member.up, self._votes(member)) for member in self._members
+        ]
 
     def _votes(self, member: AnyMember) -> bool:
         """Whether the node counts towards a quorum, if the membership can change."""
@@ -220,7 +222,9 @@ class RealTimeBackend(Generic[AnyMember]):
             gone = self._wait(lambda: not any(member.alive for member in running), self.death_s)
         if not gone:
             survivors = [member for member in running if member.alive]
-            states = {one.name: one.victim.state() if one.victim else "never started" for one in survivors}
+            states = {
+                survivor.name: survivor.victim.state() if survivor.victim else "never started" for survivor in survivors
+            }
             left = ", ".join(f"{name} ({state})" for name, state in states.items())
             raise BackendError(f"these processes were killed but did not exit within {self.death_s:g} s: {left}")
         return evidence

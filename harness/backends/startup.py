@@ -160,7 +160,7 @@ class SetUp:
         if error and error not in last:
             last += f"\n  its last error: {error}"
         who = f"process {process} of {node}" if process else node
-        service = next((one.service for one in self.backend.cluster.nodes if one.name == node), "")
+        service = next((candidate.service for candidate in self.backend.cluster.nodes if candidate.name == node), "")
         if service:
             who += f" ({service})"
         if service and how.get("code") == 0:
@@ -208,7 +208,7 @@ class SetUp:
     def disks(self) -> dict[str, Any]:
         """Node -> its write and sync counts and, if its data folder had no writes,
         the files that it writes elsewhere."""
-        found: dict[str, Any] = {}
+        by_node: dict[str, Any] = {}
         for node in self.backend.cluster.nodes:
             counts = self.backend.disk_counts(node.name)
             if counts is None:
@@ -220,10 +220,10 @@ class SetUp:
             else:
                 elsewhere = written_elsewhere(self.backend.processes(node.name), node.folder)
             elsewhere = [file for file in elsewhere if Path(file).parent.name != assertions.FOLDER]
-            found[node.name] = {"writes": counts["writes"], "syncs": counts["syncs"], "writes_elsewhere": elsewhere}
+            by_node[node.name] = {"writes": counts["writes"], "syncs": counts["syncs"], "writes_elsewhere": elsewhere}
             if expired := counts.get("holds_expired"):
-                found[node.name]["holds_expired"] = expired
-        return found
+                by_node[node.name]["holds_expired"] = expired
+        return by_node
 
     def nodes_with_truncated_logs(self) -> list[str]:
         """Return the nodes that printed more than a log can hold."""
@@ -259,7 +259,7 @@ def listening(pid: int) -> list[tuple[str, int]]:
 
 def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
     """Return the regular files outside the folder that these processes have open for writing."""
-    found = set()
+    paths = set()
     for pid in pids:
         for descriptor in map(Path, glob.glob(f"/proc/{pid}/fd/*")):  # noqa: PTH207 (it ignores a process that has exited)
             try:
@@ -269,5 +269,5 @@ def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
                 continue
             is_outside = target.is_absolute() and not str(target).startswith(("/dev/", "/proc/", str(folder)))
             if is_outside and int(flags, 8) & (os.O_WRONLY | os.O_RDWR):
-                found.add(str(target))
-    return sorted(found)
+                paths.add(str(target))
+    return sorted(paths)

@@ -42,12 +42,12 @@ def referenced_files(plan: Plan, used: SystemUsed, programs: Iterable[str]) -> s
     strings = [*programs, *used.arguments, *_command_words(plan, system)]
     for text in [used.text or "", *sources.values()]:
         strings += string_literals(text)
-    found = {*sources, *_named_files(strings, folder), *_named_files(strings, working_directory)}
-    for script in [file for file in found - sources.keys() if file.suffix == ".py"]:
-        found.update(imported_files(script.read_text("utf-8-sig", errors="replace"), script.parent))
-    found.update(folder / source for source in _mount_sources(system) if not source.startswith(("/", "~")))
+    files = {*sources, *_named_files(strings, folder), *_named_files(strings, working_directory)}
+    for script in [file for file in files - sources.keys() if file.suffix == ".py"]:
+        files.update(imported_files(script.read_text("utf-8-sig", errors="replace"), script.parent))
+    files.update(folder / source for source in _mount_sources(system) if not source.startswith(("/", "~")))
     archives = [local_image(image.name, folder) for image in images_of(system).values()]
-    return set(map(absolute, found)) - {absolute(path) for path, _ in filter(None, archives)}
+    return set(map(absolute, files)) - {absolute(path) for path, _ in filter(None, archives)}
 
 
 def _mount_sources(system: System) -> list[str]:

@@ -278,7 +278,7 @@ class Case:
         The first learner that applied a slot reports which commands it skipped. If no learner applied it (at the very
         end), a command counts as skipped if its session has already executed that command or a later one.
         """
-        found: list[Entry] = []
+        entries: list[Entry] = []
         # Client -> the highest number of its executed commands. Rarely needed.
         last_executed: dict[int, int] | None = None
         call_of = self.call_of
@@ -287,7 +287,7 @@ class Case:
             rows = applied_rows.get(slot)
             first = rows[0] if rows else None
             if first is None and last_executed is None:
-                last_executed = dict(sorted(entry.operation for entry in found if entry.skip is None))
+                last_executed = dict(sorted(entry.operation for entry in entries if entry.skip is None))
             skips = _NOTHING_SKIPPED if first is None else skipped(first[1])
             for position, command in enumerate(chosen.value):
                 operation = client, seq = command.client, command.seq
@@ -297,8 +297,8 @@ class Case:
                     if first is None and seq <= last:
                         skip = NOT_APPLIED
                     last_executed[client] = max(seq, last)
-                found.append(Entry(slot, position, command, operation, chosen, call_of.get(operation), first, skip))
-        return found
+                entries.append(Entry(slot, position, command, operation, chosen, call_of.get(operation), first, skip))
+        return entries
 
     @cached_property
     def executions(self) -> list[Entry]:

@@ -54,22 +54,22 @@ class KeyValueModel:
 
     def step(self, f: str, key: str, value: Any, expected: Any) -> Outcome:
         """Execute a command and return its result. Raises ValueError for an unknown function."""
-        found = self.state.get(key)
+        current = self.state.get(key)
         if f == "read":
-            return Outcome(found)
+            return Outcome(current)
         if f == "write":
             self.state[key] = value
             return _DONE
         if f == "cas":
-            if found == expected:
+            if current == expected:
                 self.state[key] = value
-            return Outcome(None, found == expected, found)
+            return Outcome(None, current == expected, current)
         if f == "delete":
             self.state[key] = {"tombstone": value}
             return _DONE
         if f == "append":
             # Build a new list, because the old one may be a recorded value or an earlier result.
-            items = [*found[1 - LIST_BOUND :], value] if isinstance(found, list) else [value]
+            items = [*current[1 - LIST_BOUND :], value] if isinstance(current, list) else [value]
             self.state[key] = items
             return Outcome(None, None, len(items))
         if f == "multi":
@@ -81,18 +81,18 @@ class KeyValueModel:
         state = self.state
         held = True
         for test, key, wanted in tests:
-            found = state.get(key)
+            current = state.get(key)
             if test == "epoch":
                 continue  # the command was executed, so this test held; ``oracles/epochs.py`` checks that
             if test == "at-least":
-                held = held and (found if isinstance(found, int) else 0) >= wanted
+                held = held and (current if isinstance(current, int) else 0) >= wanted
             else:
-                held = held and (found == wanted if test == "is" else found != wanted)
+                held = held and (current == wanted if test == "is" else current != wanted)
         answers = []
         for f, key, value in lists[0 if held else 1]:
             if f == "add":
-                found = state.get(key)
-                state[key] = value + (found if isinstance(found, int) else 0)
+                current = state.get(key)
+                state[key] = value + (current if isinstance(current, int) else 0)
                 answers.append(state[key])
             else:
                 outcome = self.step(f, key, value, None)

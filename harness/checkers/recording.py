@@ -207,7 +207,7 @@ class Recording:
             if row.edge != "note":
                 rows.setdefault((row.fault, row.kind), []).append(row)
         zero_ns = self._case.started_ns
-        found = []
+        faults = []
         for begin, *later in rows.values():
             evidence = joint_evidence([begin, *later])
             if begin.edge != "begin" or (later and not took_effect(begin.kind, begin.targets, evidence)):
@@ -218,8 +218,8 @@ class Recording:
             times = begin.time_ns - zero_ns, end_ns - zero_ns
             planned = self._case.plan.faults[begin.fault : begin.fault + 1] if begin.kind == "action" else ()
             action = "".join(str(fault.params.get("name", "")) for fault in planned)
-            found.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere, action))
-        return found
+            faults.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere, action))
+        return faults
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
         """Turn a partition's recorded groups into disjoint sides: unlisted nodes form a side,
@@ -242,7 +242,7 @@ class Recording:
     def leaders(self) -> list[tuple[int, str]]:
         """(time, node) whenever ``System.leader`` named another node. It is polled, so the times are a little late."""
         named = [(time_ns, listed(row.targets)) for time_ns, row in self._notes("leader") if row.targets]
-        return [next(same) for _, same in groupby(named, key=lambda one: one[1])]
+        return [next(same) for _, same in groupby(named, key=lambda entry: entry[1])]
 
     def leader_at(self, time_ns: int) -> str | None:
         return next((node for since_ns, node in reversed(self.leaders) if since_ns <= time_ns), None)

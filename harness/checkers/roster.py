@@ -25,7 +25,7 @@ class Roster(msgspec.Struct, frozen=True):
 
     @property
     def learner_names(self) -> tuple[str, ...]:
-        return tuple(self.names[one] for one in sorted(self.learners))
+        return tuple(self.names[learner] for learner in sorted(self.learners))
 
 
 def roster_of(cluster: Cluster) -> Roster:

@@ -87,7 +87,7 @@ def _as_text(digest: object) -> str:
 def _canonical(value: object) -> str:
     """Equal values give equal texts, whatever the order of their dicts and sets."""
     if isinstance(value, dict):
-        return f"{{{', '.join(sorted(f'{_canonical(key)}: {_canonical(one)}' for key, one in value.items()))}}}"
+        return f"{{{', '.join(sorted(f'{_canonical(key)}: {_canonical(item)}' for key, item in value.items()))}}}"
     if isinstance(value, set | frozenset):
         return f"{{{', '.join(sorted(map(_canonical, value)))}}}"
     if isinstance(value, list | tuple):

@@ -105,7 +105,7 @@ class ClientPrograms:
 
     def connect(self, node: Node, cluster: Cluster) -> object:
         def available() -> bool:
-            return bool(idle) or sum(one.node == node.name for one in self._new) < NEW_PER_NODE
+            return bool(idle) or sum(process.node == node.name for process in self._new) < NEW_PER_NODE
 
         with self._changed:
             idle = self._idle.setdefault(node.name, [])
@@ -116,7 +116,7 @@ class ClientPrograms:
     def ready(self, node: Node, cluster: Cluster) -> bool:
         client: Any = self.connect(node, cluster)
         try:
-            for function in [one for one in self.workload.needs if one in PROBES][:1]:
+            for function in [method for method in self.workload.needs if method in PROBES][:1]:
                 getattr(client, function)(*PROBES[function])
         finally:
             client.close()
@@ -206,7 +206,7 @@ class _Client:
     def __getattr__(self, name: str) -> Callable[..., Any]:
         if name.startswith("_"):
             raise AttributeError(name)
-        function = next((one for one in dir(self) if one.replace("-", "_") == name), name)
+        function = next((attribute for attribute in dir(self) if attribute.replace("-", "_") == name), name)
         return partial(self._processes.ask, self._process, function)
 
     def close(self) -> None:

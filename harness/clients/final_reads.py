@@ -115,7 +115,11 @@ class FinalReads:
         declines: Counter[int] = Counter()
         while waiting and not self._cancelled:
             index = waiting[0]
-            if answers and declines[index] >= MAX_DECLINES and any(index in one for one in self._answers.values()):
+            if (
+                answers
+                and declines[index] >= MAX_DECLINES
+                and any(index in answer for answer in self._answers.values())
+            ):
                 waiting.popleft()
                 continue
             try:

@@ -50,7 +50,7 @@ class Service:
         return sorted(self._max_concurrent, key=lambda kind: (kind not in READS, kind))
 
     def served_since(self, kind: str, since_ns: int) -> bool:
-        return any(one == kind and time_ns >= since_ns for (one, _), time_ns in self._served_ns.items())
+        return any(served_kind == kind and time_ns >= since_ns for (served_kind, _), time_ns in self._served_ns.items())
 
     def missing(
         self,
@@ -103,6 +103,6 @@ class Service:
 
         def nodes(times_ns: dict[Pair, int]) -> set[int]:
             early = (pair for pair, time_ns in times_ns.items() if time_ns < healthy_until_ns)
-            return {node for one, node in early if (one in READS) == (kind in READS)}
+            return {node for other_kind, node in early if (other_kind in READS) == (kind in READS)}
 
         return bool(nodes(self._first_declined_ns) - nodes(self._first_served_ns))

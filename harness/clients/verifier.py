@@ -130,7 +130,7 @@ class Verifier:
             kinds = self._missing_at(node)
             if not kinds:
                 break
-            kind = min(kinds, key=lambda one: self._attempts[one, node])
+            kind = min(kinds, key=lambda candidate: self._attempts[candidate, node])
             self._attempts[kind, node] += 1
             chosen = self._attempts[kind, node] % 4  # vary every 4th probe, in case another kind must come first
             if not self._ask(probe, kind if chosen else "") and kind in self._missing_at(node):

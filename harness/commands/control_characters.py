@@ -26,7 +26,9 @@ def _escape(found: re.Match[str]) -> str:
 def escaped_output() -> Iterator[None]:
     """Escape control characters in everything that is written to standard output and standard error."""
     streams = [
-        one for one in {sys.stdout, sys.stderr} if isinstance(one, io.TextIOWrapper) and "write" not in vars(one)
+        candidate
+        for candidate in {sys.stdout, sys.stderr}
+        if isinstance(candidate, io.TextIOWrapper) and "write" not in vars(candidate)
     ]
     for stream in streams:
         vars(stream)["write"] = _escaping(stream.write)

@@ -25,11 +25,11 @@ def command(rounds: int, directory: Path, as_json: bool) -> int:
     Copy the result into a plan as "costs", and the simulator charges these times; see docs/paxos.md.
     """
     counter = Counter("rounds")
-    found = measure(directory, rounds, lambda done: None if as_json else counter.show(done, rounds))
+    measured = measure(directory, rounds, lambda done: None if as_json else counter.show(done, rounds))
     if as_json:
-        return emit_result(0, found)
+        return emit_result(0, measured)
     click.echo(f"{'load':14} {'processor time':>14}   predicted")
-    for load in found.loads:
-        click.echo(f"{load.name:14} {load.cpu_ns / 1e6:11.0f} ms {found.explained(load):12.0%}")
-    click.echo(f'\n"costs": {msgspec.json.format(msgspec.json.encode(found.costs), indent=2).decode()}')
+    for load in measured.loads:
+        click.echo(f"{load.name:14} {load.cpu_ns / 1e6:11.0f} ms {measured.explained(load):12.0%}")
+    click.echo(f'\n"costs": {msgspec.json.format(msgspec.json.encode(measured.costs), indent=2).decode()}')
     return 0

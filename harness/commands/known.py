@@ -32,6 +32,6 @@ def command(file: Path, paths: tuple[Path, ...], name: str | None, note: str, as
         return emit_result(0, findings=entries)
     names = dict.fromkeys(entry.name for entry in entries)
     click.echo(f"{file} lists {count(len(names), 'known finding')}")
-    for one in names:
-        click.echo(f"  {shown(one, MAX_SENTENCE)}")
+    for entry_name in names:
+        click.echo(f"  {shown(entry_name, MAX_SENTENCE)}")
     return 0

@@ -85,8 +85,8 @@ class ConsistencyModel(click.ParamType[str]):
     name = "level"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        one = Choice(LEVELS)
-        asked = [one.convert(word.lstrip(":"), param, ctx) for word in re.split(r"[,\s]+", str(value)) if word]
+        level_choice = Choice(LEVELS)
+        asked = [level_choice.convert(word.lstrip(":"), param, ctx) for word in re.split(r"[,\s]+", str(value)) if word]
         if not asked:
             self.fail(f"the choices are {', '.join(LEVELS)}", param, ctx)
         return max(asked, key=LEVELS.index)
@@ -101,7 +101,9 @@ class MaelstromCommand(click.Command):
             try:
                 return super().parse_args(ctx, maelstrom_words(args, options, note))
             except click.NoSuchOption as error:
-                word = next((one for one in args if one.startswith(error.option_name)), error.option_name)
+                word = next(
+                    (argument for argument in args if argument.startswith(error.option_name)), error.option_name
+                )
                 more = f"; if it is for your program, put it after two dashes: -- {word}"
                 raise click.UsageError(error.format_message().rstrip(".") + more, ctx) from None
 
@@ -302,11 +304,11 @@ class _Progress:
         from harness.checkers.blackbox.consistency import check
         from harness.checkers.case import Case
 
-        found = check(Case(RecordedRun(directory), self._plan))
-        assert found is not None, "every Maelstrom workload has a model"
+        result = check(Case(RecordedRun(directory), self._plan))
+        assert result is not None, "every Maelstrom workload has a model"
         after_s = time.time() - psutil.Process().create_time()
-        mark = {"PASS": "✔", "FAIL": "✘"}.get(found.verdict, "?")
-        click.echo(f"{mark} so far, after {after_s:.1f} s: {found.summary}", err=True)
+        mark = {"PASS": "✔", "FAIL": "✘"}.get(result.verdict, "?")
+        click.echo(f"{mark} so far, after {after_s:.1f} s: {result.summary}", err=True)
 
     def _show_logs(self) -> None:
         if self._directory is None:

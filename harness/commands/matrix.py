@@ -280,10 +280,10 @@ def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
         wanted = [[part.strip() for part in combination.split("+")] for combination in ids.split(",")]
     if mutants is not None:
         with loading(str(mutants)):
-            found = list(load_file(mutants))
+            names = list(load_file(mutants))
         if wanted is None:
-            wanted = [[id_] for id_ in found]
-        wanted = [[_in_file(part, mutants, found) for part in parts] for parts in wanted]
+            wanted = [[id_] for id_ in names]
+        wanted = [[_in_file(part, mutants, names) for part in parts] for parts in wanted]
     return None if wanted is None else ["+".join(parts) for parts in wanted]
 
 
@@ -309,21 +309,21 @@ def _confirm(result: MatrixResult, options: Options) -> int:
 
     state = options.state.with_name("confirmed.jsonl")
     progress = None if options.as_json else show
-    found = confirmation.confirm_all(result.trials, tries=options.tries, state=state, progress=progress)
-    interrupted = len(found) < len(confirmation.first_kills(result.trials))
-    if not all(one.lockstep for one in found):
+    confirmations = confirmation.confirm_all(result.trials, tries=options.tries, state=state, progress=progress)
+    interrupted = len(confirmations) < len(confirmation.first_kills(result.trials))
+    if not all(bug.lockstep for bug in confirmations):
         code = 1
     elif interrupted:
         code = EXIT_INTERRUPTED
     else:
-        code = 0 if found else 3
+        code = 0 if confirmations else 3
     if options.as_json:
-        emit_result(code, confirmations=found)
+        emit_result(code, confirmations=confirmations)
     else:
-        click.echo(confirmation.table(found))
+        click.echo(confirmation.table(confirmations))
     if options.write and not interrupted:
         CONFIRMED.parent.mkdir(exist_ok=True)
-        CONFIRMED.write_text(confirmation.document(found))
+        CONFIRMED.write_text(confirmation.document(confirmations))
     return code
 
 

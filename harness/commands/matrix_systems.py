@@ -62,7 +62,7 @@ def _chosen(ids: str | None) -> Sequence[Row]:
     if ids is None:
         return tuple(rows.values())
     name = Name("row", lambda: list(rows))
-    return [rows[name.convert(one.strip(), None, None)] for one in ids.split(",")]
+    return [rows[name.convert(word.strip(), None, None)] for word in ids.split(",")]
 
 
 def _print(outcome: Outcome) -> None:

@@ -209,7 +209,7 @@ def only_with(option: str, given: bool, *names: str) -> None:
 
 def api_options(options: dict[str, Any]) -> dict[str, Any]:
     """Convert the command's options to keyword arguments of the Python API, omitting those that were not given."""
-    types = {one.name: one.type for one in click.get_current_context().command.params}
+    types = {param.name: param.type for param in click.get_current_context().command.params}
     arguments = {}
     for name, value in options.items():
         if value is None or (value == () and name != "faults"):

@@ -184,11 +184,11 @@ def _browser() -> str:
 
 
 def _etcd() -> str:
-    found = shutil.which("etcd")
-    if found is None:
+    path = shutil.which("etcd")
+    if path is None:
         raise Missing("etcd is not installed; benchmarks will not compare with it (apt-get install etcd-server)")
-    version = subprocess.run([found, "--version"], capture_output=True, text=True, timeout=10, check=True)
-    return f"{found}, {version.stdout.splitlines()[0]}"
+    version = subprocess.run([path, "--version"], capture_output=True, text=True, timeout=10, check=True)
+    return f"{path}, {version.stdout.splitlines()[0]}"
 
 
 def _box_feature(feature: str, present: str, absent: str) -> Callable[[], str]:
@@ -196,9 +196,9 @@ def _box_feature(feature: str, present: str, absent: str) -> Callable[[], str]:
     If it is missing, its field in ``abilities()`` says why."""
 
     def probe() -> str:
-        found = abilities()
-        if found.boxes or getattr(found, feature):
-            raise Missing(f"{absent}: {getattr(found, feature) or 'no boxes'}")
+        available = abilities()
+        if available.boxes or getattr(available, feature):
+            raise Missing(f"{absent}: {getattr(available, feature) or 'no boxes'}")
         return present
 
     return probe

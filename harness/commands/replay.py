@@ -84,9 +84,9 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
 
 
 def _print(result: ReplayResult) -> None:
-    for number, one in enumerate(result.tries, 1):
-        what = ": ".join(filter(None, (one.rule or "no rule broken", one.sentence)))
-        click.echo(f"try {number}: {shown(what, MAX_SENTENCE)}" + (f"  [{one.digest}]" if one.digest else ""))
+    for number, attempt in enumerate(result.tries, 1):
+        what = ": ".join(filter(None, (attempt.rule or "no rule broken", attempt.sentence)))
+        click.echo(f"try {number}: {shown(what, MAX_SENTENCE)}" + (f"  [{attempt.digest}]" if attempt.digest else ""))
     if not result.deterministic:
         click.echo(f"the digests differ: {result.mismatch}")
     if result.recorded_rule is None:

@@ -62,9 +62,9 @@ def command(paths: tuple[Path, ...], bisect: bool, as_json: bool, **options: Any
         )
     print_warnings(terminal.warnings)
     print_headline(result.verdict, shown(result.sentence, MAX_SENTENCE))
-    for one in result.plans:
+    for retested in result.plans:
         if len(result.plans) > 1:
-            click.echo(f"  {one.verdict}  {shown(f'{one.plan}: {one.sentence}', MAX_SENTENCE)}")
-        if one.run:
-            click.echo(f"        report  {Path(one.run, 'report.html')}")
+            click.echo(f"  {retested.verdict}  {shown(f'{retested.plan}: {retested.sentence}', MAX_SENTENCE)}")
+        if retested.run:
+            click.echo(f"        report  {Path(retested.run, 'report.html')}")
     return exit_code

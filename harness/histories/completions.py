@@ -22,7 +22,7 @@ def with_invocations(blocks: Iterable[Block], task: ReadTask) -> Iterator[Block]
         if first.type == "invoke" or first.f != "txn":
             yield block
             break
-        events = [event for one in itertools.chain([block], blocks) for event in one.numbered_events()]
+        events = [event for each_block in itertools.chain([block], blocks) for event in each_block.numbered_events()]
         yield Block(_insert_invocations(events, task) if _only_completions(events) else events)
     yield from blocks
 

@@ -59,20 +59,20 @@ class Layout:
         keywords: set[str] = set()  # the fields whose value is a keyword, and so becomes a string
         at = 0
         quote = ""
-        for found in _FIELD.finditer(line):
+        for match in _FIELD.finditer(line):
             is_first = not fields
-            gap = found.start() - at
-            between = line[at : found.start("value")]
+            gap = match.start() - at
+            between = line[at : match.start("value")]
             if gap > 2 or (gap == 0 and not is_first) or between in dict(replacements):
                 return None
-            field = names.get(found["name"], f"other_{len(fields)}")
+            field = names.get(match["name"], f"other_{len(fields)}")
             separator = "[" if is_first else f"{quote},"  # also closes the previous value
-            quote = '"' if found["colon"] else ""
+            quote = '"' if match["colon"] else ""
             if quote:
                 keywords.add(field)
             replacements.append((between, separator + quote))
             fields.append(field)
-            at = found.end()
+            at = match.end()
         is_complete = line[at:] == "}" and {"type", "f", "process", "value"} <= set(fields)
         has_duplicates = len(set(fields)) < len(fields)
         if not is_complete or has_duplicates:

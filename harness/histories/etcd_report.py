@@ -88,7 +88,7 @@ def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
 
 def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
     """Map each (key, revision) that appears in a reply to the value that the key was given at that revision."""
-    found: dict[tuple[str, int], Any] = {}
+    values: dict[tuple[str, int], Any] = {}
     for row in rows:
         output = row.get("Output") or {}
         answer = output.get("Txn") or {}
@@ -96,10 +96,10 @@ def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], 
         if revision := output.get("Revision"):
             for f, key, value in map(_operation, _list_at(row["Input"], "Txn", branch)):
                 if f == "write":
-                    found[key, revision] = value
+                    values[key, revision] = value
         for pair in _reply_pairs(output):
-            found[pair["Key"], pair["ModRevision"]] = _value_or_hash(pair["Value"])
-    return found
+            values[pair["Key"], pair["ModRevision"]] = _value_or_hash(pair["Value"])
+    return values
 
 
 def _reply_pairs(output: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
@@ -164,15 +164,15 @@ class _Translator:
 
 def _per_key(steps: list[Any], results: list[Any], *, may_happen: bool = False) -> list[Request]:
     """A transaction's effect on each key. If several steps change a key, only the last one is kept."""
-    found: dict[str, Request] = {}
+    requests: dict[str, Request] = {}
     for position, step in enumerate(steps):
         f, key, value = _operation(step)
         if f in ("write", "delete"):
-            found[key] = Request(f, key, argument=value, result=value, may_happen=may_happen)
-        elif f == "read" and key not in found and position < len(results):
+            requests[key] = Request(f, key, argument=value, result=value, may_happen=may_happen)
+        elif f == "read" and key not in requests and position < len(results):
             result = _first_value(_result_pairs([results[position]]))
-            found[key] = Request(f, key, result=result, may_happen=may_happen)
-    return list(found.values())
+            requests[key] = Request(f, key, result=result, may_happen=may_happen)
+    return list(requests.values())
 
 
 def _first_value(pairs: Iterator[Mapping[str, Any]]) -> Any:

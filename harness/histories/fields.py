@@ -152,10 +152,10 @@ def normalize_name(name: Any) -> str:
 def without_unit(name: Any) -> tuple[str, int | None]:
     """``start_ms`` -> ``start`` and 1,000,000"""
     text = str(name).strip()
-    found = _UNIT.search(text) or _CAMEL_UNIT.search(text)
-    if found is None:
+    match = _UNIT.search(text) or _CAMEL_UNIT.search(text)
+    if match is None:
         return normalize_name(text), None
-    return normalize_name(text[: found.start()]), UNITS[found[1].lower()]
+    return normalize_name(text[: match.start()]), UNITS[match[1].lower()]
 
 
 @lru_cache(maxsize=4096)
@@ -310,15 +310,15 @@ def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
     """Parse ``a=b,c=d`` into a dict. In ``--fields``, the fields of a repeated role are joined by ``+``.
     Raises ValueError."""
-    found: dict[str, str] = {}
+    pairs: dict[str, str] = {}
     for pair in filter(None, map(str.strip, ",".join(texts).split(","))):
         left, _, right = map(str.strip, pair.partition("="))
         if not left or not right:
             raise ValueError(f"{option} {pair}: expected NAME=OTHER, such as {option} start=call_ms,op=kind")
-        if left not in found:
-            found[left] = right
+        if left not in pairs:
+            pairs[left] = right
         elif option == "--fields":
-            found[left] += f"+{right}"
-        elif found[left] != right:
-            raise ValueError(f"{option}: {left} is given twice, as {found[left]} and as {right}")
-    return found
+            pairs[left] += f"+{right}"
+        elif pairs[left] != right:
+            raise ValueError(f"{option}: {left} is given twice, as {pairs[left]} and as {right}")
+    return pairs

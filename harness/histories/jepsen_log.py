@@ -62,10 +62,10 @@ def is_json(line: str) -> bool:
 
 def _message(line: str) -> str:
     try:
-        found = msgspec.json.decode(line)
+        decoded = msgspec.json.decode(line)
     except msgspec.DecodeError:
         return line
-    message: Any = found.get("message") if isinstance(found, dict) else None
+    message: Any = decoded.get("message") if isinstance(decoded, dict) else None
     return message if isinstance(message, str) else ""
 
 
@@ -83,12 +83,12 @@ def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
         text = raw.decode(errors="replace")
         if is_json(text):
             text = _message(text)
-        found = LINE.search(_original_line(text))
-        if found is None:
+        match = LINE.search(_original_line(text))
+        if match is None:
             if _LOOKS_LIKE_OPERATION.search(text):
                 task.skip_if_last_line(raw, number, "expected process, type, function and value, separated by tabs")
             continue
-        first_process, first_type, first_f, rest = found.groups(default="")
+        first_process, first_type, first_f, rest = match.groups(default="")
         if len(rest) > MAX_VALUE_BYTES:
             raise task.error(number, VALUE_TOO_LARGE)
         words = [first_process, f":{first_type}", f":{first_f}", *TOKEN.findall(rest)]

@@ -49,7 +49,9 @@ def detect_format(part: Part) -> Format:
     for name, reader in READERS.items():
         if reader.tells(head):
             return name  # type: ignore[return-value]
-    number, line = next(one for one in enumerate(head.split("\n"), 1 + part.blank_lines) if one[1].strip())
+    number, line = next(
+        numbered for numbered in enumerate(head.split("\n"), 1 + part.blank_lines) if numbered[1].strip()
+    )
     if _PAGE.match(head):
         what = (
             "this is a visualization, not a history; pass the file that it was made from (client-*/operations.json "
@@ -252,7 +254,9 @@ def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bo
         elif held or None in [event.process for event in block.events]:
             events = held + block.numbered_events()
             held = []
-            lone = next((one for one in events if one.process is None and one.type != "info"), None)
+            lone = next(
+                (candidate for candidate in events if candidate.process is None and candidate.type != "info"), None
+            )
             if strict and lone:
                 what = f"the {lone.type} event of {lone.f} names no client, but other events do"
                 raise task.error(lone.line, f"{what}; name the client in every event")

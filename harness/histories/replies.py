@@ -42,7 +42,7 @@ class ReplyParser:
         self.fields = fields
         self.task = task
         self.written = written
-        self.numbers_are_statuses = _are_statuses([one for one in write_results if type(one) is int], written)
+        self.numbers_are_statuses = _are_statuses([result for result in write_results if type(result) is int], written)
 
     def parse(self, row: Record, f: str, argument: Any, line: int, stated: Outcome = "ok", name: str = "") -> Reply:
         """Interpret one record. Raises FormatError if its outcome is ambiguous.

@@ -305,10 +305,10 @@ def choose_files(names: list[str], path: Path, what: str) -> list[str]:
         _expect_one(sorted(tests), path, what)
         return clients
     for wanted in HISTORY_FILE_NAMES:
-        found = [name for name in names if _base_name(name) == wanted]
-        if found:
-            least = min(name.count("/") for name in found)
-            return _expect_one([name for name in found if name.count("/") == least], path, what)
+        matching = [name for name in names if _base_name(name) == wanted]
+        if matching:
+            least = min(name.count("/") for name in matching)
+            return _expect_one([name for name in matching if name.count("/") == least], path, what)
     texts = [name for name in names if PurePosixPath(_base_name(name)).suffix in _SUFFIXES]
     texts = [name for name in texts if _base_name(name).split(".")[0] not in _NOT_HISTORIES]
     if texts:

@@ -75,10 +75,10 @@ def _amount(value: Any) -> Fraction | None:
         return Fraction(value) if math.isfinite(value) else None
     if type(value) is int or isinstance(value, Fraction):
         return Fraction(value)
-    found = _NUMBER.match(_text(value))
-    if found is None:
+    match = _NUMBER.match(_text(value))
+    if match is None:
         return None
-    digits, unit = found.group(1, 2)
+    digits, unit = match.group(1, 2)
     return None if unit else Fraction(digits.replace(",", "."))
 
 
@@ -129,12 +129,12 @@ def is_time(value: Any) -> bool:
 
 
 def _date(text: str) -> int:
-    found = _DATE.match(text)
-    if found is None:
+    match = _DATE.match(text)
+    if match is None:
         if _AMBIGUOUS_DATE.match(text):
             raise ValueError(f"{text!r} could be two dates; write times as 2024-02-01T10:00:00.123 or as numbers")
         raise ValueError(f"{text!r} is not a time; expected a number or 2024-02-01T10:00:00.123Z")
-    year, month, day, hour, minute, second, fraction, zone = found.groups()
+    year, month, day, hour, minute, second, fraction, zone = match.groups()
     try:
         date = datetime.date(int(year or 1970), int(month or 1), int(day or 1))
     except ValueError as error:

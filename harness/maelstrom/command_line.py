@@ -96,8 +96,8 @@ def program_at(name: str) -> str:
 def command_at(name: str) -> tuple[str, ...]:
     """The command that starts the program, ending in its absolute path. As in Maelstrom, a script without ``#!`` runs
     in a shell. Raises ProgramError."""
-    found = shutil.which(name) or name
-    path = Path(found).absolute()
+    executable = shutil.which(name) or name
+    path = Path(executable).absolute()
     if path.is_dir():
         raise ProgramError(f"--bin {name} is a folder; name the program in it")
     if not path.exists():

@@ -134,24 +134,26 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @invariant()
     def nothing_is_violated(self) -> None:
-        found = self.simulation.violations()
-        assert not found, f"{found[0].rule}: {found[0].sentence}"
+        violations = self.simulation.violations()
+        assert not violations, f"{violations[0].rule}: {violations[0].sentence}"
 
     def teardown(self) -> None:
         """Heal and check the run as at the end of a plan, unless it has already failed."""
         if self.simulation.violations() or not self.simulation.processes[0].incarnation:
             return
         self.heal_links()
-        found = self.simulation.finish().violations
-        assert not found, f"{found[0].rule}: {found[0].sentence}"
+        violations = self.simulation.finish().violations
+        assert not violations, f"{violations[0].rule}: {violations[0].sentence}"
 
     def _disturb(self, kind: str, sender: int, receiver: int) -> None:
-        one = self._agent(sender).id
+        sender_id = self._agent(sender).id
         other = self._agent(receiver).id
-        if one == other:
+        if sender_id == other:
             return
         params = {name: spec.default for name, spec in KINDS[kind].params.items()}
-        self.simulation.nemesis.add_links([LinkRule(self.faults, kind, one, other, params, f"machine {self.faults}")])
+        self.simulation.nemesis.add_links(
+            [LinkRule(self.faults, kind, sender_id, other, params, f"machine {self.faults}")]
+        )
         self.cut.add(self.faults)
         self.faults += 1
 

@@ -75,8 +75,8 @@ def real_time_tasks(given: Given) -> TaskMaker:
 def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[str, ...] | None) -> Plan:
     base = frame.base
     first = int(time.time()) % 1_000_000 if seed is None else seed
-    for one in range(first, first + (SEEDS_TRIED if seed is None else 1)):
-        plan = generate(strategy, one, frame)
+    for candidate in range(first, first + (SEEDS_TRIED if seed is None else 1)):
+        plan = generate(strategy, candidate, frame)
         if base.workload.keys * base.workload.value_bytes > LARGE_STATE_BYTES:
             page_bytes = max(plan.limits.page_bytes, base.limits.page_bytes)
             plan = replace(plan, limits=replace(plan.limits, page_bytes=page_bytes))

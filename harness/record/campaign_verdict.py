@@ -32,7 +32,7 @@ def campaign_sentence(campaign: Any) -> str:
 
 
 def _new_findings(campaign: Any) -> int:
-    return sum(one.status == "new" for one in campaign.findings)
+    return sum(finding.status == "new" for finding in campaign.findings)
 
 
 def _counted_findings(campaign: Any) -> str:

@@ -20,7 +20,7 @@ class FileOperation(NamedTuple):
 
 
 def write_file_operations(directory: Path, operations: Iterable[FileOperation]) -> None:
-    printable = [one for one in operations if all(map(str.isprintable, one.paths))]
+    printable = [operation for operation in operations if all(map(str.isprintable, operation.paths))]
     (directory / FILE).write_bytes(msgspec.msgpack.encode(printable))
 
 

@@ -92,8 +92,8 @@ class Logs:
 
     def __init__(self, directory: Path, offset_ns: int = 0) -> None:
         named = ((path, _FILE_NAME.fullmatch(path.name)) for path in (directory / "logs").glob("*.log"))
-        found = sorted((name["source"], int(name["incarnation"]), path) for path, name in named if name)
-        self.files = [LogFile(path, source, incarnation, offset_ns) for source, incarnation, path in found]
+        files = sorted((name["source"], int(name["incarnation"]), path) for path, name in named if name)
+        self.files = [LogFile(path, source, incarnation, offset_ns) for source, incarnation, path in files]
 
     @cached_property
     def lines(self) -> list[LogLine]:

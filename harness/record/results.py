@@ -107,7 +107,7 @@ def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
     """The violation that a summary starts with: the first violation of a check,
     preferably one that names an anomaly."""
     firsts = (check.violations[0] for check in checks if check.violations)
-    return min(firsts, key=lambda one: not one.anomaly, default=None)
+    return min(firsts, key=lambda violation: not violation.anomaly, default=None)
 
 
 class FaultResult(msgspec.Struct, frozen=True):
@@ -167,7 +167,7 @@ class Results(msgspec.Struct, frozen=True):
 
     @property
     def violations(self) -> list[Violation]:
-        return [one for check in self.checks for one in check.violations]
+        return [violation for check in self.checks for violation in check.violations]
 
 
 RERUNS = "reruns.json"

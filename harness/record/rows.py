@@ -312,11 +312,11 @@ class RecordedRun:
 
     def agent_events(self, folder: Literal["decided", "trace"]) -> dict[tuple[str, int], list[AgentEvent]]:
         """Events by (agent name, incarnation), each in the order they were recorded."""
-        found: dict[tuple[str, int], list[AgentEvent]] = {}
+        events: dict[tuple[str, int], list[AgentEvent]] = {}
         for path in self._files(folder):
             agent, _, incarnation = path.stem.rpartition(".")
-            found[agent, int(incarnation)] = self._read(path, AgentEvent)
-        return found
+            events[agent, int(incarnation)] = self._read(path, AgentEvent)
+        return events
 
 
 Timed = TypeVar("Timed", Operation, FaultEvent, AgentEvent)

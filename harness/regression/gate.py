@@ -64,7 +64,7 @@ class Measurement(msgspec.Struct, frozen=True):
 
     @property
     def figures(self) -> list[Figures]:
-        return [pooled([one.figures for one in runs]) for runs in self.runs]
+        return [pooled([run.figures for run in runs]) for runs in self.runs]
 
 
 # -- plans ------------------------------------------------------------------------------------------------------------
@@ -109,7 +109,7 @@ def salted(plan: Plan, salt: int) -> Plan:
 
 def write_baseline(path: Path, plans_hash: str, salts: int, figures: Sequence[Figures]) -> None:
     head = msgspec.json.encode({"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts})
-    rows = b",\n".join(msgspec.json.encode(one) for one in figures)
+    rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(head[:-1] + b',"figures":[\n' + rows + b"\n]}\n")
 
@@ -117,14 +117,16 @@ def write_baseline(path: Path, plans_hash: str, salts: int, figures: Sequence[Fi
 def read_baseline(path: Path) -> Baseline:
     """Raises UserError if the file is missing or invalid."""
     try:
-        found = msgspec.json.decode(path.read_bytes(), type=Baseline)
+        baseline = msgspec.json.decode(path.read_bytes(), type=Baseline)
     except OSError as error:
         raise UserError(f"{path} cannot be read ({error.strerror}); create it with --write-baseline") from error
     except msgspec.DecodeError as error:
         raise UserError(f"{path} is not a baseline ({error}); write it again with --write-baseline") from error
-    if found.schema_version != SCHEMA_VERSION:
-        raise UserError(f"{path} is a baseline of version {found.schema_version}; write it again with --write-baseline")
-    return found
+    if baseline.schema_version != SCHEMA_VERSION:
+        raise UserError(
+            f"{path} is a baseline of version {baseline.schema_version}; write it again with --write-baseline"
+        )
+    return baseline
 
 
 # -- runs -------------------------------------------------------------------------------------------------------------
@@ -169,18 +171,18 @@ def measure_all(
 
 def broken_runs(plans: Sequence[Plan], measured: Measurement, store: Path | None) -> tuple[Broken, ...]:
     """The runs that broke a rule. The first of each rule is kept in ``store``, up to ``MAX_KEPT_RUNS``."""
-    found: list[Broken] = []
+    broken: list[Broken] = []
     kept: set[str] = set()
     for number, (plan, runs) in enumerate(zip(plans, measured.runs, strict=False), 1):
-        for salt, one in enumerate(runs):
-            if not one.rule:
+        for salt, run in enumerate(runs):
+            if not run.rule:
                 continue
             directory = ""
-            if store is not None and one.rule not in kept and len(kept) < MAX_KEPT_RUNS:
-                kept.add(one.rule)
-                directory = str(_keep(salted(plan, salt), one, store))
-            found.append(Broken(f"plan {number}, salt {salt}", one.rule, one.sentence, directory))
-    return tuple(found)
+            if store is not None and run.rule not in kept and len(kept) < MAX_KEPT_RUNS:
+                kept.add(run.rule)
+                directory = str(_keep(salted(plan, salt), run, store))
+            broken.append(Broken(f"plan {number}, salt {salt}", run.rule, run.sentence, directory))
+    return tuple(broken)
 
 
 def _keep(plan: Plan, one: Measured, store: Path) -> Path:

@@ -108,7 +108,7 @@ def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, in
 
 def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until_ns: int) -> tuple[list[int], int]:
     """Returns the recovery times, and the number of faults without a recovery. ``successes`` must be sorted."""
-    found = []
+    recoveries = []
     never = 0
     for begin_ns, end_ns in spans:
         first = bisect_right(successes, begin_ns)
@@ -117,5 +117,5 @@ def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until
             never += 1
             continue
         times = [successes[first - 1] if first else 0, *successes[first : after + 1]]
-        found.append(max(later - earlier for earlier, later in pairwise(times)))
-    return found, never
+        recoveries.append(max(later - earlier for earlier, later in pairwise(times)))
+    return recoveries, never

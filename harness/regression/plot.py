@@ -37,9 +37,9 @@ ROW_INCHES = 0.62
 
 
 def compare_png(result: GateResult) -> bytes:
-    drawn = [one for one in result.comparisons if one.findings]
+    drawn = [comparison for comparison in result.comparisons if comparison.findings]
     lines = textwrap.wrap(ascii_shown(result.sentence, 330), 118)
-    heights = [max(1, len(one.findings)) * ROW_INCHES for one in drawn] or [ROW_INCHES]
+    heights = [max(1, len(comparison.findings)) * ROW_INCHES for comparison in drawn] or [ROW_INCHES]
     header = 0.95 + 0.2 * len(lines)
     gap = 0.95
     below = 0.62

@@ -36,7 +36,7 @@ class Antietcd(System):
     Otherwise a power cut can undo the rename."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        members = ",".join(f"{one.name}=http://{one.address}:{PORT}" for one in cluster.nodes)
+        members = ",".join(f"{peer.name}=http://{peer.address}:{PORT}" for peer in cluster.nodes)
         start = ["antietcd", "--ip", node.address, "--port", str(PORT), "--node_id", node.name]
         start += ["--cluster_key", "torture", "--cluster", members]
         start += ["--stale_read", "1" if self.setting("reads") == "replica" else "0"]

@@ -62,10 +62,10 @@ def named(text: str, settings: Sequence[str] = ()) -> SystemUsed:
 def parse_settings(settings: Sequence[str]) -> dict[str, str]:
     """The values of ``--set NAME=VALUE …``. Raises SystemMistake."""
     chosen = {}
-    for one in settings:
-        name, equals, value = one.partition("=")
+    for setting in settings:
+        name, equals, value = setting.partition("=")
         if not equals:
-            raise SystemMistake(f"--set {one!r}: write NAME=VALUE, for instance --set {one or 'reads'}=replica")
+            raise SystemMistake(f"--set {setting!r}: write NAME=VALUE, for instance --set {setting or 'reads'}=replica")
         chosen[name.strip()] = value.strip()
     return chosen
 
@@ -165,7 +165,7 @@ def _must_be_setting(system: str, settings: dict[str, tuple[str, ...]], name: st
     if not allows(settings[name], value):
         if isinstance(settings[name], Between):
             raise SystemMistake(f"--set {name}={value}: {system} takes a whole number, such as {settings[name][0]}")
-        values = " or ".join(f"{name}={one}" for one in settings[name])
+        values = " or ".join(f"{name}={choice}" for choice in settings[name])
         raise SystemMistake(f"--set {name}={value}{did_you_mean(value, settings[name])}: {system} takes {values}")
 
 
@@ -250,8 +250,8 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
     if class_name and class_name not in own:
         known = ", ".join(own) or "none"
         raise SystemMistake(f"{file} has no system {class_name!r}{did_you_mean(class_name, own)}; it has {known}")
-    bases = {base for one in own.values() for base in one.__mro__[1:]}
-    names = [class_name] if class_name else [name for name, one in own.items() if one not in bases]
+    bases = {base for candidate in own.values() for base in candidate.__mro__[1:]}
+    names = [class_name] if class_name else [name for name, candidate in own.items() if candidate not in bases]
     if not names:
         advice = "write a class that derives from harness.System, or start with `torture init example.py`"
         raise SystemMistake(f"{file} defines no system; {advice}")
@@ -265,7 +265,7 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
 def _must_be_complete(class_: type[System], file: Path) -> None:
     """Check that the required methods exist, and that no name is a misspelt hook, which would be silently ignored."""
     known = (*REQUIRED_MEMBERS, *OPTIONAL_MEMBERS)
-    own = {name: value for one in class_.__mro__ if one not in System.__mro__ for name, value in vars(one).items()}
+    own = {name: value for base in class_.__mro__ if base not in System.__mro__ for name, value in vars(base).items()}
     for name, value in own.items():
         if name in vars(System) or name.startswith("_"):
             continue

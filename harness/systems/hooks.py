@@ -86,7 +86,7 @@ def services_of(system: System) -> list[Service]:
     """The system's services. An older system file may use the name ``services`` for something else."""
     listed: Any = system.services
     if isinstance(listed, list | tuple):
-        return [one for one in listed if isinstance(one, Service)]
+        return [item for item in listed if isinstance(item, Service)]
     return []
 
 

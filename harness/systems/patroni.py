@@ -55,7 +55,7 @@ class Patroni(System):
                     "synchronous_mode_strict": strict,
                 }
             },
-            "etcd3": {"hosts": [f"{one.address}:{etcd_gateway.CLIENTS}" for one in cluster.nodes]},
+            "etcd3": {"hosts": [f"{peer.address}:{etcd_gateway.CLIENTS}" for peer in cluster.nodes]},
         }
         return {"patroni.yml": json.dumps(config)}
 

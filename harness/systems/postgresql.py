@@ -94,8 +94,8 @@ class Client:
         self._reads.close()
 
     def read(self, key: str) -> str | None:
-        found = self._reads.execute("SELECT value FROM registers WHERE key = %s", [key]).fetchone()
-        return None if found is None else found[0]
+        row = self._reads.execute("SELECT value FROM registers WHERE key = %s", [key]).fetchone()
+        return None if row is None else row[0]
 
     def write(self, key: str, value: str) -> None:
         change = "INSERT INTO registers VALUES (%s, %s) ON CONFLICT (key) DO UPDATE SET value = excluded.value"

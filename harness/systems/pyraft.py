@@ -18,7 +18,7 @@ class Pyraft(System):
     packages = ("pyraft",)
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        others = ",".join(f"{one.name}/{one.address}:{PORT}" for one in cluster.nodes if one != node)
+        others = ",".join(f"{peer.name}/{peer.address}:{PORT}" for peer in cluster.nodes if peer != node)
         return [sys.executable, "-m", "pyraft.run_raft", "-i", node.name, "-a", f"{node.address}:{PORT}", "-e", others]
 
     def connect(self, node: Node, cluster: Cluster) -> Client:

@@ -23,7 +23,7 @@ def serve(own: str, journal: str, *others: str) -> None:
         def __init__(self) -> None:
             self.held: dict[str, Any] = {}
             flags = [word for word in others if word.startswith("--")]
-            partners = [f"{one}:{PEERS}" for one in others if one != own and one not in flags]
+            partners = [f"{peer}:{PEERS}" for peer in others if peer != own and peer not in flags]
             conf = SyncObjConf(journalFile=None if "--memory" in flags else journal, appendEntriesUseBatch=False)
             super().__init__(f"{own}:{PEERS}", partners, conf)
 

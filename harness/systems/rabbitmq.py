@@ -45,8 +45,8 @@ class RabbitMQ(System):
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         program = find_program("rabbitmq-server")
         if program == "/usr/sbin/rabbitmq-server":  # the distribution's wrapper, which changes the user
-            found = sorted(Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*/sbin/rabbitmq-server"))
-            program = str(found[-1]) if found else program
+            servers = sorted(Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*/sbin/rabbitmq-server"))
+            program = str(servers[-1]) if servers else program
         run = SYNC_CONFIG + RUN if self.setting("flags") == "synced" else RUN
         return ["sh", "-c", run, program]
 
@@ -67,7 +67,10 @@ class RabbitMQ(System):
             f"listeners.tcp.1 = {node.address}:{PORT}",
             "loopback_users = none",
             "cluster_formation.peer_discovery_backend = classic_config",
-            *(f"cluster_formation.classic_config.nodes.{one.number + 1} = rabbit@{one.name}" for one in cluster.nodes),
+            *(
+                f"cluster_formation.classic_config.nodes.{peer.number + 1} = rabbit@{peer.name}"
+                for peer in cluster.nodes
+            ),
             "cluster_formation.discovery_retry_limit = 60",
             "cluster_formation.discovery_retry_interval = 500",
         ]

@@ -25,7 +25,7 @@ class RaftKv(System):
     }
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        nodes = ",".join(one.address for one in cluster.nodes)
+        nodes = ",".join(peer.address for peer in cluster.nodes)
         return [sys.executable, "-S", str(SERVER), f"--me={node.address}", f"--nodes={nodes}", f"--data={node.folder}"]
 
     def connect(self, node: Node, cluster: Cluster) -> Client:

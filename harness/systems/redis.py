@@ -71,7 +71,7 @@ class Redis(System):
             f"sentinel down-after-milliseconds {MASTER} 1000",
             f"sentinel failover-timeout {MASTER} 3000",
             # Otherwise a Sentinel takes ten seconds to discover the replicas, and cannot fail over until then.
-            *(f"sentinel known-replica {MASTER} {one.address} {PORT}" for one in cluster.nodes[1:]),
+            *(f"sentinel known-replica {MASTER} {peer.address} {PORT}" for peer in cluster.nodes[1:]),
         ]
         return {"redis.conf": "\n".join(server) + "\n", "sentinel.conf": "\n".join(sentinel) + "\n"}
 

@@ -7,16 +7,16 @@ from pathlib import Path
 
 def imported_files(text: str, folder: Path) -> dict[Path, str]:
     """The files below ``folder`` that the source ``text`` imports, directly or not, with their texts."""
-    found: dict[Path, str] = {}
+    files: dict[Path, str] = {}
     waiting = [(text, folder)]
     while waiting:
         source, package = waiting.pop()
         for module in _imported_modules(source, package, folder):
             for file in (Path(f"{module}.py"), module / "__init__.py"):
-                if file not in found and file.is_file():
-                    found[file] = file.read_text("utf-8-sig", errors="replace")
-                    waiting.append((found[file], file.parent))
-    return found
+                if file not in files and file.is_file():
+                    files[file] = file.read_text("utf-8-sig", errors="replace")
+                    waiting.append((files[file], file.parent))
+    return files
 
 
 def string_literals(text: str) -> list[str]:

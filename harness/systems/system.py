@@ -95,11 +95,11 @@ class Cluster(msgspec.Struct, frozen=True):
 
     def with_role(self, role: str) -> tuple[Node, ...]:
         """The nodes of that role. Raises ValueError if there is none."""
-        found = tuple(node for node in self.nodes if node.role == role)
-        if not found:
+        nodes = tuple(node for node in self.nodes if node.role == role)
+        if not nodes:
             roles = ", ".join(dict.fromkeys(node.role for node in self.nodes))
             raise ValueError(f"no node has the role {role!r}; the roles are: {roles or 'none'}")
-        return found
+        return nodes
 
 
 class Refused(Exception):

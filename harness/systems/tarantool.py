@@ -26,7 +26,7 @@ class Tarantool(System):
         return ["tarantool", str(node.folder / "node.lua")]
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
-        masters = ", ".join(f"'{one.address}:{PORT}'" for one in cluster.nodes)
+        masters = ", ".join(f"'{peer.address}:{PORT}'" for peer in cluster.nodes)
         program = f"""\
 box.cfg{{
     listen = '{node.address}:{PORT}', replication = {{{masters}}}, replication_connect_quorum = 1,
@@ -58,8 +58,8 @@ class Client:
         self._connection.close()
 
     def read(self, key: str) -> str | None:
-        found = self._connection.select("registers", key)
-        return found[0][1] if len(found) else None
+        rows = self._connection.select("registers", key)
+        return rows[0][1] if len(rows) else None
 
     def write(self, key: str, value: str) -> None:
         self._connection.replace("registers", (key, value))

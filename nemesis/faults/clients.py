@@ -50,8 +50,8 @@ class RunAction(Steps):
         }
         failed = {name: outcome for name, outcome in outcomes.items() if outcome not in (RUNNING, DONE)}
         mistakes = {name: error for name, error in failed.items() if error.startswith(CODE_ERRORS)}
-        found = {"outcomes": outcomes, "raised": failed, "given_up": mistakes}
-        return {key: value for key, value in found.items() if value}
+        evidence = {"outcomes": outcomes, "raised": failed, "given_up": mistakes}
+        return {key: value for key, value in evidence.items() if value}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         return len(evidence.get("given_up", ())) < len(targets)

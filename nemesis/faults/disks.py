@@ -48,7 +48,7 @@ class DiskCondition(DiskSteps):
             if not any(affected.values()):
                 evidence["untouched"] = "the program made no call that it affects"
         stopped = [view.id for view in nodes.backend.agents() if view.id in active.targets and not view.up]
-        return evidence | nodes.restart([one for one in stopped if not nodes.down.get(one)], active)
+        return evidence | nodes.restart([node for node in stopped if not nodes.down.get(node)], active)
 
 
 class DiskDamage(DiskSteps):
@@ -86,4 +86,4 @@ class Conditions:
         return self.faults.pop(fault, (None, 0))[0]
 
     def total(self, operation: str) -> int:
-        return sum(amount for one, amount in self.faults.values() if one == operation)
+        return sum(amount for active_operation, amount in self.faults.values() if active_operation == operation)

@@ -33,7 +33,7 @@ class _Steps(OnLinks):
         if len(active.targets) == 1:
             may_lead = peer.role == "proposer" and roles[active.targets[0]] != "proposer"
             return active.targets if may_lead else [peer.id]
-        acceptors = {one for one, role in roles.items() if role == "acceptor"}
+        acceptors = {node for node, role in roles.items() if role == "acceptor"}
         return [peer.id] if peer.role == "proposer" and acceptors.issubset(active.targets) else []
 
 

@@ -162,6 +162,6 @@ def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, pe
     if clients and peer in ("", ALL_CLIENTS):
         others.append(CLIENTS)
     links: list[Link] = []
-    for one, other in product(targets, others):
-        links += {"out": [(one, other)], "in": [(other, one)], "both": [(one, other), (other, one)]}[way]
+    for target, other in product(targets, others):
+        links += {"out": [(target, other)], "in": [(other, target)], "both": [(target, other), (other, target)]}[way]
     return [link for link in dict.fromkeys(links) if link[0] != link[1]]

@@ -312,7 +312,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return member.node in self.cluster.nodes  # otherwise it is a job
 
     def _down(self) -> list[int]:
-        incomplete = [one.id for one in self._members if not all(part.alive for part in one.processes.values())]
+        incomplete = [
+            member.id for member in self._members if not all(part.alive for part in member.processes.values())
+        ]
         return sorted({*super()._down(), *incomplete})
 
     def _replace_wiped(self, members: list[BoxedNode]) -> dict[str, Evidence]:
@@ -342,7 +344,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
                 self._send(request)
             self._await_start(started)
         self._check_started(member)
-        return {"started": [one.name for one in started]} if started else {}
+        return {"started": [part.name for part in started]} if started else {}
 
     def _await_start(self, parts: Sequence[Member]) -> None:
         if not self._wait(lambda: not any(part.alive and part.victim is None for part in parts), START_S):
@@ -443,7 +445,11 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def _parts(self, agents: list[int], process: str) -> list[tuple[BoxedNode, Member]]:
         """Return (node, process) for each node that has the named process. With an empty name, return (node, node)."""
         self.listen()
-        return [(one, one.part(process)) for one in self._select(agents) if not process or process in one.processes]
+        return [
+            (member, member.part(process))
+            for member in self._select(agents)
+            if not process or process in member.processes
+        ]
 
     # -- links, disks and clocks --------------------------------------------------------------------------------------
 
@@ -474,7 +480,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         return {
-            one.name: self.disks.heal(one.id, fault) for one in self._select(agents) if one.id in self.disks.controls
+            member.name: self.disks.heal(member.id, fault)
+            for member in self._select(agents)
+            if member.id in self.disks.controls
         }
 
     def sync_disks(self) -> None:
@@ -500,7 +508,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def _thread_times(self) -> list[ThreadTimes]:
         """A disk server counts as a part of its node, which waits for it in every file operation."""
         servers = self._host.disk_pids if self._host else {}
-        return [thread_times([*self.processes(one.name), *servers.get(one.id, ())]) for one in self._members]
+        return [thread_times([*self.processes(member.name), *servers.get(member.id, ())]) for member in self._members]
 
     def written_to_image(self, name: str) -> list[str]:
         return written_to_image(self._root_pid(), self._folders.scratch / name)
@@ -515,10 +523,10 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
 def require_isolation() -> None:
     """Raises UserError if this host cannot protect its files from being overwritten by the nodes."""
-    found = abilities()
-    if found.boxes:
-        raise BackendError(f"this machine cannot run boxes: {found.boxes}")
-    cause = found.private or found.isolation
+    available = abilities()
+    if available.boxes:
+        raise BackendError(f"this machine cannot run boxes: {available.boxes}")
+    cause = available.private or available.isolation
     if cause:
         raise UserError(f"nothing was started, because nodes could overwrite this machine's files. The cause: {cause}")
 
@@ -536,16 +544,16 @@ def _shared_directories(system: System) -> list[str]:
 
 def unsupported() -> dict[str, str]:
     """Kind of fault -> why it cannot be injected into boxed programs on this machine, and what to do."""
-    found = abilities()
+    available = abilities()
     missing = {
-        "link": found.network,
-        "disk": found.disks,
+        "link": available.network,
+        "disk": available.disks,
         "clock": NO_CLOCKS,
         "simulation": NEEDS_VIRTUAL_TIME,
         "memory": NO_MEMORY,
         "members": NO_OPERATOR,
     }
-    kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": found.disks}
+    kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": available.disks}
     return beyond_disks(OPERATIONS) | {kind: why for kind, why in kinds.items() if why}
 
 

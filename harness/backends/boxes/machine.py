@@ -74,7 +74,7 @@ def _probe() -> Abilities:
     answer, far_end = os.pipe()
     if os.fork() == 0:  # the first process of the new process namespace, as in a run
         mount_processes()
-        found = Abilities(
+        available = Abilities(
             boxes="",
             network=_try_network(),
             disks=_try_disks(),
@@ -82,7 +82,7 @@ def _probe() -> Abilities:
             isolation=_try_files(True),
             sync_calls=_try_sync_calls(),
         )
-        os.write(far_end, msgspec.json.encode(found))
+        os.write(far_end, msgspec.json.encode(available))
         os._exit(0)
     os.close(far_end)
     with os.fdopen(answer, "rb") as file:

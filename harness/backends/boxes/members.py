@@ -71,7 +71,9 @@ class BoxedNode(Member):
     def stop_if_empty(self) -> None:
         """Kill the node if all its named processes have exited,
         unless an active fault is going to restart one of them."""
-        expected = (one.alive or (one.kept_down and not self.expected_to_die) for one in self.processes.values())
+        expected = (
+            process.alive or (process.kept_down and not self.expected_to_die) for process in self.processes.values()
+        )
         if self.victim is not None and self.processes and not any(expected):
             self.expected_to_die = True
             self.victim.kill()
@@ -123,9 +125,13 @@ class BoxedNode(Member):
 
     def restart_requests(self) -> list[RestartProcess]:
         """Return a request for each named process that is down, unless a fault keeps it down."""
-        down = {name for name, one in self.processes.items() if not one.alive and not one.kept_down}
+        down = {name for name, process in self.processes.items() if not process.alive and not process.kept_down}
         processes = self.describe(empty_disk=False).processes if down else ()
-        return [RestartProcess(self.id, self.incarnation, self._program(one)) for one in processes if one.name in down]
+        return [
+            RestartProcess(self.id, self.incarnation, self._program(process))
+            for process in processes
+            if process.name in down
+        ]
 
     def _program(self, process: Process) -> Program:
         if process.name:

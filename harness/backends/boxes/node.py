@@ -71,7 +71,7 @@ def _enter_box(setup: Setup, request: Start, network: int) -> None:
     socket.sethostname(request.root.hostname if request.root else own.name)
     mount_processes()
     shared = [folder, *map(Path, setup.shared)]
-    for other in (Path(one.folder) for one in setup.nodes if one is not own):
+    for other in (Path(peer.folder) for peer in setup.nodes if peer is not own):
         if not request.isolated:
             shared.append(other)
         elif setup.disks:

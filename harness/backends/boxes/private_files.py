@@ -269,12 +269,12 @@ def pinned(path: Path) -> Iterator[Path]:
 
 def _mounts() -> dict[Path, str]:
     """Mount point -> type of the file system that was mounted there last."""
-    found = {}
+    mounts = {}
     for line in Path("/proc/self/mountinfo").read_bytes().split(b"\n")[:-1]:
         words = line.split(b" ")
         point = re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), words[4])
-        found[Path(os.fsdecode(point))] = words[words.index(b"-", 6) + 1].decode()
-    return found
+        mounts[Path(os.fsdecode(point))] = words[words.index(b"-", 6) + 1].decode()
+    return mounts
 
 
 def _within(path: Path, directories: Sequence[Path]) -> bool:

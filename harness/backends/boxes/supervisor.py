@@ -156,7 +156,7 @@ class _Server:
         self._write_hosts(setup)
         mount_scratch(Path(setup.scratch))
         devices = self._mount_disks(setup)
-        detour = network.make_hub([one.address for one in setup.nodes]) if setup.network else None
+        detour = network.make_hub([peer.address for peer in setup.nodes]) if setup.network else None
         self._client_files = ClientFiles()
         disks = [Path(path).parent for node in setup.nodes for path in (node.folder, node.backing)]
         confine([Path(setup.directory), Path(setup.scratch), *disks])
@@ -195,7 +195,7 @@ class _Server:
 
     def _write_hosts(self, setup: Setup) -> None:
         lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
-        nodes = [(one.address, one.name, one.hostnames) for one in setup.nodes]
+        nodes = [(node.address, node.name, node.hostnames) for node in setup.nodes]
         lines += hosts_lines([(CLIENTS_ADDRESS, CLIENTS, ()), *nodes])
         path = Path(setup.directory) / "hosts"
         path.write_text("\n".join(lines) + "\n")
@@ -215,7 +215,7 @@ class _Server:
     def _box(self, address: str) -> int:
         """Return the network namespace for this address, and create it if necessary."""
         if address not in self.boxes:
-            self.boxes[address] = network.make_box(address, [one.address for one in self._setup.nodes])
+            self.boxes[address] = network.make_box(address, [peer.address for peer in self._setup.nodes])
         return self.boxes[address]
 
     def _close_box(self, address: str) -> None:
@@ -320,7 +320,11 @@ class _Server:
 
     def _drain_output(self, node: int, process: str | None = None) -> None:
         """Log the remaining output of a program that has exited, before its exit is reported."""
-        for output in [one for one in self.outputs.values() if one.node == node and process in (None, one.process)]:
+        for output in [
+            candidate
+            for candidate in self.outputs.values()
+            if candidate.node == node and process in (None, candidate.process)
+        ]:
             while select.select([output.log_file], [], [], 0)[0] and self._read_output(output):
                 pass
 

@@ -295,7 +295,7 @@ class Host:
         program.close()
         if self.nodes.get(program.number) is program:
             del self.nodes[program.number]
-        for client in [one for one in self.clients.values() if one.node == program.number]:
+        for client in [candidate for candidate in self.clients.values() if candidate.node == program.number]:
             self._hang_up(client)  # waiting clients learn that no answer will come
         self._notify("exited", program.number, program.incarnation, program.process.returncode)
 

@@ -383,27 +383,29 @@ def describe(thread: Thread, fd: int) -> Description:
     """Return the object that the thread's descriptor refers to. Raises OSError (EBADF)."""
     process = thread.process
     machine = thread.machine
-    found = process.files.get(fd)
-    if found is not None:
-        return found
+    description = process.files.get(fd)
+    if description is not None:
+        return description
     own_fd = process.borrow(fd)
     if own_fd < 0:
         raise OSError(errno.EBADF, "bad descriptor")
     status = os.fstat(own_fd)
     kind = stat.S_IFMT(status.st_mode)
     if machine.disk is not None and status.st_dev == machine.disk.device and kind in (stat.S_IFREG, stat.S_IFDIR):
-        found = machine.disk.open_file(own_fd, status)
+        description = machine.disk.open_file(own_fd, status)
     elif not kind and os.readlink(f"/proc/self/fd/{own_fd}") == "anon_inode:[eventpoll]":  # noqa: PTH115
-        found = Epoll(machine, own_fd)
+        description = Epoll(machine, own_fd)
     elif kind in (stat.S_IFREG, stat.S_IFDIR):
         shown = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % own_fd) if status.st_nlink else 0
         os.close(own_fd)
-        found = PlainFile(status, shown == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns)
+        description = PlainFile(
+            status, shown == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns
+        )
     else:
         os.close(own_fd)
-        found = _without_descriptor(machine, kind, status)
-    process.files[fd] = found
-    return found
+        description = _without_descriptor(machine, kind, status)
+    process.files[fd] = description
+    return description
 
 
 def _without_descriptor(machine: Machine, kind: int, status: os.stat_result) -> Description:

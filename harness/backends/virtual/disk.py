@@ -238,7 +238,7 @@ class Disk:
         """Drop the cached state of the ``failed`` files that nobody has open,
         so that they have their on-disk size again."""
         still_open = self.open_inodes() | self.mappings.copies.keys() if self.failed else set()
-        for inode in (one for one in self.failed if one not in still_open and one.links):
+        for inode in (failed for failed in self.failed if failed not in still_open and failed.links):
             self.volume.evict(inode)
         self.failed = [inode for inode in self.failed if inode in still_open]
 

@@ -11,14 +11,14 @@ from pathlib import Path
 
 def file_hashes(paths: Iterable[str]) -> dict[str, str]:
     """Path -> SHA-256, for those that are regular files of the host."""
-    found = {}
+    hashes = {}
     on_host = {path for path in paths if path.startswith("/") and not path.startswith(("/run/", "/proc/", "/dev/"))}
     for path in sorted(on_host):
         with suppress(OSError, ValueError):
             status = os.stat(path)  # noqa: PTH116
             if stat.S_ISREG(status.st_mode):
-                found[path] = _hash(path, status.st_size, status.st_ctime_ns)
-    return found
+                hashes[path] = _hash(path, status.st_size, status.st_ctime_ns)
+    return hashes
 
 
 @lru_cache(maxsize=4096)

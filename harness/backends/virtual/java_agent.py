@@ -101,7 +101,7 @@ class JavaAgent:
 
     def _with_probes(self, thread: Thread, jvm: Jvm) -> bytes:
         """The replacement for the class that the thread is loading; empty if it stays as it is."""
-        data_address, size, name_address, flags_address = (thread.registers[one] for one in ARGUMENTS[:4])
+        data_address, size, name_address, flags_address = (thread.registers[register] for register in ARGUMENTS[:4])
         if not name_address:
             return b""
         name = os.fsdecode(thread.read_path(name_address))

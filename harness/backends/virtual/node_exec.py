@@ -83,7 +83,7 @@ class Execs:
         give_identity(process, node.box, program)
 
         def cancel(_events: int) -> None:
-            _kill([one for one in machine.processes if one.program == name])
+            _kill([candidate for candidate in machine.processes if candidate.program == name])
 
         status = self._status_fds[process] = os.dup(channels.status)
         machine.scheduler.watch_descriptor(status, select.EPOLLIN, cancel)
@@ -97,7 +97,7 @@ class Execs:
             with suppress(OSError):  # the caller has stopped waiting
                 os.write(status, bytes([shell_code(code)]))
             os.close(status)
-        elif not process.from_hook and all(one.from_hook for one in machine.processes):
+        elif not process.from_hook and all(other.from_hook for other in machine.processes):
             _kill(list(machine.processes))
 
 

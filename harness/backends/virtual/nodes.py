@@ -126,7 +126,7 @@ class VirtualNode:
         return {"started": down} | self._start_parts(self._incarnation(empty_disk=False), down)
 
     def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
-        for process in (one for one in described.processes if one.name in names):
+        for process in (candidate for candidate in described.processes if candidate.name in names):
             name = process.name
             first = process.command[0]
             in_own_folder = ("/" in first and first[0] != "/") or first.startswith(str(FOLDERS))

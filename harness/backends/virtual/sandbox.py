@@ -124,17 +124,17 @@ class Box:
     def _volatile_files(self) -> Iterator[Path]:
         """The files in /run and /dev/shm, except for the harness's. A directory comes after its entries."""
         waiting = [resolve_in(self.root, place) for place in VOLATILE]
-        found = []
+        files = []
         while waiting:
             with suppress(OSError):
                 for path in waiting.pop().iterdir():
                     status = path.lstat()
                     if os.path.samestat(status, self._own_folders):
                         continue
-                    found.append(path)
+                    files.append(path)
                     if stat.S_ISDIR(status.st_mode):
                         waiting.append(path)
-        return reversed(found)
+        return reversed(files)
 
     def reboot(self) -> None:
         """Remove what the node has created in /run and /dev/shm, and its System V memory."""

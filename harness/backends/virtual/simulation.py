@@ -335,7 +335,7 @@ class Simulation:
         return space.size if space.ran_out else 0
 
     def listening(self, node: int) -> list[Address]:
-        return [one.local for one in self.network.sockets if one.machine is self.nodes[node] and one.is_listening()]
+        return [sock.local for sock in self.network.sockets if sock.machine is self.nodes[node] and sock.is_listening()]
 
     def sites_seen(self) -> list[Sighting]:
         return self.scheduler.sites.sites_seen()
@@ -359,7 +359,7 @@ class Simulation:
         self.ended.clear()  # these exits are not the programs' fault
         for node, machine in enumerate(self.nodes):
             self.disk(node).copy_to(Path(data, machine.name))
-        operations = (one for node in range(len(self.nodes)) for one in self.disk(node).operations)
+        operations = (operation for node in range(len(self.nodes)) for operation in self.disk(node).operations)
         write_file_operations(self.directory, operations)
         return {
             "digest": digest,

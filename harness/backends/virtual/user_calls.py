@@ -31,14 +31,14 @@ def _identity(thread: Thread) -> Identity:
 
 def _set_users(change: Callable[..., Ids], thread: Thread, *arguments: int) -> int:
     identity = _identity(thread)
-    users = change(identity.users, identity.privileged, *(one & UNCHANGED for one in arguments))
+    users = change(identity.users, identity.privileged, *(argument & UNCHANGED for argument in arguments))
     thread.process.identity = identity._replace(users=users)
     return 0
 
 
 def _set_groups(change: Callable[..., Ids], thread: Thread, *arguments: int) -> int:
     identity = _identity(thread)
-    groups = change(identity.groups, identity.privileged, *(one & UNCHANGED for one in arguments))
+    groups = change(identity.groups, identity.privileged, *(argument & UNCHANGED for argument in arguments))
     thread.process.identity = identity._replace(groups=groups)
     return 0
 

@@ -107,8 +107,8 @@ def until_events(
     deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
     try:
         while True:
-            found = poll.poll(0)
-            if found and (hang_ups or any(_selects(borrowed[fd], what) for fd, what in found)):
+            ready = poll.poll(0)
+            if ready and (hang_ups or any(_selects(borrowed[fd], what) for fd, what in ready)):
                 return READY
             if thread.signalled and takes_signal(thread, mask):
                 return SIGNALLED

@@ -89,7 +89,6 @@ def general_registers(registers: Any) -> list[int]:
 
 
 # -- patches
-# ----------------------------------------------------------------------------------------------------------------
 
 GO_SYSCALL = SYSCALL + b"\x48\x3d\x01\xf0\xff\xff"  # cmp rax, -4095
 GO_FUTEX = SYSCALL + b"\x89\x44\x24\x30"  # mov [rsp + 0x30], eax
@@ -116,7 +115,6 @@ def branch_stub(place: int, above: int, otherwise: int) -> bytes:
 
 
 # -- instructions that would leak the state of the host
-# ---------------------------------------------------------------------
 
 RDTSC = b"\x0f\x31"
 RDTSCP = b"\x0f\x01\xf9"

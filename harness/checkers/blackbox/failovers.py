@@ -101,12 +101,12 @@ def _stall_ns(run: Recording, fault: InjectedFault, writes: list[Op]) -> int | N
 
 def mention(checks: Sequence[CheckResult]) -> str:
     """The clause about failovers that the sentence of a PASS includes."""
-    found = next((check for check in checks if check.name == NAME and "failovers" in check.stats), None)
-    if found is None:
+    result = next((check for check in checks if check.name == NAME and "failovers" in check.stats), None)
+    if result is None:
         return ""
-    if found.stats["failovers"]:
-        return f" and {_counted(found.stats['failovers'])}"
-    return f", but {found.summary}"
+    if result.stats["failovers"]:
+        return f" and {_counted(result.stats['failovers'])}"
+    return f", but {result.summary}"
 
 
 def _counted(failovers: int) -> str:

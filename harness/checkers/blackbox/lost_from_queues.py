@@ -23,8 +23,8 @@ def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
             name, Verdict.INCONCLUSIVE, summary="no queue was drained at the end", violations=(), stats={}, about=about
         )
     acknowledged = [call for call in enqueues if call.type == "ok"]
-    violations = [found for last in emptied for found in _lost(acknowledged, dequeues, last)]
-    violations.sort(key=lambda one: -one.time_ns)
+    violations = [loss for last in emptied for loss in _lost(acknowledged, dequeues, last)]
+    violations.sort(key=lambda violation: -violation.time_ns)
     stats = {"acknowledged_changes": len(acknowledged), "lost": len(violations)}
     undelivered = len(_undelivered(acknowledged, dequeues))
     summary = f"the final drain returned every remaining value ({len(acknowledged):,} enqueued)"

@@ -61,7 +61,7 @@ def check(case: Case) -> CheckResult:
     }
     verified = verifications(case)
     stats["verifications"] = dict(Counter(row.evidence["outcome"] for row in verified))
-    stuck = [one for row in verified if row.evidence["outcome"] == FAILED for one in _stuck(case, row)]
+    stuck = [violation for row in verified if row.evidence["outcome"] == FAILED for violation in _stuck(case, row)]
     violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
     violations += _stalled_consumers(case, bound_s)
     starved = [row.evidence[STARVED] for row in case.faults if STARVED in row.evidence]

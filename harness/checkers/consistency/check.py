@@ -136,7 +136,7 @@ def _check_key(
 def _initial_values(ops: list[Op]) -> list[Any]:
     """The candidates for an unknown initial value: each value that was read, or one that nobody saw."""
     read = []
-    found = []
+    initial = []
     for op in ops:
         if op.f == "read":
             read.append(op.result)
@@ -145,8 +145,8 @@ def _initial_values(ops: list[Op]) -> list[Any]:
             read.append(expected)
             applied, seen = (True, None) if op.result is UNKNOWN else op.result
             if not applied:
-                found.append(seen)
-    return list(dict.fromkeys([*read, *found, UNKNOWN]))
+                initial.append(seen)
+    return list(dict.fromkeys([*read, *initial, UNKNOWN]))
 
 
 def _check_register(register: RegisterHistory, final: list[Op], level: str) -> None:

@@ -112,9 +112,9 @@ class Counter(Model):
                 continue
             decided = decided and len(amounts - {0}) <= 1
             reads = [op for op in ops if op.f == "read"]
-            if found := check_counter(changes, reads, self.init):
-                involved = (found.read,) if found.other is None else (found.read, found.other)
-                return Result.violation("counting", "wrong-count", key, found.why, involved)
+            if finding := check_counter(changes, reads, self.init):
+                involved = (finding.read,) if finding.other is None else (finding.read, finding.other)
+                return Result.violation("counting", "wrong-count", key, finding.why, involved)
         return Result.linearizable(history, "counting") if decided else None
 
     def step(self, state: Any, op: Op) -> Any:
@@ -209,8 +209,8 @@ def _check_queues(
     """Check queues whose values are each enqueued once."""
     for key, ops in groups.items():
         failed = [op for op in history.failed if op.key == key]
-        if found := check(ops, failed):
-            return Result.violation("values", found.rule, key, found.why, found.ops)
+        if finding := check(ops, failed):
+            return Result.violation("values", finding.rule, key, finding.why, finding.ops)
     return Result.linearizable(history, "values")
 
 

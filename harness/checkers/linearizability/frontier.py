@@ -171,7 +171,7 @@ class Frontier:
             group = self.overwrites
         else:
             group = self.changes
-        bisect.insort(group, called, key=lambda one: self.ops[one.position].ret)
+        bisect.insort(group, called, key=lambda other: self.ops[other.position].ret)
         if query or overwrite:
             after = self.transitions.after
             changed: Configs = {}
@@ -241,7 +241,7 @@ class Frontier:
         candidates = _Candidates(
             target,
             hiding=sum(overwrite.bit for overwrite in self.overwrites),
-            overwrites=[(one, self.transitions.after(one.kind, any_state)) for one in self.overwrites],
+            overwrites=[(write, self.transitions.after(write.kind, any_state)) for write in self.overwrites],
             pending=[(kind, bits, kinds[kind].f in self.model.overwrites) for kind, bits in self.pending.items()],
         )
         seen_bit = 2 * target.bit if group is self.overwrites else 0

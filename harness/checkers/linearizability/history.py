@@ -106,10 +106,10 @@ def freeze(value: Any) -> Any:
 
 
 def by_key(ops: Iterable[Op]) -> dict[Any, list[Op]]:
-    found: dict[Any, list[Op]] = {}
+    groups: dict[Any, list[Op]] = {}
     for op in ops:
-        found.setdefault(op.key, []).append(op)
-    return found
+        groups.setdefault(op.key, []).append(op)
+    return groups
 
 
 def key_prefix(key: Any) -> str:

@@ -58,15 +58,15 @@ def _by_window(
     for part in ending_at(time, ops, model):
         if len(part) == len(ops):
             break
-        found = search(part, model, steps=steps_left, configurations=configurations, windows=False)
-        steps_left -= found.steps
-        if found.legal is False:
+        result = search(part, model, steps=steps_left, configurations=configurations, windows=False)
+        steps_left -= result.steps
+        if result.legal is False:
             originals = {op.index: op for op in ops}
-            assert found.op is not None
-            found.op = originals[found.op.index]
-            found.in_flight = tuple(originals[op.index] for op in found.in_flight)
-            return found, steps - steps_left
-        if found.legal is None or steps_left <= 0:
+            assert result.op is not None
+            result.op = originals[result.op.index]
+            result.in_flight = tuple(originals[op.index] for op in result.in_flight)
+            return result, steps - steps_left
+        if result.legal is None or steps_left <= 0:
             break
     return None, steps - steps_left
 
@@ -188,13 +188,13 @@ class _Search:
         self.windows_tried_at_event = event
         time, _, _ = self.events[event]
         allowed = min(self.window_steps, frontier.steps_total - frontier.steps)
-        found, spent = _by_window(list(frontier.ops), frontier.model, time, allowed, self.max_configurations)
+        result, spent = _by_window(list(frontier.ops), frontier.model, time, allowed, self.max_configurations)
         frontier.spend(spent)
         self.window_steps *= 2
-        if found is not None:
-            found.steps = frontier.steps
-            found.most_configurations = max(found.most_configurations, frontier.peak)
-        return found
+        if result is not None:
+            result.steps = frontier.steps
+            result.most_configurations = max(result.most_configurations, frontier.peak)
+        return result
 
 
 def _illegal(frontier: Frontier, position: int, before: Configs) -> SearchResult:

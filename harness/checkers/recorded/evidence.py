@@ -59,7 +59,9 @@ def _mark_overshadowed(result: FaultResult, results: list[FaultResult]) -> Fault
         return result
     by: set[int] = set()
     for target in result.targets:
-        others = [one.index for one in results if one.landed and target in one.targets and _covers(one, result)]
+        others = [
+            other.index for other in results if other.landed and target in other.targets and _covers(other, result)
+        ]
         if not others:
             return result
         by.update(others)

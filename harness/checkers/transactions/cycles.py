@@ -114,10 +114,10 @@ def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycl
                 continue
             doubled.edge(at, kind, copy)
             doubled.edge(at + shift, kind, copy + target_shift if kind == ON else copy)
-    found = shortest(doubled, kinds, range(len(origin)))
-    if found is None:
+    cycle = shortest(doubled, kinds, range(len(origin)))
+    if cycle is None:
         return None
-    return Cycle([origin[node_copy] for node_copy in found.transactions], found.kinds)
+    return Cycle([origin[node_copy] for node_copy in cycle.transactions], cycle.kinds)
 
 
 def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], limit: int) -> tuple[Cycle | None, int]:

@@ -140,7 +140,7 @@ def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]
     low: dict[int, int] = {}
     stack: list[int] = []
     on_stack: set[int] = set()
-    found: list[list[int]] = []
+    components: list[list[int]] = []
     for root in nodes:
         if root in index:
             continue
@@ -172,5 +172,5 @@ def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]
                         part.append(stack.pop())
                     on_stack.difference_update(part)
                     if len(part) > 1:
-                        found.append(part)
-    return found
+                        components.append(part)
+    return components

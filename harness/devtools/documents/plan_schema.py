@@ -35,9 +35,9 @@ def document() -> str:
 
 def _records(info: Any) -> list[type]:
     if isinstance(info, msgspec.inspect.StructType):
-        return list(dict.fromkeys([info.cls, *(one for field in info.fields for one in _records(field.type))]))
+        return list(dict.fromkeys([info.cls, *(record for field in info.fields for record in _records(field.type))]))
     inner = [*getattr(info, "types", ()), getattr(info, "item_type", None)]
-    return [one for part in inner if part is not None for one in _records(part)]
+    return [record for part in inner if part is not None for record in _records(part)]
 
 
 def _add_short_forms(properties: Schema) -> None:

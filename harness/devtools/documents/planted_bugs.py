@@ -10,7 +10,7 @@ from paxos_impl.mutants.registry import FAMILIES, Mutant, all_mutants
 def tables() -> str:
     blocks = []
     for family in FAMILIES:
-        bugs = (_cells(one) for one in all_mutants().values() if one.family == family)
+        bugs = (_cells(bug) for bug in all_mutants().values() if bug.family == family)
         blocks.append(f"### {family.capitalize()}\n")
         blocks.append(markdown_table(("id", "bug", "rule", "paper", "breaks", "source", "detected by"), bugs))
     return "\n".join([*blocks, "### Pairs\n", markdown_table(("ids", "why they fail only together"), PAIRS)])

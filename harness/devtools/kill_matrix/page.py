@@ -115,18 +115,18 @@ def _find(ids: str) -> list[Mutant]:
 
 def _bug_row(row: MatrixRow) -> BugRow:
     known = _find(row.mutant)
-    one = known[0] if len(known) == 1 else None
+    bug = known[0] if len(known) == 1 else None
     if "+" in row.mutant:
         family = "pair"
-    elif one is None or ":" in row.mutant:
+    elif bug is None or ":" in row.mutant:
         family = "own"
     else:
-        family = one.family
+        family = bug.family
     about_pair = next((pair.why for pair in PAIRS if pair.ids == row.mutant), "")
     copied = ("trials", "killed", "schedules_median", "schedules_p95", "events_median", "events_p95", "rules")
     return BugRow(
         id=bare(row.mutant),
-        about=one.about if one else about_pair,
+        about=bug.about if bug else about_pair,
         family=family,
         survived=sentence(row.calls),
         seen_by_clients=row.seen_by_clients,
@@ -136,9 +136,9 @@ def _bug_row(row: MatrixRow) -> BugRow:
 
 
 def _harmless_row(row: MatrixRow) -> HarmlessRow:
-    (one,) = find(row.mutant)
+    (bug,) = find(row.mutant)
     schedules = round(row.schedules_mean * max(1, row.killed))
-    return HarmlessRow(bare(row.mutant), one.about, one.equivalent, schedules, row.killed)
+    return HarmlessRow(bare(row.mutant), bug.about, bug.equivalent, schedules, row.killed)
 
 
 def _strategy_row(name: str, rows: Sequence[MatrixRow]) -> StrategyRow:

@@ -110,7 +110,9 @@ def _search(row: Row, number: int, version: str, store: Path, deadline: float) -
         load_s += (results.healed_ns or results.duration_ns) / 1e9
         backend_s += results.environment.get("processor_s", 0.0)
         cpu_s = backend_s + sum(os.times()[:4]) - began_s  # counted as in a campaign
-        first = min(found(row, results, done.directory), key=lambda one: seen_ns(results, one), default=None)
+        first = min(
+            found(row, results, done.directory), key=lambda violation: seen_ns(results, violation), default=None
+        )
         alarm = row.kind == "control" and results.verdict == "FAIL"
         if first or alarm or runs == size or 0 < row.search_s <= cpu_s:
             break

@@ -85,7 +85,9 @@ class Code:
 
     def line_starts(self) -> dict[int, int]:
         """Offset -> the number of the source line that begins or continues there."""
-        tables = (Reader(one.data).table(2) for one in self._attributes if one.name == "LineNumberTable")
+        tables = (
+            Reader(attribute.data).table(2) for attribute in self._attributes if attribute.name == "LineNumberTable"
+        )
         return {offset: number for table in tables for offset, number in table}
 
     def targets(self) -> set[int]:
@@ -111,7 +113,10 @@ class Code:
             operand = instruction + jump.operand - jump.instruction
             distance = labels[jump.target] - instruction
             body[operand : operand + jump.size] = distance.to_bytes(jump.size, signed=True)
-        handlers = [(labels[one.start], labels[one.end], labels[one.target], one.exception) for one in self.handlers]
+        handlers = [
+            (labels[handler.start], labels[handler.end], labels[handler.target], handler.exception)
+            for handler in self.handlers
+        ]
         head = struct.pack(">HHI", self._max_stack + 1, self._max_locals, len(body))
         return head + body + pack_table(handlers) + pack_attributes(self._moved_attributes(moves))
 

@@ -75,7 +75,9 @@ class Attribute:
 
 
 def pack_attributes(attributes: Iterable[Attribute]) -> bytes:
-    return pack_list([struct.pack(">HI", one.name_index, len(one.data)) + one.data for one in attributes])
+    return pack_list(
+        [struct.pack(">HI", attribute.name_index, len(attribute.data)) + attribute.data for attribute in attributes]
+    )
 
 
 def find_attribute(attributes: Iterable[Attribute], name: str) -> Attribute | None:

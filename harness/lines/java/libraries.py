@@ -115,7 +115,9 @@ def read_jar(path: Path) -> Iterator[bytes]:
 
 
 def _class_entries(jar: zipfile.ZipFile) -> list[zipfile.ZipInfo]:
-    return [one for one in jar.infolist() if one.filename.endswith(".class") and one.file_size <= CLASS_BYTES_MAX]
+    return [
+        entry for entry in jar.infolist() if entry.filename.endswith(".class") and entry.file_size <= CLASS_BYTES_MAX
+    ]
 
 
 def build_library(key: str, name: str, class_files: Iterable[bytes], own: OwnCode) -> Library:

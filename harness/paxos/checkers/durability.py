@@ -32,7 +32,7 @@ def check(case: Case) -> CheckResult:
     positions = final_positions(case)
     counted = set(case.roster.learner_names)
     if changes_members(case.plan):  # removed nodes and spares need not hold anything
-        counted = {case.roster.names[one] for one in electorate_of(case).latest.agents}
+        counted = {case.roster.names[agent] for agent in electorate_of(case).latest.agents}
     needed = len(counted) // 2 + 1
     covered = sorted((slot for name, slot in positions.items() if name in counted), reverse=True)
     safe_slot = covered[needed - 1] if len(covered) >= needed else 0

@@ -293,7 +293,9 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_IN_FLIGHT
     floors = case.compacted_before_cut
     held = sorted((0 if name in excused else floors.get(name, 0) for name in roster.learner_names), reverse=True)
-    acceptors = [roster.names[one] for one in sorted(roster.voters) if roster.names[one] not in roster.learner_names]
+    acceptors = [
+        roster.names[voter] for voter in sorted(roster.voters) if roster.names[voter] not in roster.learner_names
+    ]
     # A learner may compact what it has applied, and a separate acceptor what a majority of the learners has compacted.
     compactable = list(case.positions_before_cut.items())
     compactable += [(name, held[len(held) // 2]) for name in acceptors]
@@ -315,7 +317,9 @@ def _next_snapshot(case: Case, floor: int) -> int:
     covered = grown = 0
     covered_slot = floor + case.plan.limits.keep_slots
     for slot, chosen in case.log.items():
-        size = sum(len(str(text)) for one in chosen.value for text in (one.key, one.value, one.expected))
+        size = sum(
+            len(str(text)) for command in chosen.value for text in (command.key, command.value, command.expected)
+        )
         if slot <= covered_slot:
             covered += size
             continue

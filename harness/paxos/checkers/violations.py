@@ -21,4 +21,8 @@ def about_entry(rule: str, entry: Entry, what: str, **more: Any) -> Violation:
 
 def problems_as_violations(case: Case) -> list[Violation]:
     """A simulated run cannot lose records, so there every problem of the record is a violation."""
-    return [Violation(rule_of_problem(part, one), one) for part, problems in case.problems.items() for one in problems]
+    return [
+        Violation(rule_of_problem(part, problem), problem)
+        for part, problems in case.problems.items()
+        for problem in problems
+    ]

@@ -66,7 +66,7 @@ def _replay(case: Case) -> Iterable[Violation]:
         if call.type == "ok":
             differs = difference(call.f, call.result, call.applied, call.seen, outcome)
             retries = case.replay.again.get(call.index, ())
-            if differs and call.index not in case.excused and not any(explains(one, call) for one in retries):
+            if differs and call.index not in case.excused and not any(explains(retry, call) for retry in retries):
                 sentence = f"{call.name}, slot {execution.slot}: {differs}"
                 yield about_call("witness/answer-differs", sentence, call, execution.slot)
             if latest is not None and call.ret_ns is not None and call.ret_ns < latest.call_ns:

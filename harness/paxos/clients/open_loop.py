@@ -74,7 +74,6 @@ class OpenLoop:
         self._idle = deque(self.clients)
 
     # -- host side
-    # ------------------------------------------------------------------------------------------------------
 
     def start(self, now_ns: int) -> None:
         if self._interval_ns:

@@ -111,11 +111,11 @@ def _survived_so_far(trial: Trial) -> str:
 
 
 def _clean_violations(trials: Sequence[Trial], unfinished: Sequence[Trial]) -> tuple[tuple[str, int, str], ...]:
-    found = []
+    violations = []
     for trial in (*trials, *unfinished):
-        found += [(trial.strategy, seed, rule) for seed, rule in trial.clean_violations]
-    found += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
-    return tuple(dict.fromkeys(found))
+        violations += [(trial.strategy, seed, rule) for seed, rule in trial.clean_violations]
+    violations += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
+    return tuple(dict.fromkeys(violations))
 
 
 def _row(name: str, strategy: str, trials: list[Trial], unfinished: int) -> MatrixRow:

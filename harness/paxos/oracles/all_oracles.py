@@ -180,7 +180,9 @@ class OnlineOracles:
     def positions(self) -> dict[int, tuple[int, int]]:
         """For each agent, its incarnation and the last slot that its state includes."""
         progress_of = self._decisions.progress_of.items()
-        return {agent: (one.incarnation, one.slot) for agent, one in progress_of if one.incarnation >= 0}
+        return {
+            agent: (progress.incarnation, progress.slot) for agent, progress in progress_of if progress.incarnation >= 0
+        }
 
     def observe(
         self,

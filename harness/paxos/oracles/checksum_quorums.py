@@ -47,7 +47,7 @@ class Comparisons(BaseOracle):
             sink, state_trusted=self.on_doubt_over, state_damaged=self.on_doubt_over, installed=self.on_doubt_over
         )
         self.electorate = electorate
-        self.learners = Term(0, sum(1 << one for one in learners), len(learners) // 2 + 1)
+        self.learners = Term(0, sum(1 << learner for learner in learners), len(learners) // 2 + 1)
         self.views: defaultdict[tuple[int, int], _LearnerView] = defaultdict(_LearnerView)
         """Each learner's view, keyed by (agent, incarnation)."""
         self.sees_messages = False

@@ -44,7 +44,7 @@ class Snapshots:
     def by_majority(self, learners: Sequence[int] = ()) -> int:
         """The slot up to which a majority of these learners (default: all) has reported durable snapshots."""
         among = learners or self.learners
-        return sorted([self._reported.get(one, 0) for one in among], reverse=True)[len(among) // 2]
+        return sorted([self._reported.get(learner, 0) for learner in among], reverse=True)[len(among) // 2]
 
     def stable(self) -> int:
         """The slot up to which logs may be compacted."""

@@ -35,7 +35,7 @@ class OperatorAnswers(BaseOracle):
         self.open_slot = max(self.open_slot, slot + 1)
 
     def _is_caught_up(self, term: Term) -> bool:
-        return sum(self.applied.get(one, 0) >= term.first - 1 for one in term.agents) >= term.quorum
+        return sum(self.applied.get(member, 0) >= term.first - 1 for member in term.agents) >= term.quorum
 
     def on_heard_change(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any

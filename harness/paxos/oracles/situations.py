@@ -64,7 +64,6 @@ class Situations:
         self.handlers = handlers_of(self)
 
     # -- who leads
-    # ------------------------------------------------------------------------------------------------------
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if agent in self._candidates or agent in self._gave_up:
@@ -97,7 +96,6 @@ class Situations:
             self.reached.add("leader restarts")
 
     # -- what is proposed
-    # -----------------------------------------------------------------------------------------------
 
     def on_told_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -114,9 +112,9 @@ class Situations:
             if not chosen and voted < ballot and reported.setdefault(at, voted) != voted:
                 self.reached.add("two ballots told")
                 tallies = self.votes.slots.get(at, {})
-                one = tallies.get(reported[at])
+                tally = tallies.get(reported[at])
                 other = tallies.get(voted)
-                if one and other and one.value != other.value:
+                if tally and other and tally.value != other.value:
                     self.reached.add("two values told")
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -126,7 +124,6 @@ class Situations:
             self.reached.add("value inherited" if value else "gap filled")
 
     # -- what is lost and what is left
-    # ------------------------------------------------------------------------------------
 
     def on_power_lost(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if self._durable.written.get(agent) or self._durable.syncing.get(agent):
@@ -166,7 +163,6 @@ class Situations:
         self.reached.add("catch-up")
 
     # -- what is chosen
-    # ---------------------------------------------------------------------------------------------------
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any

@@ -37,8 +37,8 @@ def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 def _short_incarnations(plan: Plan, draw: Draw, at_ns: int, slow_ns: int) -> Faults:
     """Crash and restart one node, or sometimes all nodes, several times in quick succession."""
-    one = f"agent:{choice(draw, playing(plan.cluster, 'acceptor'))}"
-    target = choice(draw, (one, one, one, "all"))
+    acceptor = f"agent:{choice(draw, playing(plan.cluster, 'acceptor'))}"
+    target = choice(draw, (acceptor, acceptor, acceptor, "all"))
     for _ in range(between(draw, 2, 6)):
         kind = weighted(draw, {"power": 5.0, "kill": 1.0})
         unsynced = choice(draw, ("scattered", "scattered", "scattered", "garbled", "torn"))

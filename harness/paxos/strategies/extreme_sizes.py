@@ -32,7 +32,7 @@ _FULL_LIST = 0.05
 def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/margins")
     left_out = (released("extreme-sizes"), released("no-faults"))
-    weights = {name: one.weight for name, one in STRATEGIES.items() if name not in left_out}
+    weights = {name: strategy.weight for name, strategy in STRATEGIES.items() if name not in left_out}
     name = weighted(draw, weights)
     nodes = choice(draw, _NODES)
     timing = _timing(draw)

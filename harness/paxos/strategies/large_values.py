@@ -101,10 +101,10 @@ def _answers_lost(plan: Plan, draw: Draw) -> Faults:
 
 def _learners_away(plan: Plan, draw: Draw) -> Faults:
     """Learners are down or partitioned for so long that the leader compacts the log without them."""
-    one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
+    learner = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
     early_ns = timeouts(plan, draw, 2, 3)
     late_ns = timeouts(plan, draw, 3, 6)
-    gone, at_ns = choice(draw, ((agents(playing(plan.cluster, "learner")), late_ns), (one, early_ns), (one, 0)))
+    gone, at_ns = choice(draw, ((agents(playing(plan.cluster, "learner")), late_ns), (learner, early_ns), (learner, 0)))
     return [inject(choice(draw, ("kill", "partition")), gone, at_ns, -1)]
 
 

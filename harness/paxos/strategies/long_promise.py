@@ -41,7 +41,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     gone_ns = before_end(plan, timeouts(plan, draw, 1.0, 2.0))
     prepare = f"first agent {candidate} prepare"
     after_ns = between(draw, 2, 8) * hop(plan)
-    needed = choice(draw, [one for one in quorum if one != candidate])
+    needed = choice(draw, [voter for voter in quorum if voter != candidate])
     interruptions = (
         inject("drop", "it", prepare, 2 * timeout_ns(plan), after_ns=after_ns, probability=1.0, way="in"),
         inject(choice(draw, ("kill", "power")), f"agent:{needed}", prepare, after_ns=after_ns),
@@ -65,7 +65,7 @@ def _compaction_between_pages(
 ) -> Faults:
     """A candidate that never heard the leader campaigns while its quorum writes its first snapshots to slow disks, so
     its later requests concern compacted slots."""
-    others = agents(one for one in quorum if one != candidate)
+    others = agents(voter for voter in quorum if voter != candidate)
     yield campaign_first(plan, leader)
     yield drop_all(f"agent:{candidate}", 0, plan.duration_ns, "in", peer=leader)
     yield inject("kill", f"agent:{leader}", trigger, -1)

@@ -21,11 +21,11 @@ def import_folder(folder: Path, uid: int, gid: int) -> Volume:
     store = folder / STORE
     if store.exists():
         raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or use another directory")
-    found = sorted(folder.iterdir())
+    entries = sorted(folder.iterdir())
     store.mkdir()
     volume = Volume(store, uid, gid)
     known: dict[int, Inode] = {}
-    for path in found:
+    for path in entries:
         _import(volume, volume.top, path, known)
     volume.all_synced()
     return volume

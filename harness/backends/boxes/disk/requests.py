@@ -106,8 +106,10 @@ class Requests:
         elif operation == Operation.BATCH_FORGET:
             count, _ = protocol.BATCH_FORGET.unpack_from(body)
             start = protocol.BATCH_FORGET.size
-            for one, lookups in protocol.FORGET_ONE.iter_unpack(body[start : start + count * protocol.FORGET_ONE.size]):
-                self._forget_one(one, lookups)
+            for number, lookups in protocol.FORGET_ONE.iter_unpack(
+                body[start : start + count * protocol.FORGET_ONE.size]
+            ):
+                self._forget_one(number, lookups)
 
     def _forget_one(self, node: int, lookups: int) -> None:
         inode = self.nodes.get(node)

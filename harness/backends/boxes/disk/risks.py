@@ -69,9 +69,9 @@ class RiskFinder:
         """A file is also at risk if the name of a folder above it is."""
         if not self.inherited:
             return
-        for one in inode.lineage():
-            if one in self.inherited and self._is_unsynced(one, self._restart):
-                self._report(disk_risks.OPEN_INHERITED, one)
+        for ancestor in inode.lineage():
+            if ancestor in self.inherited and self._is_unsynced(ancestor, self._restart):
+                self._report(disk_risks.OPEN_INHERITED, ancestor)
                 return
 
     def synced(self, inode: Inode, modified: Moment) -> None:
@@ -108,10 +108,10 @@ class RiskFinder:
 
     def _still_unsynced(self, files: dict[Inode, None], until: Moment) -> list[Inode]:
         """Check the newest of ``files``. Return the unsynced ones, and remove the others."""
-        found = []
+        unsynced = []
         for inode in list(islice(reversed(files), FILES_MAX)):
             if self._is_unsynced(inode, until):
-                found.append(inode)
+                unsynced.append(inode)
             else:
                 del files[inode]
-        return found
+        return unsynced

@@ -615,8 +615,8 @@ class Volume:
 
     def files(self) -> list[Inode]:
         """Return the regular files, ordered by inode number."""
-        found = {inode.number: inode for inode in self._walk() if stat.S_ISREG(inode.mode)}
-        return [found[number] for number in sorted(found)]
+        by_number = {inode.number: inode for inode in self._walk() if stat.S_ISREG(inode.mode)}
+        return [by_number[number] for number in sorted(by_number)]
 
     def _walk(self) -> Iterator[Inode]:
         waiting = [self.top]
@@ -660,8 +660,8 @@ class Volume:
     def _open_backing(self, inode: Inode) -> int:
         if inode.fd < 0:
             if len(self._open) >= OPEN_FILES_MAX:
-                for one in list(self._open)[: OPEN_FILES_MAX // 2]:
-                    self._close_backing(one)
+                for oldest in list(self._open)[: OPEN_FILES_MAX // 2]:
+                    self._close_backing(oldest)
             inode.fd = os.open(self.path(inode), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
             self._open[inode] = None
         return inode.fd

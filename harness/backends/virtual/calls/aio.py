@@ -78,7 +78,7 @@ def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
     if signed(capacity) > MAX_REQUESTS:
         return -errno.EAGAIN
     contexts = thread.process.aio_contexts
-    number = next(one for one in range(CODE, CODE + len(contexts) + 1) if one not in contexts)
+    number = next(candidate for candidate in range(CODE, CODE + len(contexts) + 1) if candidate not in contexts)
     thread.write(address, struct.pack("Q", number))
     contexts[number] = Context(max(128, 2 * signed(capacity)))
     return 0

@@ -90,12 +90,12 @@ def write_vector_with_flags(
 
 @handles("close")
 def close(thread: Thread, fd: int, *_: int) -> Result:
-    if found := thread.process.files.pop(signed(fd), None):
-        found.release()
+    if description := thread.process.files.pop(signed(fd), None):
+        description.release()
         thread.process.set_shortcuts(signed(fd), 0)
-        if isinstance(found, InetSocket) and found.is_local() and thread.number == NUMBERS["close"]:
+        if isinstance(description, InetSocket) and description.is_local() and thread.number == NUMBERS["close"]:
             thread.execute_call()
-            found.notice_close()
+            description.notice_close()
     return UNLOGGED
 
 
@@ -125,20 +125,22 @@ def control(thread: Thread, fd: int, command: int, flags: int, *_: int) -> Resul
 )
 def control_device(thread: Thread, fd: int, request: int, address: int, *_: int) -> Result:
     request = signed(request)
-    found = describe(thread, signed(fd))
+    description = describe(thread, signed(fd))
     if request == termios.FIONBIO:
-        if isinstance(found, Emulated) and thread.read_int(address):
-            found.note_nonblocking()
+        if isinstance(description, Emulated) and thread.read_int(address):
+            description.note_nonblocking()
         else:
             thread.machine.change_flags(may_block=not thread.read_int(address))
         return UNLOGGED
-    if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
+    if not isinstance(description, InetSocket) or (
+        request == termios.FIONREAD and not isinstance(description, UdpSocket)
+    ):
         return UNLOGGED
     if request in _UNSENT_QUERIES:
-        unsent, _unread = found.queued()
+        unsent, _unread = description.queued()
         thread.write_int(address, unsent)
     elif request == termios.FIONREAD:
-        datagram = found.items[0] if found.items else None
+        datagram = description.items[0] if description.items else None
         thread.write_int(address, len(datagram.data) if datagram else 0)
     elif request == _LIST_INTERFACES:
         _list_interfaces(thread, address)

@@ -25,23 +25,23 @@ def read_mask(thread: Thread, address: int) -> int | None:
 
 @handles("epoll_wait", "epoll_pwait", when=When(3))
 def epoll_wait(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, _: int) -> Result:
-    found = thread.process.files.get(fd) or describe(thread, signed(fd))
-    if not isinstance(found, Epoll) or signed(max_count) <= 0:
+    description = thread.process.files.get(fd) or describe(thread, signed(fd))
+    if not isinstance(description, Epoll) or signed(max_count) <= 0:
         return -errno.EINVAL
     timeout_ms = signed(timeout_ms)
     timeout_ns = timeout_ms * 1_000_000 if timeout_ms >= 0 else None
     has_mask = mask and thread.number != _EPOLL_WAIT
-    return found.wait(thread, timeout_ns, read_mask(thread, mask) if has_mask else None)
+    return description.wait(thread, timeout_ns, read_mask(thread, mask) if has_mask else None)
 
 
 @handles("epoll_pwait2")
 def epoll_wait_precisely(
     thread: Thread, fd: int, events: int, max_count: int, timeout: int, mask: int, _: int
 ) -> Result:
-    found = describe(thread, signed(fd))
-    if not isinstance(found, Epoll):
+    description = describe(thread, signed(fd))
+    if not isinstance(description, Epoll):
         return -errno.EINVAL
-    return found.wait(thread, thread.read_ns(timeout) if timeout else None, read_mask(thread, mask))
+    return description.wait(thread, thread.read_ns(timeout) if timeout else None, read_mask(thread, mask))
 
 
 @handles("poll", "ppoll")
@@ -77,8 +77,8 @@ def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
     if not asked:
         return False
     fd, events = asked[0][:2]
-    found = thread.process.files.get(fd) if events & select.POLLOUT else None
-    return isinstance(found, TcpSocket) and found.state == OPEN and found.room_bytes() > 0
+    description = thread.process.files.get(fd) if events & select.POLLOUT else None
+    return isinstance(description, TcpSocket) and description.state == OPEN and description.room_bytes() > 0
 
 
 @handles("select", "pselect6")

@@ -71,12 +71,12 @@ class Bank(InvariantModel):
                     raise RuleViolation("missing-account", f"account {account} has no balance", op)
                 if balance < 0 and not self.allows_negative:
                     raise RuleViolation("negative-balance", f"account {account} holds {balance}", op)
-            found = sum(by_account.values())
+            read_total = sum(by_account.values())
             if total is None:
-                total = found
+                total = read_total
                 first_read = [op]
-            if found != total:
-                why = f"the balances sum to {found}, but the total is {total}"
+            if read_total != total:
+                why = f"the balances sum to {read_total}, but the total is {total}"
                 raise RuleViolation("total-changed", why, op, *first_read)
         return (f"the total is {total} in all {len(reads)} reads", {}) if reads else None
 

@@ -127,7 +127,7 @@ def _grants(ops: list[Op]) -> list[_Grant]:
 def _check_tokens(grants: list[_Grant]) -> None:
     latest: _Grant | None = None
     for previous, grant in pairwise(grants):
-        latest = max(latest or previous, previous, key=lambda one: one.acquire.call)
+        latest = max(latest or previous, previous, key=lambda lease: lease.acquire.call)
         if previous.token == grant.token:
             why = f"token {grant.token} was granted twice"
             raise RuleViolation("lease-token", why, grant.acquire, previous.acquire, key=grant.acquire.key)

@@ -50,10 +50,10 @@ MAX_SUMS = 100_000
 
 def possible_sums(total: Any, pending: list[Any]) -> Container[Any]:
     """The possible values after any subset of the pending changes."""
-    found = {total}
+    sums = {total}
     for change in pending:
-        found |= {item + change for item in found}
-        if len(found) > MAX_SUMS:  # nearly every number in the range is then possible
+        sums |= {item + change for item in sums}
+        if len(sums) > MAX_SUMS:  # nearly every number in the range is then possible
             least = total + sum(change for change in pending if change < 0)
             return range(least, total + sum(change for change in pending if change > 0) + 1)
-    return found
+    return sums

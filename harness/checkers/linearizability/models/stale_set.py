@@ -61,7 +61,7 @@ def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> 
     for read in reads:
         elements = read.result or ()
         if len(set(elements)) < len(elements):
-            twice = next(one for at, one in enumerate(elements) if one in elements[:at])
+            twice = next(value for at, value in enumerate(elements) if value in elements[:at])
             raise RuleViolation("twice-in-set", f"{show_value(twice)} appears twice in a read", read, key=key)
         for element in elements:
             if element not in added:

@@ -265,12 +265,12 @@ class LockstepProcess(SimulatedProcess):
         """Handle an unexpected exit (perhaps due to a planted bug): undo unreported file changes,
         and return the exception."""
         os.kill(self.pid, signal.SIGKILL)  # in case it has only closed the connection
-        found = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
-        assert found is not None
+        status = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
+        assert status is not None
         self.kill()
         self.lockstep_disk.write_through()
-        how = "exit code" if found.si_code == os.CLD_EXITED else "signal"
-        return _rebuild_exception("exit", f"its process exited unexpectedly, {how} {found.si_status}")
+        how = "exit code" if status.si_code == os.CLD_EXITED else "signal"
+        return _rebuild_exception("exit", f"its process exited unexpectedly, {how} {status.si_status}")
 
 
 class LockstepSimulation:

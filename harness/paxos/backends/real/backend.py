@@ -289,7 +289,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def restart(self, agents: list[int]) -> Evidence:
         assert self._launcher is not None
-        down = [self._members[one] for one in agents if not self._members[one].alive]
+        down = [self._members[agent] for agent in agents if not self._members[agent].alive]
         began = time.monotonic()
         for member in down:
             member.begin_incarnation()
@@ -321,10 +321,10 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self.listen()
         killed = self.kill(agents)
         evidence: Evidence = {}
-        for one in agents:
-            member = self._members[one]
+        for agent in agents:
+            member = self._members[agent]
             draw = stream(f"{seed}/{member.name}")
-            lost = cut_power(self.data / member.name, self._panels[one], unsynced, draw)
+            lost = cut_power(self.data / member.name, self._panels[agent], unsynced, draw)
             evidence[member.name] = {**killed.get(member.name, {"state": "gone"}), **lost}
         return evidence
 
@@ -359,19 +359,19 @@ class ProcessesBackend(RealTimeBackend[_Member]):
             raise NotSupported(why)
         steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
-        for one in agents:
-            member = self._members[one]
-            panel = self._panels[one]
+        for agent in agents:
+            member = self._members[agent]
+            panel = self._panels[agent]
             if isinstance(steps, DiskCondition):
                 member.conditions.add(fault, steps, params)
                 evidence[member.name] = {"armed": kind, "so_far": panel.words[getattr(Word, steps.counter.upper())]}
                 if steps.operation == "sync_error":
                     panel.words[Word.FAIL_SYNCS] = panel.words[Word.SYNCS_FAILED] + 1
-                self._set_disk(one)
+                self._set_disk(agent)
             elif steps.operation == "wipe":
                 evidence[member.name] = wipe(self.data / member.name, panel)
             elif steps.operation == "corrupt":
-                self._damaged.add(one)
+                self._damaged.add(agent)
                 draw = stream(f"{seed}/{member.name}")
                 newest = params["record"] == "newest"
                 evidence[member.name] = flip_byte(self.data / member.name, panel, draw, newest)
@@ -379,11 +379,11 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         evidence: Evidence = {}
-        for one in agents:
-            words = self._panels[one].words
-            self._members[one].conditions.remove(fault)
-            self._set_disk(one)
-            evidence[self._members[one].name] = {
+        for agent in agents:
+            words = self._panels[agent].words
+            self._members[agent].conditions.remove(fault)
+            self._set_disk(agent)
+            evidence[self._members[agent].name] = {
                 "appends_refused": words[Word.APPENDS_REFUSED],
                 "syncs_failed": words[Word.SYNCS_FAILED],
                 "syncs_slowed": words[Word.SYNCS_SLOWED],
@@ -405,17 +405,17 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         jump_ns = int(params.get("offset_ns", 0))
         rate = float(params.get("rate", 1.0))
         evidence: Evidence = {}
-        for one in agents:
-            self._clocks.setdefault(one, {})[fault] = (jump_ns, rate)
-            evidence[self._members[one].name] = self._set_clock(one, jump_ns)
+        for agent in agents:
+            self._clocks.setdefault(agent, {})[fault] = (jump_ns, rate)
+            evidence[self._members[agent].name] = self._set_clock(agent, jump_ns)
         return evidence
 
     def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         evidence: Evidence = {}
-        for one in agents:
-            known = self._clocks.get(one, {}).pop(fault, None)
+        for agent in agents:
+            known = self._clocks.get(agent, {}).pop(fault, None)
             if known is not None:
-                evidence[self._members[one].name] = self._set_clock(one, -known[0])
+                evidence[self._members[agent].name] = self._set_clock(agent, -known[0])
         return evidence
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:

@@ -107,7 +107,6 @@ class SimulatedCluster:
         return SimulatedProcess(spec, config, parts, self.plan.seed, self.make_trace)
 
     # -- processes
-    # ------------------------------------------------------------------------------------------------------
 
     def restart(self, process: SimulatedProcess) -> None:
         self.loop.at(self.loop.now_ns + RESTART_NS, self.start, process)
@@ -423,7 +422,6 @@ class SimulatedCluster:
         )
 
     # -- observing
-    # ------------------------------------------------------------------------------------------------------
 
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
         """Return one incarnation's trace callback.

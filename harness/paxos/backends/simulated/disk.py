@@ -229,14 +229,14 @@ class SimulatedDisk:
         return {"file": name, "byte": at}
 
     def _corrupt_newest(self, draw: Callable[[], float]) -> dict[str, int | str]:
-        found = newest_record({name: bytes(file.data[: file.durable]) for name, file in self.files.items()})
-        if found is None:
+        newest = newest_record({name: bytes(file.data[: file.durable]) for name, file in self.files.items()})
+        if newest is None:
             return {}
         for marker in filter(is_marker, self.files):
             # Corruption at rest happens long after the OS has flushed the never-synced marker file,
             # so treat it as durable.
             self.files[marker].durable = len(self.files[marker].data)
-        name, start, end = found
+        name, start, end = newest
         at = start + int(draw() * (end - start))
         self.files[name].data[at] ^= 1 << int(draw() * 8)
         return {"file": name, "byte": at}

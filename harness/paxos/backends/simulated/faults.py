@@ -32,7 +32,6 @@ class SimulatedNemesis:
         cluster.trigger = self._trigger
 
     # -- scheduling
-    # -----------------------------------------------------------------------------------------------------
 
     def schedule(self) -> None:
         at_ns = self.scheduler.next_time_ns()
@@ -69,7 +68,6 @@ class SimulatedNemesis:
             self.observer.recording.faults.append(row)
 
     # -- faults
-    # ---------------------------------------------------------------------------------------------------------
 
     def now_ns(self) -> int:
         return self.loop.now_ns
@@ -77,8 +75,14 @@ class SimulatedNemesis:
     def agents(self) -> list[AgentView]:
         members = self.observer.members[1]
         return [
-            AgentView(one.id, one.name, one.spec.role, one.up, one.spec.role != "replica" or one.id in members)
-            for one in self.processes
+            AgentView(
+                process.id,
+                process.name,
+                process.spec.role,
+                process.up,
+                process.spec.role != "replica" or process.id in members,
+            )
+            for process in self.processes
         ]
 
     def leader(self) -> int | None:

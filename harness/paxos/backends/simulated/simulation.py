@@ -78,7 +78,7 @@ class Simulation:
         return SimulatedRun(
             self.plan,
             # Sorted by time, so that a run that stops at its first violation reports the same one.
-            sorted(self.observer.oracles.violations + self.observer.crashes, key=lambda one: one.time_ns)
+            sorted(self.observer.oracles.violations + self.observer.crashes, key=lambda violation: violation.time_ns)
             + self.endings,
             self.observer.digest.hexdigest(),
             self.steps + self.cluster.network.decisions,
@@ -250,9 +250,9 @@ class Simulation:
 
     def _majority_is_lost(self) -> bool:
         """Whether too many voters have lost their disks for a quorum, so no progress can be expected."""
-        lost = [one for one in self.observer.ledger.abstaining if self.processes[one].disk_was_damaged]
+        lost = [agent for agent in self.observer.ledger.abstaining if self.processes[agent].disk_was_damaged]
         positions = self.observer.oracles.positions()
-        known = max((slot for one, (_, slot) in positions.items() if one not in lost), default=0)
+        known = max((slot for agent, (_, slot) in positions.items() if agent not in lost), default=0)
         return bool(self.observer.oracles.electorate.left_without_quorum(known + 1, lost))
 
     def _check_end(self) -> None:
