@@ -37,7 +37,9 @@ def _hooked(role: type, part: type) -> type:
     overridden = overridden_old_members(Proposer if issubclass(role, Proposer) else Learner, role)
     hooks: dict[str, Any] = {}
     for old_name, member in overridden.items():
-        moved_here = isinstance(member, MovedMember) and issubclass(part, getattr(CORRECT, member.field))
+        if not isinstance(member, MovedMember):
+            continue
+        moved_here = issubclass(part, getattr(CORRECT, member.field))
         if moved_here and callable(getattr(part, member.name, None)):
             hooks[member.name] = _hook(old_name)
     if issubclass(part, NewQuorums):

@@ -8,6 +8,7 @@ agent leads. A bug that depends on timing then disappears, and only other seeds 
 """
 
 import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -326,12 +327,13 @@ def _triggers_to_times(best: Best) -> Iterator[Move]:
 def _trigger_candidates(before: list[_Event]) -> list[str]:
     """Return the triggers that name the latest events before a fault, the rarest first."""
     counts: dict[str, int] = {}
-    latest_agent = {event.kind: event.agent for event in before[-RECENT_EVENTS:]}
+    latest_agent = {kind: agent for _, kind, agent in before[-RECENT_EVENTS:]}
+    occurrences = Counter((kind, agent) for _, kind, agent in before)
     for kind in TRIGGER_KINDS:
         if kind not in latest_agent:
             continue
         agent = latest_agent[kind]
-        count = sum(event.kind == kind and event.agent == agent for event in before)
+        count = occurrences[kind, agent]
         if count <= TRIGGER_COUNT_MAX:
             nth = "first" if count == 1 else ordinal(count)
             counts[f"{nth} agent {agent} {kind}"] = count
