@@ -115,10 +115,9 @@ def _change_word(thread: Thread, address: int, encoded: int) -> None:
 
 
 def wake_waiters(thread: Thread, address: int, private: int, max_count: int) -> int:
-    if private:
-        queue = thread.process.futexes.get(address)
-    else:
-        queue = thread.machine.shared_futexes.get(address & _PAGE_OFFSET)
+    key = address if private else address & _PAGE_OFFSET
+    queues = thread.process.futexes if private else thread.machine.shared_futexes
+    queue = queues.get(key)
     if not queue:
         return 0
     woken = queue[: max(max_count, 1)] if private else queue[:]
