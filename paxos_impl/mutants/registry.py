@@ -227,6 +227,11 @@ def mutants_of(module: ModuleType) -> dict[str, Mutant]:
 
 
 def all_mutants() -> dict[str, Mutant]:
+    return dict(_bundled_mutants())
+
+
+@functools.cache
+def _bundled_mutants() -> dict[str, Mutant]:
     bugs: dict[str, Mutant] = {}
     for family in FAMILIES:
         bugs.update(mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}")))

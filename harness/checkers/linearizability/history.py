@@ -96,8 +96,10 @@ class Truth(Enum):
 
 def freeze(value: Any) -> Any:
     """Convert a value to a hashable one, so that two results are equal exactly if the values are."""
+    if value is None or type(value) in (int, str):  # most values
+        return value
     if isinstance(value, (list, tuple)):
-        return tuple(freeze(item) for item in value)
+        return tuple([freeze(item) for item in value])
     if isinstance(value, dict):
         return tuple(sorted(((freeze(k), freeze(v)) for k, v in value.items()), key=repr))
     if isinstance(value, (set, frozenset)):
