@@ -66,6 +66,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(plan, given, note) -> Plan``: applies options to a user's plan. Raises UserError for those that do not fit."""
     warnings: EntryPoint | None = None
     """``(plan) -> Iterable[str]``: likely mistakes in the system's definition."""
+    tolerates: EntryPoint | None = None
+    """``(plan, kind) -> bool``: whether shrinking may bring a fault of this kind into the plan. None means never."""
     strategies: dict[str, PluginStrategy] = {}
     """The strategies that only this plug-in's systems use."""
     strategy_package: str = ""

@@ -36,5 +36,9 @@ def system_of(plan: Plan) -> System:
     return load(system_used(plan))
 
 
+def tolerates(plan: Plan, kind: str) -> bool:
+    return kind not in system_of(plan).excluded_faults
+
+
 def likely_mistakes(plan: Plan) -> Iterable[str]:
     return misspelt_hooks(system_of(plan))

@@ -5,10 +5,10 @@ from itertools import zip_longest
 
 from msgspec.structs import replace
 
+from harness.plugins.registry import plugin_for
 from harness.search.runner import Anchor, Move
 from harness.search.shrinking.excerpt import GAP_NS, FailedRun, is_throughout
 from harness.search.tactics import with_fault
-from harness.systems.resolve import system_of
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.sites import CODE, FILE, PREFIXES
@@ -54,7 +54,8 @@ def on_plain_machines(plan: Plan) -> Plan:
 
 def may_add(plan: Plan, kind: str) -> bool:
     """Whether the system claims to tolerate that kind. Otherwise a failure under it would prove nothing."""
-    return plan.system is not None and kind not in system_of(plan).excluded_faults
+    tolerates = plugin_for(plan).tolerates
+    return tolerates is not None and bool(tolerates(plan, kind))
 
 
 def with_slow_disks(plan: Plan) -> Plan:

@@ -135,7 +135,7 @@ def test_race_that_no_fault_caused_is_provoked_with_a_stall():
 
 def test_shrinking_adds_no_fault_that_the_system_excludes(monkeypatch):
     system = SimpleNamespace(excluded_faults=("stall",))
-    monkeypatch.setattr("harness.search.shrinking.rewrites.system_of", lambda _: system)
+    monkeypatch.setattr("harness.systems.resolve.system_of", lambda _: system)
     plan = Shrinker(RaceModel.lucky, 400, runner=RaceModel()).shrink().plan
     assert plan.faults == RaceModel.lucky.faults
 
