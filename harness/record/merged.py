@@ -53,7 +53,7 @@ def _operation_text(row: Operation, format_value: Formatter) -> str:
 
 def _fault_events(run: RecordedRun) -> Iterator[Event]:
     for row in run.faults():
-        number = "" if row.fault < 0 else f" (fault {row.fault})"
+        number = f" (fault {row.fault})" if row.is_planned else ""
         edge = {"begin": "begins", "end": "ends", "note": "noted"}[row.edge]
         yield Event(row.time_ns, FAULTS, f"{row.kind} {edge}: {', '.join(row.targets) or 'the cluster'}{number}", row)
 
@@ -61,7 +61,7 @@ def _fault_events(run: RecordedRun) -> Iterator[Event]:
 def load_began_ns(run: RecordedRun) -> int | None:
     """The recorded timestamp at which the load began (time 0 of the run), or None if the record lacks it."""
     for row in run.faults():
-        if row.fault == -1 and row.kind == "load":
+        if not row.is_planned and row.kind == "load":
             return int(row.evidence["began_ns"])
     return None
 

@@ -10,7 +10,7 @@ Rules
   afterwards. That puts causes before effects: every CPU reads the same clock, in steps of a nanosecond or little more,
   and no message takes less than some microseconds. No logical clock is needed; a checker verifies the order.
 
-Run directory::
+An *agent* is a node of the built-in Paxos, and ``<inc>`` its incarnation, which counts its starts. Run directory::
 
     plan.json  env.json  results.json  report.html  *.png
     history/<writer>.rows      Operation    clients: every invocation and completion
@@ -28,6 +28,7 @@ from collections.abc import Iterable, Sequence
 from functools import reduce
 from operator import attrgetter
 from pathlib import Path
+from string import ascii_lowercase
 from typing import Any, Literal, TypeVar
 
 import msgspec
@@ -40,6 +41,10 @@ TIMED_OUT = "timeout"
 """The error of an operation that got no answer in time."""
 CLIENT_SERIAL_BITS = 32
 FIRST_CLIENT_ADDRESS = 1000
+NO_NODE = -1
+"""The ``node`` of an operation that no node answered, or whose client does not say which one did."""
+UNPLANNED = -1
+"""The fault index of the harness's own rows in the fault log: its notes, the final heal and the final power cut."""
 OperationType = Literal["invoke", "ok", "fail", "info"]
 Ballot = tuple[int, int]
 """(round, node), ordered as tuples are."""
@@ -78,8 +83,8 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     value: Any = None
     intended_ns: int = 0
     """The scheduled send time of the open-loop load, from which latency is measured. 0 in completions."""
-    node: int = -1
-    """The id of the agent that answered; -1 if none did."""
+    node: int = NO_NODE
+    """The id of the node that answered."""
     applied: bool | None = None
     seen: Any = None
     error: str | None = None
@@ -95,9 +100,11 @@ def client_name(process: object) -> str:
     if not isinstance(process, int):
         return str(process)
     process_index = (process >> CLIENT_SERIAL_BITS) - FIRST_CLIENT_ADDRESS
-    if not 0 <= process_index < 26:
+    if not 0 <= process_index < len(ascii_lowercase):
         return str(process)
-    return f"{process & ((1 << CLIENT_SERIAL_BITS) - 1)}{chr(ord('a') + process_index) if process_index else ''}"
+    serial = process & ((1 << CLIENT_SERIAL_BITS) - 1)
+    letter = ascii_lowercase[process_index] if process_index else ""
+    return f"{serial}{letter}"
 
 
 class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -179,15 +186,20 @@ EVENT_KINDS: dict[str, str] = {
 
 
 class FaultEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A fault begins or ends. ``fault`` is its index in the plan (-1: the final power cut or the final heal)."""
+    """A row of the fault log: a fault begins or ends, or the harness notes something that it did or saw."""
 
     time_ns: int
     edge: Literal["begin", "end", "note"]
     fault: int
+    """The fault's index in the plan, or ``UNPLANNED``."""
     kind: str
     targets: tuple[str, ...]
     evidence: dict[str, Any]
     """Evidence that it took effect (counts, states seen), or ``{"error": …}`` / ``{"unsupported": …}``."""
+
+    @property
+    def is_planned(self) -> bool:
+        return self.fault != UNPLANNED
 
 
 def joint_evidence(events: Iterable[FaultEvent]) -> dict[str, Any]:
@@ -272,12 +284,15 @@ def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
     offset = 0
     view = memoryview(data)
     while offset < len(data):
-        payload = view[offset + _HEAD.size :]
-        length, crc = _HEAD.unpack_from(data, offset) if offset + _HEAD.size <= len(data) else (len(data), 0)
+        rest = view[offset:]
+        if len(rest) < _HEAD.size:
+            return rows, TornTail(str(path), offset, len(rest))
+        length, crc = _HEAD.unpack_from(rest)
+        payload = rest[_HEAD.size : _HEAD.size + length]
         if len(payload) < length:
-            return rows, TornTail(str(path), offset, len(data) - offset)
-        if zlib.crc32(payload := payload[:length]) != crc:
-            return rows, TornTail(str(path), offset, len(data) - offset, damaged=True)
+            return rows, TornTail(str(path), offset, len(rest))
+        if zlib.crc32(payload) != crc:
+            return rows, TornTail(str(path), offset, len(rest), damaged=True)
         rows.extend(decoder.decode(payload))
         offset += _HEAD.size + length
     return rows, None
@@ -334,6 +349,6 @@ def with_final_restart(rows: Sequence[FaultEvent]) -> list[FaultEvent]:
     restart_ns = next((row.time_ns for row in rows if row.kind == "last_questions"), None)
     corrected = []
     for row in rows:
-        is_late = restart_ns is not None and row.fault == -1 and row.edge == "end" and "read_back" in row.evidence
+        is_late = restart_ns is not None and not row.is_planned and row.edge == "end" and "read_back" in row.evidence
         corrected.append(msgspec.structs.replace(row, time_ns=restart_ns) if is_late else row)
     return corrected
