@@ -8,6 +8,7 @@ KEY = "queue"
 EXTRA_FINAL_DEQUEUES = 1000
 """How many more final dequeues than enqueued values to allow, since values may be duplicated.
 They stop at an empty queue."""
+SHORT_FINAL_DEQUEUES = 50
 PHASE_REQUESTS = 200
 """The length in requests of the alternating fill and drain phases.
 They ensure that the queue holds values at a crash."""
@@ -53,8 +54,10 @@ class ShortQueueing(Queueing):
     shares = (0.7, 0.2)
 
     def last(self, client: int) -> list[Request]:
-        return super().last(client)[:50]
+        return super().last(client)[:SHORT_FINAL_DEQUEUES]
 
 
-class ShortFirstInFirstOut(ShortQueueing):
+class ShortFirstInFirstOut(ShortQueueing, FirstInFirstOut):
+    """The built-in Paxos may run both queues at once, and picks each one's model by its key (``multi_op.QUEUES``)."""
+
     key = "fifo-queue"
