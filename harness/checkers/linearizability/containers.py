@@ -143,6 +143,8 @@ class FifoQueue(_Queue):
     name = "fifo-queue"
     about = "a queue: enqueue, dequeue, drain (until it is empty); first in, first out"
 
+    init: tuple[Any, ...]
+
     def __init__(self, init: Any = ()) -> None:
         self.init = freeze(init) if init is not None else ()
 
@@ -178,14 +180,14 @@ class FifoQueue(_Queue):
         return None
 
     def prepare(self, ops: list[Op]) -> list[Op]:
-        return queues.expand_drains(ops, only_shared=True)
+        return queues.expand_drains(ops, only_shared=True, initial_size=len(self.init))
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
         """A state is a dead end if a is ahead of b in the queue,
         but b's dequeue returned before a's dequeue was called."""
         enqueued = Counts(op.value for op in ops if op.f == "enqueue")
         dequeues = [op for op in ops if op.f == "dequeue" and op.result is not UNKNOWN]
-        dequeue_of = {op.result: op for op in dequeues if enqueued[op.result] == 1}
+        dequeue_of = {op.result: op for op in dequeues if enqueued[op.result] == 1 and op.result not in self.init}
         if len(dequeue_of) < len({id(op) for op in dequeues if op.result is not None}):
             return None  # duplicate values
         has_pending_dequeue = any(op.f == "dequeue" and op.pending for op in ops)

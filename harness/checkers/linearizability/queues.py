@@ -29,21 +29,45 @@ class QueueFinding(msgspec.Struct):
     ops: tuple[Op, ...]
 
 
-def expand_drains(ops: Sequence[Op], *, only_shared: bool = False) -> list[Op]:
-    """Replace each drain by concurrent dequeues and a final empty one.
-    ``only_shared`` keeps drains that overlap no dequeue."""
-    dequeues = [op for op in ops if op.f != "enqueue"]
+def expand_drains(ops: Sequence[Op], *, only_shared: bool = False, initial_size: int = 0) -> list[Op]:
+    """Replace drains, which are not atomic, by the dequeues that they consist of.
+
+    A completed drain becomes a dequeue for each value, and an empty one. With ``only_shared`` it is kept if it overlaps
+    no other removal. A drain without a reply may take any values at any later time, so the earliest one becomes a
+    pending dequeue for each value that no reply accounts for. ``initial_size``: how many values the queue began with.
+    """
+    removals = [op for op in ops if op.f != "enqueue"]
+    enqueued = len(ops) - len(removals)
+    returned = sum(len(_removed_values(op)) for op in removals if _is_answered(op))
+    unaccounted = initial_size + enqueued - returned
+    first_unanswered = _first_unanswered_drain(ops)
     expanded: list[Op] = []
     for op in ops:
         if op.f != "drain":
             expanded.append(op)
-        elif op.pending or op.result is UNKNOWN:
-            expanded.append(replace(op, f="dequeue", value=None, result=UNKNOWN, ret=NEVER))
-        elif only_shared and not _overlaps(op, dequeues):
+        elif not _is_answered(op):
+            count = max(1, unaccounted) if op is first_unanswered else 1
+            expanded += [replace(op, f="dequeue", value=None, result=UNKNOWN, ret=NEVER) for _ in range(count)]
+        elif only_shared and not _overlaps(op, removals):
             expanded.append(op)
         else:
             expanded += [replace(op, f="dequeue", value=None, result=value) for value in (*(op.result or ()), None)]
     return expanded
+
+
+def _is_answered(op: Op) -> bool:
+    return not op.pending and op.result is not UNKNOWN
+
+
+def _removed_values(removal: Op) -> list[Any]:
+    """The values that an answered dequeue or drain returned."""
+    values = removal.result if removal.f == "drain" else (removal.result,)
+    return [value for value in values or () if value is not None]
+
+
+def _first_unanswered_drain(ops: Sequence[Op]) -> Op | None:
+    drains = (op for op in ops if op.f == "drain" and not _is_answered(op))
+    return min(drains, key=lambda op: op.call, default=None)
 
 
 def _overlaps(op: Op, others: list[Op]) -> bool:
@@ -101,15 +125,10 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
     for op in ops:
         if op.f == "enqueue":
             continue
-        if op.pending or op.result is UNKNOWN:
-            if op.f == "drain":
-                return None  # it may have taken everything
+        if not _is_answered(op):
             pending_calls.append(op.call)
             continue
-        removed = op.result if op.f == "drain" else (op.result,)
-        for value in removed or ():
-            if value is None:
-                continue
+        for value in _removed_values(op):
             if value in dequeued:
                 return QueueFinding("dequeued-twice", f"{show_value(value)} was dequeued twice", (dequeued[value], op))
             dequeued[value] = op
@@ -122,6 +141,9 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
                 why = f"{show_value(value)} was dequeued before it was enqueued"
                 return QueueFinding("too-early", why, (op, enqueue))
     drains = [op for op in ops if op.f == "drain"]
+    unanswered = _first_unanswered_drain(ops)
+    if unanswered is not None:  # it may have emptied the queue at any time after its call
+        drains = [drain for drain in drains if drain.ret < unanswered.call]
     return _impossible_empty(drains, enqueued, dequeued, sorted(pending_calls), first)
 
 

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from harness.checkers.linearizability.check import check
-from harness.checkers.linearizability.containers import FifoQueue
+from harness.checkers.linearizability.containers import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 
 
@@ -53,3 +53,38 @@ def test_fifo_check_agrees_with_search(spoilt: bool) -> None:
         assert legal == check(history, FifoQueue(), engine="search").legal, seed
         verdicts.add(legal)
     assert verdicts == ({True, False} if spoilt else {True})
+
+
+def in_sequence(*steps) -> History:
+    """Each step is (function, value enqueued or returned). UNKNOWN is a timeout."""
+    ops = []
+    for index, (f, value) in enumerate(steps):
+        argument, result = (value, None) if f == "enqueue" else (None, value)
+        ret = NEVER if result is UNKNOWN else 2 * index + 1
+        ops.append(Op(index, index, f, None, argument, result, 2 * index, ret))
+    return History(ops)
+
+
+@pytest.mark.parametrize("model", [FifoQueue, UnorderedQueue])
+@pytest.mark.parametrize("init", [(), (7, 8)])
+@pytest.mark.parametrize(
+    ("steps", "legal"),
+    [
+        ([("drain", UNKNOWN), ("dequeue", None)], True),
+        ([("drain", UNKNOWN), ("drain", ())], True),
+        ([("drain", UNKNOWN), ("dequeue", 3)], True),
+        ([("drain", UNKNOWN), ("dequeue", 1), ("drain", UNKNOWN), ("drain", ())], True),
+        ([("drain", UNKNOWN), ("dequeue", 3), ("dequeue", 3)], False),
+        ([("drain", UNKNOWN), ("dequeue", 4)], False),
+        ([("drain", ()), ("drain", UNKNOWN)], False),
+        ([("dequeue", UNKNOWN), ("drain", ())], False),
+    ],
+)
+def test_timed_out_drain_excuses_only_values_that_go_missing_later(model, init, steps, legal) -> None:
+    history = in_sequence(("enqueue", 1), ("enqueue", 2), ("enqueue", 3), *steps)
+    assert check(history, model(init)).legal is legal
+
+
+def test_initial_value_may_be_enqueued_again() -> None:
+    history = in_sequence(("enqueue", 2), ("enqueue", 1), ("dequeue", 1), ("dequeue", 2))
+    assert check(history, FifoQueue([1])).legal is True
