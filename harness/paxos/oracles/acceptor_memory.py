@@ -19,8 +19,10 @@ Sending before a sync is not checked here, only the loss that may follow from it
 """
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from dataclasses import dataclass, field
+from typing import Any
 
+from harness.paxos.oracles.events import ToldPromise, recovered_commit
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -31,16 +33,29 @@ NO_VOTES: tuple[Ballot, list[int]] = (NO_BALLOT, [])
 """Never mutated, because every vote has a ballot."""
 
 
+@dataclass
+class _SentPages:
+    """The pages of one promise. They are merged, because a repeated Prepare is answered with only some of them."""
+
+    ballot: Ballot
+    first_slot: int = END
+    """The lowest slot that a page has covered since the acceptor's last restart."""
+    reported: dict[int, Ballot | None] = field(default_factory=dict)
+    """Slot -> the ballot of the reported vote, or None if the slot was reported as chosen."""
+
+
 class AcceptorMemory(BaseOracle):
+    """Records what each agent has sent, and compares that with what it recovers."""
+
     def __init__(self, sink: Sink, votes: Votes) -> None:
         super().__init__(sink)
         self.floor = votes.floor
         self.latest = votes.latest
-        self.pages: dict[int, tuple[Ballot, int, dict[int, Ballot | None]]] = {}
-        """For each acceptor: (ballot of its latest promise, lowest slot covered since its last restart, reported vote
-        ballots by slot, with None for chosen). Pages are merged, because a repeated Prepare is answered with only some
-        of them."""
+        """Acceptor -> slot -> the ballot of the vote that it holds. ``Votes`` maintains this and ``floor``."""
+        self.pages: dict[int, _SentPages] = {}
+        """Acceptor -> its latest promise."""
         self.promises: dict[int, Ballot] = {}
+        """Acceptor -> the highest ballot for which it has sent a promise or a vote."""
         self.votes: dict[int, dict[Ballot, list[int]]] = {}
         """Acceptor -> ballot -> the slots of the votes that it sent, with repetitions."""
         self.last_vote: dict[int, tuple[Ballot, list[int]]] = {}
@@ -58,17 +73,16 @@ class AcceptorMemory(BaseOracle):
         promise = ToldPromise(*extra)
         if promise.since is not None:
             self._check_unchanged_since(agent, time_ns, ballot, slot, tuple(promise.since))
-        promised, first, sent = self.pages.get(agent, (NO_BALLOT, END, {}))
-        if promised != ballot:
-            first = END
-            sent = {}
-        first = min(first, slot)
-        self.pages[agent] = (ballot, first, sent)
+        pages = self.pages.get(agent)
+        if pages is None or pages.ballot != ballot:
+            pages = self.pages[agent] = _SentPages(ballot)
+        pages.first_slot = min(pages.first_slot, slot)
         page = {at: None if chosen else tuple(voted) for at, voted, chosen in promise.votes}
-        sent.update(page)
+        pages.reported.update(page)
+        # A page covers the slots from ``slot`` to its last vote. The last page covers all further slots too.
         if promise.is_last_page:
             self._check_complete(agent, time_ns, ballot, range(slot, END), page)
-            self._check_complete(agent, time_ns, ballot, range(first, slot), sent)
+            self._check_complete(agent, time_ns, ballot, range(pages.first_slot, slot), pages.reported)
         elif page:
             self._check_complete(agent, time_ns, ballot, range(slot, max(page) + 1), page)
 
@@ -128,28 +142,42 @@ class AcceptorMemory(BaseOracle):
         if agent in self.pages:
             # A restart may undo a compaction.
             # The slots that reappear need to be reported only if they are requested again.
-            promised, _, reported = self.pages[agent]
-            self.pages[agent] = (promised, END, reported)
+            self.pages[agent].first_slot = END
         sent = self.promises.get(agent, NO_BALLOT)
         if (ballot or NO_BALLOT) < sent:
             what = f"restarts with a promise of {show(ballot)}, but had sent a promise of {show(sent)}"
             self.sink.blame("promise/forgotten", agent, what, time_ns, ballot=sent, recovered=ballot)
+        self._drop_compacted_votes(agent)
+        self._check_votes_recovered(agent, time_ns)
+
+    def _drop_compacted_votes(self, agent: int) -> None:
         floor = self.floor.get(agent, 0)
         votes = {}
         for voted, slots in self.votes.get(agent, {}).items():
             votes[voted] = [at for at in slots if at > floor]
         self.votes[agent] = votes
         self.last_vote.pop(agent, None)
+
+    def _check_votes_recovered(self, agent: int, time_ns: int) -> None:
         recovered = self.latest.get(agent, {})
         forgotten = []
-        for voted, slots in votes.items():
+        for voted, slots in self.votes[agent].items():
             forgotten += [(at, voted) for at in slots if recovered.get(at, NO_BALLOT) < voted]
         if forgotten:
-            first = min(forgotten)[0]
+            first = min(at for at, _ in forgotten)
             voted = max(voted for at, voted in forgotten if at == first)
             held = f"a vote at {show(recovered[first])}" if first in recovered else "no vote"
             what = f"restarts with {held} in slot {first}, but had sent a vote at {show(voted)}"
             self.sink.blame("vote/forgotten", agent, what, time_ns, first, ballot=voted, recovered=recovered.get(first))
+
+    def readmit(self, agent: int, *, keep_votes: bool) -> None:
+        """The agent has rejoined after losing its disk, and need not remember what it sent before."""
+        self.promises.pop(agent, None)
+        self.pages.pop(agent, None)
+        self.snapshots.pop(agent, None)
+        self.last_vote.pop(agent, None)
+        if not keep_votes:
+            self.votes.pop(agent, None)
 
     def is_missing(self, agent: int, promise: Ballot | None, floor: int, votes: Mapping[int, Ballot]) -> bool:
         """Whether a promise, or a vote above ``floor``, that the acceptor has sent is missing from the given state."""
@@ -163,16 +191,7 @@ class AcceptorMemory(BaseOracle):
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         sent = self.snapshots.get(agent, 0)
-        if isinstance(extra, dict) and (commit := int(extra.get("commit", sent))) < sent:
+        commit = recovered_commit(extra)
+        if commit is not None and commit < sent:
             what = f"restarts from a snapshot of slot {commit}, but had reported that one of slot {sent} is durable"
             self.sink.blame("snapshot/forgotten", agent, what, time_ns, sent)
-
-
-class ToldPromise(NamedTuple):
-    """The ``extra`` of a ``told_promise`` event. Its ballots are lists if the event was read from a file."""
-
-    is_last_page: bool
-    votes: list[tuple[int, Any, bool]]
-    """(slot, ballot, whether the value is known to be chosen)."""
-    since: Any = None
-    """Set if the acceptor claims that its votes have not changed since it promised this ballot."""

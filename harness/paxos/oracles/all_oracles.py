@@ -29,7 +29,7 @@ from harness.paxos.oracles.compaction import Floors, GoneLearners
 from harness.paxos.oracles.confirmations import Confirmations
 from harness.paxos.oracles.counted_promises import CountedPromises
 from harness.paxos.oracles.counted_votes import CountedVotes
-from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.decisions import NO_INCARNATION, Decisions
 from harness.paxos.oracles.durable_promises import DurablePromises
 from harness.paxos.oracles.durable_votes import DurableVotes
 from harness.paxos.oracles.elections import Elections
@@ -78,13 +78,24 @@ class OnlineOracles:
         epochs: bool = False,
         malformed: bool = False,
     ) -> None:
-        """``voters``: the acceptors; ``spares``: agents that may become voters; ``names``: agent names for violation
-        messages. ``learners`` enables the rules that need the exact order of steps. ``reads``: as in ``plan.cluster``.
-        ``decree_slots``: after how many slots a membership change takes effect (default: ``window``). ``checksums``:
-        the plan's limits (``checksum_every``, ``window``). ``changes_members``, ``epochs`` and ``malformed`` enable
-        those checks. The rest is passed on: ``first`` to ``Decisions``, ``window`` to ``OpenSlots`` (0: not checked),
-        ``retransmit_ns`` and ``blocked_ns`` to ``Retransmissions``, ``lag_slots`` to ``Elections``, and ``lease_ns`` to
-        ``Leases``."""
+        """Create the oracles that apply to this cluster. A limit of 0 disables the rules that need it.
+
+        * ``voters``, ``quorum``: the initial acceptors, and how many of them make a quorum.
+        * ``spares``: agents that may become voters.
+        * ``names``: the agents' names, for violation messages.
+        * ``first``: handlers for only the first ``chosen`` and the first ``applied`` event of each slot.
+        * ``learners``: pass them only if all messages are reported, in their exact order. Many rules need that.
+        * ``window``: how many slots a leader may have in flight.
+        * ``decree_slots``: after how many slots a membership change takes effect (default: ``window``).
+        * ``lag_slots``: how far a candidate may lag behind its voters.
+        * ``election_timeout_ns``, ``retransmit_ns``, ``reads``: as in the plan.
+        * ``blocked_ns``: the longest time for which an ordinary sync blocks an agent.
+        * ``lease_ns``: the shortest time that a lease lasts.
+        * ``checksums``: the plan's limits (``checksum_every``, ``window``).
+        * ``changes_members``, ``epochs``, ``malformed``: whether the plan uses these features.
+
+        Oracles handle an event in the order in which they are added here. Later ones read the state of earlier ones.
+        """
         self._sink = sink = Sink(names)
         self.violations = sink.violations
         self.electorate = Electorate(voters, quorum, decree_slots or window)
@@ -112,12 +123,13 @@ class OnlineOracles:
                 self._add_oracles(Leases(sink, self.electorate, lease_ns))
         if changes_members:
             changes = MemberChanges(sink, self._votes, self._decisions, elections, election_timeout_ns)
-            self._members.decreed = changes.decreed
+            self._members.change_listeners.append(changes.decreed)
             self._add_oracles(changes, OperatorAnswers(sink, self.electorate, changes.reached))
         if epochs:
             self._add_oracles(Epochs(sink))
-        self._add_oracles(Checksums(sink, *checksums, election_timeout_ns))
-        if checksums[0] and learners:
+        checksum_every, checksum_window = checksums
+        self._add_oracles(Checksums(sink, checksum_every, checksum_window, election_timeout_ns))
+        if checksum_every and learners:
             self._add_oracles(
                 ConfirmedSnapshots(sink, self.electorate, learners), Comparisons(sink, self.electorate, learners)
             )
@@ -181,7 +193,9 @@ class OnlineOracles:
         """For each agent, its incarnation and the last slot that its state includes."""
         progress_of = self._decisions.progress_of.items()
         return {
-            agent: (progress.incarnation, progress.slot) for agent, progress in progress_of if progress.incarnation >= 0
+            agent: (progress.incarnation, progress.slot)
+            for agent, progress in progress_of
+            if progress.incarnation != NO_INCARNATION
         }
 
     def observe(

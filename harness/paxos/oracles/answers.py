@@ -34,7 +34,9 @@ class _Requests(msgspec.Struct):
 
     incarnation: int
     first_new: int = 0
+    """The first slot in which the current leadership proposes requests, rather than inherited values."""
     requests: dict[Key, int] = {}
+    """How often each command has arrived. ``proposed`` and ``refused`` count what the agent did with it."""
     proposed: dict[Key, int] = {}
     refused: dict[Key, int] = {}
     inherited: set[Key] = set()
@@ -53,6 +55,7 @@ class Answers(BaseOracle):
         self.by_agent: dict[int, _Requests] = {}
 
     def _requests_of(self, agent: int, inc: int) -> _Requests:
+        """Return this incarnation's record. Its first event replaces the record of the previous incarnation."""
         seen = self.by_agent.get(agent)
         if seen is None or seen.incarnation != inc:
             seen = self.by_agent[agent] = _Requests(inc)
@@ -65,9 +68,13 @@ class Answers(BaseOracle):
             self.executed.add((command.client, command.seq))
 
     def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """``extra``: (client, seq)."""
+        key: Key = extra
         requests = self._requests_of(agent, inc).requests
-        requests[extra] = requests.get(extra, 0) + 1
+        requests[key] = requests.get(key, 0) + 1
+
+    def note_read(self, key: Key) -> None:
+        """A leader has executed this read without the log, so it may answer "ok"."""
+        self.executed.add(key)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         seen = self._requests_of(agent, inc)
@@ -105,19 +112,20 @@ class Answers(BaseOracle):
     def on_told_answer(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``value``: the status; ``extra``: (client, seq). A negative seq marks a request that takes no slot."""
-        _, seq = extra
-        if seq < 0:
+        status: str = value
+        key: Key = extra
+        _, seq = key
+        if seq < 0:  # marks a request that takes no slot
             return
-        if value == "ok":
-            if extra not in self.executed:
-                what = f"answers that {_describe(extra)} is done, but no node has applied it"
+        if status == "ok":
+            if key not in self.executed:
+                what = f"answers that {_describe(key)} is done, but no node has applied it"
                 self.sink.blame("answer/not-executed", agent, what, time_ns)
-        elif value not in ("expired", "new_epoch"):  # these refusals come from the log, not from this agent
+        elif status not in ("expired", "new_epoch"):  # these refusals come from the log, not from this agent
             seen = self._requests_of(agent, inc)
-            seen.refused[extra] = seen.refused.get(extra, 0) + 1
-            if extra in seen.proposed:
-                self._check_handled_once(seen, agent, time_ns, extra, f'refuses it ("{value}")')
+            seen.refused[key] = seen.refused.get(key, 0) + 1
+            if key in seen.proposed:
+                self._check_handled_once(seen, agent, time_ns, key, f'refuses it ("{status}")')
 
     def _check_handled_once(self, seen: _Requests, agent: int, time_ns: int, key: Key, what: str) -> None:
         requests = seen.requests.get(key, 0)
@@ -138,7 +146,7 @@ def _describe(key: Key) -> str:
 
 def _key_of(command: Any) -> Key:
     """Return (client, seq). Commands that readmit a node have no client and may share a seq,
-    so they are keyed by that node."""
+    so they are keyed by that node, as a negative number that no client has."""
     if command.f == MEMBER:
         return -1 - int(command.key), command.seq
     return command.client, command.seq

@@ -43,6 +43,10 @@ class Ballots(BaseOracle):
             round_, owner = ballot
             self.highest_seen[owner] = max(round_, self.highest_seen.get(owner, -1))
 
+    def readmit(self, agent: int) -> None:
+        """The agent has rejoined after losing its disk, and need not remember which rounds it had tried."""
+        self.highest_seen.pop(agent, None)
+
     def on_recovered_round(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:

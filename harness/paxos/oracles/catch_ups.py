@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import recovered_commit
 from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 Request = tuple[int, int]
@@ -55,7 +56,7 @@ class CatchUps(BaseOracle):
         self.deadline_ns = election_timeout_ns // 2
         self.floor: dict[int, int] = {}
         """For each agent, the last slot that it may have compacted."""
-        self.open: dict[int, dict[Request, int]] = {}
+        self.unanswered: dict[int, dict[Request, int]] = {}
         """For each agent, its unanswered requests and when each one first arrived."""
         self.in_a_row: dict[int, _Streak] = {}
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
@@ -63,10 +64,9 @@ class CatchUps(BaseOracle):
         They are reset when a page arrives or it asks for values."""
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self.open.pop(agent, None)
+        self.unanswered.pop(agent, None)
         self.in_a_row.pop(agent, None)
-        if isinstance(extra, dict):
-            self.on_floor(agent, inc, time_ns, None, int(extra.get("commit", 0)), None, None)
+        self._raise_floor(agent, recovered_commit(extra) or 0)
 
     def on_new_role(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """Reset the count when the agent starts or stops leading: a leader first asks the peer that compacted the
@@ -74,19 +74,24 @@ class CatchUps(BaseOracle):
         self.in_a_row.pop(agent, None)
 
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self._raise_floor(agent, slot)
+
+    def _raise_floor(self, agent: int, slot: int) -> None:
         self.floor[agent] = max(slot, self.floor.get(agent, 0))
 
     def on_told_learn(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        waiting = self.open.get(agent, {})
+        """The agent sends the chosen values from ``slot`` on."""
+        waiting = self.unanswered.get(agent, {})
         for requester, first_slot in list(waiting):
             if first_slot == slot:
                 del waiting[requester, first_slot]
 
     def on_told_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """``slot``: the snapshot's slot; ``extra``: the recipient."""
-        waiting = self.open.get(agent, {})
+        """The agent sends a page of its snapshot of ``slot``."""
+        recipient = extra
+        waiting = self.unanswered.get(agent, {})
         for requester, first_slot in list(waiting):
-            if requester == extra and first_slot <= slot:
+            if requester == recipient and first_slot <= slot:
                 del waiting[requester, first_slot]
 
     def on_told_catch_up(
@@ -112,10 +117,12 @@ class CatchUps(BaseOracle):
 
     def on_told_fetch(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """``extra``: (peer, page), or None if the request may have waited for a sync while pages arrived."""
+        if extra is None:
+            return
+        peer, page = extra
         asked = self.fetched.setdefault(agent, Counter())
-        asked[extra] += 1
-        if extra is not None and asked[extra] == MAX_IN_A_ROW:
-            peer, page = extra
+        asked[peer, page] += 1
+        if asked[peer, page] == MAX_IN_A_ROW:
             what = f"has asked {self.sink.name(peer)} {MAX_IN_A_ROW} times for page {page}, and no other peer"
             self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=peer)
 
@@ -123,7 +130,7 @@ class CatchUps(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         requester, can_answer = extra
-        waiting = self.open.setdefault(agent, {})
+        waiting = self.unanswered.setdefault(agent, {})
         request = (requester, slot)
         if not (can_answer and self._has_value(agent, inc, slot)):
             waiting.pop(request, None)

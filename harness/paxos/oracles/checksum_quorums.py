@@ -18,7 +18,7 @@ Assumptions about the events
 
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -26,7 +26,14 @@ from harness.paxos.oracles.electorate import Electorate, Term
 from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 
+class _Confirmation(NamedTuple):
+    time_ns: int
+    slot: int
+
+
 class _LearnerView(msgspec.Struct):
+    """What one incarnation of a learner knows about checksums."""
+
     own: dict[int, int] = {}
     """The learner's own checksum after each slot."""
     received: dict[tuple[int, int | None], int] = {}
@@ -34,20 +41,24 @@ class _LearnerView(msgspec.Struct):
     latest: int = 0
     """The highest slot with a checksum. The learner may have dropped the checksums of earlier slots."""
     agree: int = 0
-    """A bitmask of the agents that have sent a matching checksum for ``latest`` since the learner computed its own."""
+    """A bitmask of the learner and the agents that have sent a matching checksum for ``latest`` since it computed its
+    own. It is 0 while the learner has none of its own to compare with."""
     doubts: bool = False
-    confirmed: tuple[int, int] | None = None
-    """(time, slot) at which a majority confirmed the state, so that the learner should trust it again."""
+    confirmed: _Confirmation | None = None
+    """When a majority confirmed the state, so that the learner should trust it again."""
     lost_memory: bool = False
 
 
 class Comparisons(BaseOracle):
+    """Checks checksum/not-heard and checksum/still-doubts, from the checksums that each learner has received."""
+
     def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
         super().__init__(
             sink, state_trusted=self.on_doubt_over, state_damaged=self.on_doubt_over, installed=self.on_doubt_over
         )
         self.electorate = electorate
-        self.learners = Term(0, sum(1 << learner for learner in learners), len(learners) // 2 + 1)
+        self.learners = Term(first=0, bits=sum(1 << learner for learner in learners), quorum=len(learners) // 2 + 1)
+        """The membership that compares checksums if the learners are separate processes. It never changes."""
         self.views: defaultdict[tuple[int, int], _LearnerView] = defaultdict(_LearnerView)
         """Each learner's view, keyed by (agent, incarnation)."""
         self.sees_messages = False
@@ -55,6 +66,7 @@ class Comparisons(BaseOracle):
     def _majorities(self, slot: int, agents: int) -> list[bool]:
         """For each membership that a learner at ``slot`` may be using: whether the bitmask ``agents`` is a majority of
         it."""
+        # The learner has applied the changes up to ``slot``, and these are in force ``window`` slots later.
         oldest = self.electorate.at(slot + self.electorate.window)
         colocated = oldest.bits & self.learners.bits
         terms = [self.learners]
@@ -70,8 +82,13 @@ class Comparisons(BaseOracle):
     def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         view = self.views[agent, inc]
         self._check_doubt_ended(agent, time_ns, view)
-        view.own[slot] = extra
-        view.latest, view.agree = max(slot, view.latest), 1 << agent if slot >= view.latest else 0
+        checksum: int = extra
+        view.own[slot] = checksum
+        if slot >= view.latest:
+            view.latest = slot
+            view.agree = 1 << agent
+        else:
+            view.agree = 0
 
     def on_heard_checksum(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -79,15 +96,16 @@ class Comparisons(BaseOracle):
         self.sees_messages = True
         view = self.views[agent, inc]
         sender, checksum = extra
+        sender_is_current: bool = value
         self._check_doubt_ended(agent, time_ns, view)
         view.received[slot, checksum] = view.received.get((slot, checksum), 0) | 1 << sender
         if slot > view.latest:
             view.latest = slot
             view.agree = 0
-        elif view.agree and value and slot == view.latest and checksum == view.own[slot]:
+        elif view.agree and sender_is_current and slot == view.latest and checksum == view.own[slot]:
             view.agree |= 1 << sender
             if view.doubts and all(self._majorities(slot, view.agree)):
-                view.confirmed = time_ns, slot
+                view.confirmed = _Confirmation(time_ns, slot)
 
     def on_state_doubted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -101,8 +119,10 @@ class Comparisons(BaseOracle):
         view.agree = 0
 
     def _check_doubt_ended(self, agent: int, time_ns: int, view: _LearnerView) -> None:
-        if view.confirmed is not None and time_ns > view.confirmed[0]:
-            (_, slot), view.confirmed = view.confirmed, None
+        """A doubt must end in the step that confirms the state. A confirmation from an earlier step was ignored."""
+        if view.confirmed is not None and time_ns > view.confirmed.time_ns:
+            slot = view.confirmed.slot
+            view.confirmed = None
             what = (
                 "still treats its state as unverified, though a majority has sent it the same checksum after slot "
                 f"{slot}"
@@ -119,6 +139,8 @@ class Comparisons(BaseOracle):
 
 
 class ConfirmedSnapshots(BaseOracle):
+    """Checks checksum/unconfirmed, from the checksums that the learners have computed."""
+
     def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
         super().__init__(sink)
         self.electorate = electorate
@@ -136,11 +158,14 @@ class ConfirmedSnapshots(BaseOracle):
         self.excused.add((agent, inc))
 
     def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self.own[slot, agent] = extra
-        self.matching.setdefault((slot, extra), set()).add(agent)
+        checksum: int = extra
+        self.own[slot, agent] = checksum
+        self.matching.setdefault((slot, checksum), set()).add(agent)
 
     def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        matching = len(self.matching.get((slot, self.own.get((slot, agent))), ()))
+        checksum = self.own.get((slot, agent))
+        matching = len(self.matching.get((slot, checksum), ()))
+        # The learner may use any of the memberships, so only the smallest majority is required.
         needed = min(len(self.learners) // 2 + 1, *(term.quorum for term in self.electorate.terms))
         if matching < needed and (agent, inc) not in self.excused:
             what = (

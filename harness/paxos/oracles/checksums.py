@@ -49,6 +49,7 @@ class Checksums(BaseOracle):
         """Agent -> (slot, time) of its last checksum."""
 
     def on_new_state(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """A restart rebuilds the state from the disk, which is not damaged."""
         self.suspects.pop(agent, None)
         self.damaged_after.pop(agent, None)
         self.computed.pop(agent, None)
@@ -59,6 +60,7 @@ class Checksums(BaseOracle):
     def on_state_rotted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
+        """A fault corrupts the agent's state. The agent does not know that yet."""
         self.any_damaged = True
         self.damaged_after.setdefault(agent, slot)
 
@@ -68,6 +70,7 @@ class Checksums(BaseOracle):
     def on_state_damaged(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
+        """The agent finds that a majority has another state, and discards its own."""
         self.suspects[agent] = time_ns
         if self.damaged_after.pop(agent, None) is None:
             what = f"says that after slot {slot} its state is damaged, but no fault damaged it"
@@ -76,6 +79,7 @@ class Checksums(BaseOracle):
     def on_state_doubted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
+        """The agent finds that the states differ, but no majority shows which one is right."""
         self.suspects[agent] = time_ns
         if not self.any_damaged:
             what = f"says that after slot {slot} others have a different state, but no fault damaged any"
@@ -89,31 +93,34 @@ class Checksums(BaseOracle):
     def on_state_rotten(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: the agent's applied slot."""
-        since = self.damaged_after.get(agent)
-        computed, at_ns = self.computed.get(agent, (0, 0))
-        if since is None:
+        """The corruption is still there long after the heal. ``slot`` is the agent's applied slot."""
+        damaged_slot = self.damaged_after.get(agent)
+        checksum_slot, checksum_ns = self.computed.get(agent, (0, 0))
+        if damaged_slot is None:
             what = "has fetched its state again, but the damaged entry is still there"
             self.sink.blame("checksum/unnoticed", agent, what, time_ns, slot)
         elif not self.every:
             what = "has a corrupted state, which goes undetected without checksums"
-            self.sink.blame("checksum/unnoticed", agent, what, time_ns, since)
-        elif computed > since and time_ns - at_ns > self.deadline_ns:
-            what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is still damaged"
-            self.sink.blame("checksum/unnoticed", agent, what, time_ns, since)
-        elif computed <= since and slot - since > self.overdue_slots:
-            what = f"has applied {slot - since} slots since its state was damaged, without any checksum"
+            self.sink.blame("checksum/unnoticed", agent, what, time_ns, damaged_slot)
+        elif checksum_slot > damaged_slot and time_ns - checksum_ns > self.deadline_ns:
+            what = (
+                f"was damaged after slot {damaged_slot}, has computed the checksum of slot {checksum_slot}, "
+                "and is still damaged"
+            )
+            self.sink.blame("checksum/unnoticed", agent, what, time_ns, damaged_slot)
+        elif checksum_slot <= damaged_slot and slot - damaged_slot > self.overdue_slots:
+            what = f"has applied {slot - damaged_slot} slots since its state was damaged, without any checksum"
             self.sink.blame("checksum/overdue", agent, what, time_ns, slot)
 
     def on_told_answer(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """``value`` is the status of the reply."""
-        if self.suspects and agent in self.suspects and value == "ok":
+        if agent in self.suspects and value == "ok":
             self._report_suspect("checksum/serves", agent, "answers a client", time_ns, None)
 
     def on_leading(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        if self.suspects and time_ns > self.suspects.get(agent, time_ns):
+        if agent in self.suspects and time_ns > self.suspects[agent]:
             self._report_suspect("checksum/leads", agent, "leads or tries to", time_ns, slot)
 
     def _report_suspect(self, rule: str, agent: int, action: str, time_ns: int, slot: int | None) -> None:

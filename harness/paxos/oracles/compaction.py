@@ -39,6 +39,8 @@ class _LeaderView(msgspec.Struct):
 
 
 class GoneLearners(BaseOracle):
+    """Checks stable/held-up. Once per election timeout, it sets the slot that must be stable one timeout later."""
+
     def __init__(self, sink: Sink, learners: Sequence[int], election_timeout_ns: int) -> None:
         super().__init__(sink)
         self.learners = learners
@@ -49,7 +51,8 @@ class GoneLearners(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         if agent in self.views:
-            self.views[agent].durable[extra] = slot
+            learner = extra
+            self.views[agent].durable[learner] = slot
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -75,15 +78,19 @@ class GoneLearners(BaseOracle):
         or this heartbeat lists none."""
         since_ns = time_ns - UNREACHABLE_TIMEOUTS * self.timeout_ns
         reachable = [learner for learner, at_ns in view.heard_ns.items() if at_ns >= since_ns]
-        if len(reachable) == len(self.learners) or time_ns not in view.heard_ns.values():
+        any_heard_now = time_ns in view.heard_ns.values()
+        if len(reachable) == len(self.learners) or not any_heard_now:
             return 0
         return min(view.durable.get(learner, 0) for learner in reachable)
 
 
 class Floors(BaseOracle):
+    """Checks promise/floor."""
+
     def __init__(self, sink: Sink) -> None:
         super().__init__(sink, cut=self.on_covered, snapshot=self.on_covered, installed=self.on_covered)
         self.covered: dict[int, int] = {}
+        """Agent -> the highest slot that its compactions and snapshots cover."""
 
     def on_covered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.covered[agent] = max(slot, self.covered.get(agent, 0))

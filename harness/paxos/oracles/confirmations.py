@@ -16,7 +16,7 @@ Assumptions about the events
 
 from typing import Any
 
-from harness.paxos.oracles.acceptor_memory import END, AcceptorMemory
+from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -36,19 +36,27 @@ class Confirmations(BaseOracle):
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        self.commit[ballot, value] = slot
+        beat: int = value
+        self.commit[ballot, beat] = slot
 
     def on_told_confirmation(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
+        beat: int = value
         promised = self.memory.promises.get(agent, ballot)
         if promised > ballot:
             rule = "leader/confirmed-deposed"
             why = f"though it has promised {show(promised)}"
-        elif agent in self.votes_from and self.commit.get((ballot, value), END) + 1 < self.votes_from[agent]:
+        elif agent in self.votes_from and self._is_before(ballot, beat, self.votes_from[agent]):
             rule = "leader/confirmed-by-new"
             why = f"which has not reached its first slot as a member, {self.votes_from[agent]}"
         else:
             return
         what = f"confirms the leader of {show(ballot)}, {why}"
-        self.sink.blame(rule, agent, what, time_ns, other=ballot[1], ballot=ballot)
+        _, leader = ballot
+        self.sink.blame(rule, agent, what, time_ns, other=leader, ballot=ballot)
+
+    def _is_before(self, ballot: Ballot, beat: int, slot: int) -> bool:
+        """Whether the leader still had an open slot below ``slot`` when it sent this heartbeat."""
+        commit = self.commit.get((ballot, beat))
+        return commit is not None and commit + 1 < slot

@@ -14,6 +14,7 @@ Assumptions about the events
 * The ``prepare`` event carries the first slot of phase 1, and the ``leader`` event the acceptors that were counted.
 """
 
+from dataclasses import dataclass, field
 from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END
@@ -21,52 +22,66 @@ from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 
+@dataclass
+class _Candidate:
+    """An agent's attempts at phase 1 since it last led. A page is represented by the range of slots that it covers."""
+
+    ballot: Ballot = NO_BALLOT
+    pages: dict[int, list[range]] = field(default_factory=dict)
+    """Acceptor -> the pages received from it for ``ballot``."""
+    earlier_pages: dict[tuple[int, Ballot], list[range]] = field(default_factory=dict)
+    """(acceptor, ballot of an earlier attempt) -> the pages received then."""
+
+
 class CountedPromises(BaseOracle):
     def __init__(self, sink: Sink) -> None:
         super().__init__(sink)
+        self.candidates: dict[int, _Candidate] = {}
         self.first_slot: dict[int, int] = {}
         """Agent -> the first slot of its latest phase 1."""
-        self.pages: dict[int, tuple[Ballot, dict[int, list[tuple[int, int]]]]] = {}
-        """For each candidate: (its ballot, the half-open slot ranges of the pages received from each sender)."""
-        self.earlier_pages: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
-        """(agent, sender) -> the pages of earlier ballots."""
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.first_slot[agent] = slot
-        prepared, pages = self.pages.get(agent, (NO_BALLOT, {}))
-        for sender, covered in pages.items():
-            self.earlier_pages.setdefault((agent, sender), {})[prepared] = covered
-        self.pages[agent] = (ballot, {})
+        candidate = self.candidates.setdefault(agent, _Candidate())
+        for acceptor, pages in candidate.pages.items():
+            candidate.earlier_pages[acceptor, candidate.ballot] = pages
+        candidate.ballot = ballot
+        candidate.pages = {}
 
     def on_heard_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: first slot of the page; ``extra``: (sender, first slot after the page, or None for the last page);
+        """``slot``: first slot of the page; ``extra``: (acceptor, first slot after the page, or None for the last one);
         ``value``: an earlier ballot whose pages are still valid for the slots below ``slot``, or None."""
-        sender, after = extra
-        prepared, pages = self.pages.get(agent, (NO_BALLOT, {}))
-        if ballot == prepared:
-            covered = pages.setdefault(sender, [])
-            covered.append((slot, END if after is None else after))
-            earlier = self.earlier_pages.get((agent, sender), {}).get(value, ())
-            covered.extend((start, min(end, slot)) for start, end in earlier if start < slot)
+        acceptor, next_slot = extra
+        still_valid = value
+        candidate = self.candidates.get(agent)
+        if candidate is None or candidate.ballot != ballot:
+            return
+        pages = candidate.pages.setdefault(acceptor, [])
+        pages.append(range(slot, END if next_slot is None else next_slot))
+        for earlier in candidate.earlier_pages.get((acceptor, still_valid), ()):
+            if earlier.start < slot:
+                pages.append(range(earlier.start, min(earlier.stop, slot)))
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        prepared, pages = self.pages.pop(agent, (NO_BALLOT, {}))
-        self.earlier_pages = {who: covered for who, covered in self.earlier_pages.items() if who[0] != agent}
-        if prepared != ballot:
-            pages = {}
-        first = self.first_slot.get(agent, 1)
-        for sender in extra or ():
-            if sender == agent:
+        counted_acceptors = extra or ()
+        candidate = self.candidates.pop(agent, _Candidate())
+        received = candidate.pages if candidate.ballot == ballot else {}
+        for acceptor in counted_acceptors:
+            if acceptor == agent:
                 continue
-            covered = first
-            for start, after in sorted(pages.get(sender, ())):
-                if start <= covered:
-                    covered = max(covered, after)
-            if covered < END:
-                got = f"no page that covers slot {covered}" if sender in pages else "none"
-                what = (
-                    f"leads {show(ballot)} and counts the promise of {self.sink.name(sender)}, but has received {got}"
-                )
-                self.sink.blame("promise/not-heard", agent, what, time_ns, other=sender, ballot=ballot)
+            missing = _first_uncovered(received.get(acceptor, []), self.first_slot.get(agent, 1))
+            if missing is not None:
+                got = f"no page that covers slot {missing}" if acceptor in received else "none"
+                name = self.sink.name(acceptor)
+                what = f"leads {show(ballot)} and counts the promise of {name}, but has received {got}"
+                self.sink.blame("promise/not-heard", agent, what, time_ns, other=acceptor, ballot=ballot)
+
+
+def _first_uncovered(pages: list[range], slot: int) -> int | None:
+    """The first slot from ``slot`` on that is in no page; None if the pages cover them all."""
+    for page in sorted(pages, key=lambda page: page.start):
+        if slot in page:
+            slot = page.stop
+    return slot if slot < END else None

@@ -40,27 +40,30 @@ class CountedVotes(BaseOracle):
     def on_heard_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``extra``: the acceptor's id."""
+        acceptor: int = extra
         self.sees_votes = True
         received = self.heard[agent]
         vote = (ballot, slot)
-        received[vote] = received.get(vote, 0) | 1 << extra
+        received[vote] = received.get(vote, 0) | (1 << acceptor)
 
     def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if ballot is None or ballot == NO_BALLOT or not self.sees_votes:
             return
         tally = self.votes.slots.get(slot, {}).get(ballot)
-        if agent == ballot[1] or agent not in self.votes.voters:
+        own_bit = 1 << agent
+        _, leader = ballot
+        counts_votes = agent == leader or agent not in self.votes.voters  # a follower relies on the leader instead
+        if counts_votes:
             received = self.heard[agent].pop((ballot, slot), 0)
             if tally is not None:
-                received |= tally.durable & 1 << agent
+                received |= tally.durable & own_bit
             if self.votes.electorate.is_quorum(slot, received):
                 return
             votes = count(received.bit_count(), "vote")
             quorum = self.votes.electorate.at(slot).quorum
             rule = "decision/not-heard"
             why = f"has received {votes} for it; a quorum is {quorum}"
-        elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
+        elif tally is None or not tally.ever & own_bit or (tally.value is not value and tally.value != value):
             rule = "decision/not-voted"
             why = "did not vote for it in that ballot"
         else:

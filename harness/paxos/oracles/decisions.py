@@ -25,23 +25,30 @@ from typing import Any
 
 from harness.checkers.case import brief
 from harness.paxos.oracles.durable_votes import DurableVotes
+from harness.paxos.oracles.events import recovered_commit
 from harness.paxos.oracles.oracle import BaseOracle, Handler, Sink, ignore
 from harness.paxos.oracles.votes import Votes
 
 DAMAGED = -1
 """Stored in ``Decisions.outcome`` instead of the agent's id if the outcome was computed from a damaged state."""
 
+NO_INCARNATION = -1
+
 
 class Progress:
-    """One learner's progress. ``OpenSlots`` uses it too."""
+    """One learner's progress, in two parts that a restart resets at different events:
+
+    * the position of its state (``slot``, ``incarnation``), for decision/order;
+    * the slots that it knows as chosen (``covered``, ``chosen``, ``chosen_incarnation``), for decision/forgotten.
+    """
 
     __slots__ = ("chosen", "chosen_incarnation", "covered", "incarnation", "open", "slot")
 
-    def __init__(self, life: int = -1) -> None:
+    def __init__(self, life: int = NO_INCARNATION) -> None:
         self.chosen_incarnation = life
-        """The incarnation that ``chosen`` and ``covered`` belong to; -1 before the first."""
-        self.incarnation = -1
-        """The incarnation that ``slot`` belongs to; -1 if none is known yet."""
+        """The incarnation that ``chosen`` and ``covered`` belong to."""
+        self.incarnation = NO_INCARNATION
+        """The incarnation that ``slot`` belongs to."""
         self.slot = 0
         """The last slot that the learner's state includes."""
         self.chosen: set[int] = set()
@@ -49,17 +56,20 @@ class Progress:
         self.covered = 0
         """The last slot that this incarnation has applied, or installed from a snapshot; 0 if none."""
         self.open: set[int] | None = None
-        """If the agent is leader, the slots in which it has proposed but has not yet learned a chosen value."""
+        """If the agent is leader, the slots in which it has proposed but has not yet learned a chosen value.
+        ``OpenSlots`` adds them, and ``Decisions`` removes them."""
 
     def has(self, slot: int) -> bool:
         """Whether the learner knows that the slot is chosen."""
         return slot <= self.covered or slot in self.chosen
 
     def cover(self, slot: int) -> None:
+        """The state now includes all slots up to this one, so they need not be listed any more."""
         self.covered = slot
-        for slots in (self.chosen, self.open):
-            if slots:
-                slots -= {other for other in slots if other <= slot}
+        if self.chosen:
+            self.chosen = {later for later in self.chosen if later > slot}
+        if self.open:
+            self.open = {later for later in self.open if later > slot}
 
 
 class Decisions(BaseOracle):
@@ -69,6 +79,7 @@ class Decisions(BaseOracle):
         super().__init__(sink, restored=self.on_snapshot)
         self.durable = durable
         self.unchecked = durable.unchecked
+        """The slots for which ``DurableVotes`` still waits for a ``chosen`` event with a ballot."""
         self.first_chosen: Handler = first.get("chosen", ignore)
         self.first_applied: Handler = first.get("applied", ignore)
         self.votes = votes
@@ -83,7 +94,10 @@ class Decisions(BaseOracle):
         """Agents whose state is damaged by a fault, and not compared until it is replaced."""
 
     def progress(self, agent: int) -> Progress:
-        return self.progress_of.get(agent) or self.progress_of.setdefault(agent, Progress())
+        """Return the agent's progress, which is created at first use. Hot handlers try ``progress_of`` first."""
+        if agent not in self.progress_of:
+            self.progress_of[agent] = Progress()
+        return self.progress_of[agent]
 
     def learned_by(self, agent: int, inc: int) -> int | None:
         """The slot up to which this learner knows everything as chosen; None if unknown."""
@@ -96,6 +110,7 @@ class Decisions(BaseOracle):
         return slot
 
     def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """Check that the value is the one that others have learned, and that this learner did not have it yet."""
         known = self.chosen.get(slot)
         if known is None:
             self.chosen[slot] = (value, agent, inc)
@@ -123,6 +138,7 @@ class Decisions(BaseOracle):
             progress.open.discard(slot)
 
     def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """Check the value, the order of slots, and the *outcome*: a checksum of results, and the skipped commands."""
         known = self.chosen.get(slot)
         if known is not None and value is not None:
             known_value, _, _ = known
@@ -139,21 +155,23 @@ class Decisions(BaseOracle):
             progress.chosen.discard(slot)
         else:
             progress.cover(slot)
-        if extra is None:
+
+        outcome = extra
+        if outcome is None:
             return
         first = self.outcome.get(slot)
         if first is None:
-            self.outcome[slot] = (extra, DAMAGED if agent in self.damaged else agent)
-            self.first_applied(agent, inc, time_ns, ballot, slot, value, extra)
+            self.outcome[slot] = (outcome, DAMAGED if agent in self.damaged else agent)
+            self.first_applied(agent, inc, time_ns, ballot, slot, value, outcome)
             return
-        outcome, other = first
-        if outcome == extra:
+        expected, other = first
+        if outcome == expected:
             return
         if other == DAMAGED:
-            self.outcome[slot] = (extra, agent)
+            self.outcome[slot] = (outcome, agent)
         elif agent not in self.damaged:
             what = f"{self.sink.name(agent)} and {self.sink.name(other)} apply slot {slot} with different outcomes"
-            self.sink.add("decision/outcomes", what, time_ns, (other, agent), slot, outcomes=[outcome, extra])
+            self.sink.add("decision/outcomes", what, time_ns, (other, agent), slot, outcomes=[expected, outcome])
 
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         progress = self.progress(agent)
@@ -164,18 +182,20 @@ class Decisions(BaseOracle):
         progress.slot = slot
         progress.cover(slot)
         self.damaged.discard(agent)
-        self._compare_state(agent, time_ns, slot, extra)
+        self._compare_state(agent, time_ns, slot, digest=extra)
 
     def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self._compare_state(agent, time_ns, slot, extra)
+        self._compare_state(agent, time_ns, slot, digest=extra)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.damaged.discard(agent)
         before = self.progress(agent)
         progress = self.progress_of[agent] = Progress(inc)
-        if before.incarnation != inc and isinstance(extra, dict) and "commit" in extra:
+        commit = recovered_commit(extra)
+        has_replayed_slots = before.incarnation == inc  # in a record, recovery may precede ``started``
+        if commit is not None and not has_replayed_slots:
             progress.incarnation = inc
-            progress.slot = int(extra["commit"])
+            progress.slot = commit
         else:
             progress.incarnation = before.incarnation
             progress.slot = before.slot

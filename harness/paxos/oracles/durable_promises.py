@@ -53,6 +53,7 @@ class DurablePromises(BaseOracle):
             self.durable_tried[agent] = self.syncing_tried.pop(agent)
 
     def on_power_lost(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """Whatever survives a power cut is durable. ``on_recovered`` lowers this to the promise that did."""
         self.durable[agent] = ABOVE_ALL
 
     def on_recovered(
@@ -74,7 +75,8 @@ class DurablePromises(BaseOracle):
             self._not_durable(agent, time_ns, ballot, f"promises {show(ballot)} before")
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        if agent in (extra or ()) and self.durable.get(agent, NO_BALLOT) < ballot:
+        counted_acceptors = extra or ()
+        if agent in counted_acceptors and self.durable.get(agent, NO_BALLOT) < ballot:
             self._not_durable(agent, time_ns, ballot, f"leads {show(ballot)} and counts its own promise before")
 
     def _not_durable(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:

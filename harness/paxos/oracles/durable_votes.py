@@ -20,9 +20,13 @@ Promises are checked by ``DurablePromises``, snapshots by ``AcceptorMemory``.
 
 from typing import Any
 
+from harness.paxos.oracles.events import recovered_votes
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Tally, Votes
 from harness.record.rows import Ballot
+
+_FIRST_BALLOT: Ballot = (0, 0)
+"""Lower ballots, such as ``NO_BALLOT``, are placeholders."""
 
 
 class DurableVotes(BaseOracle):
@@ -34,6 +38,7 @@ class DurableVotes(BaseOracle):
         self.written = votes.written
         self.sees_syncs = False
         self.syncing: dict[int, list[Tally]] = {agent: [] for agent in votes.voters}
+        """Acceptor -> the votes that its running sync covers."""
         self.without_power: set[int] = set()
         """Agents that have not restarted since their power was cut."""
         self.unchecked: set[int] = set()
@@ -56,7 +61,7 @@ class DurableVotes(BaseOracle):
         self.without_power.add(agent)
 
     def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """``extra``: the (slot, ballot) of each vote that the agent has read from its log."""
+        """Recovered votes are durable after a power cut. After a kill, unsynced ones wait for the next sync."""
         if agent not in self.syncing:
             return
         bit = 1 << agent
@@ -65,8 +70,8 @@ class DurableVotes(BaseOracle):
         written.clear()
         durable = agent in self.without_power
         self.without_power.discard(agent)
-        for voted_slot, (round_, owner) in extra or ():
-            tally = self.votes.slots.get(int(voted_slot), {}).get((int(round_), int(owner)))
+        for voted_slot, voted_ballot in recovered_votes(extra):
+            tally = self.votes.slots.get(voted_slot, {}).get(voted_ballot)
             if tally is None:
                 continue
             if durable:
@@ -93,7 +98,7 @@ class DurableVotes(BaseOracle):
         Called when a slot is first learned, and again while it is ``unchecked``."""
         if not self.sees_syncs:
             return
-        if ballot is None or ballot[0] < 0:
+        if ballot is None or ballot < _FIRST_BALLOT:
             self.unchecked.add(slot)
             return
         self.unchecked.discard(slot)

@@ -92,6 +92,7 @@ class Elections(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``extra``: the last time at which the agent heard a leader or could not run."""
+        excused_until_ns: int | None = extra
         self.last_asked[agent] = ballot
         self.asked.setdefault(agent, set()).add(ballot)
         if self.lag_slots:
@@ -99,9 +100,9 @@ class Elections(BaseOracle):
             self.position[ballot] = max(self.position.get(ballot, 0), _UP_TO_DATE if learned is None else learned)
         since_ns = self.acted_ns.get(agent)
         self.acted_ns[agent] = time_ns
-        if extra is None or since_ns is None or not self.timeout_ns:
+        if excused_until_ns is None or since_ns is None or not self.timeout_ns:
             return
-        waited_ns = time_ns - max(since_ns, extra)
+        waited_ns = time_ns - max(since_ns, excused_until_ns)
         if waited_ns > IDLE_TIMEOUTS * self.timeout_ns:
             what = (
                 f"heard no leader and started no election for {waited_ns / 1e9:.3f} s, "
@@ -144,11 +145,18 @@ class Elections(BaseOracle):
         self.acted_ns[agent] = time_ns
         covers_earlier_slots = slot < self.first_slot.get(agent, 0)
         self.first_slot[agent] = slot
-        if (self.electorate.last_change or covers_earlier_slots) and self.led_until_ns.get(agent) == time_ns:
-            return  # the leader repeats phase 1
+        # A leader repeats phase 1 by stepping down and preparing at the same instant.
+        leader_repeats = self.led_until_ns.get(agent) == time_ns
+        members_have_changed = self.electorate.last_change > 0
+        needs_no_pre_vote = leader_repeats and (members_have_changed or covers_earlier_slots)
+        if not needs_no_pre_vote:
+            self._check_pre_votes(agent, time_ns, ballot, slot)
+
+    def _check_pre_votes(self, agent: int, time_ns: int, ballot: Ballot, slot: int) -> None:
+        """A quorum must have granted the agent's latest request, or one from before its restart."""
         members = self.electorate.at(slot)
-        polls = {self.last_asked.get(agent, NO_BALLOT), *self.asked_before_restart.get(agent, ())}
-        with_own_grant = (self.granted.get(poll, 0) | 1 << agent for poll in polls)
+        requests = {self.last_asked.get(agent, NO_BALLOT), *self.asked_before_restart.get(agent, ())}
+        with_own_grant = (self.granted.get(request, 0) | 1 << agent for request in requests)
         granted = max((voters & members.bits).bit_count() for voters in with_own_grant)
         if members.quorum > 1 and granted < members.quorum:
             what = f"begins phase 1 of {show(ballot)} with {granted} granted pre-votes; a quorum is {members.quorum}"

@@ -34,6 +34,14 @@ class Term(msgspec.Struct, frozen=True):
         return [agent for agent in range(self.bits.bit_length()) if self.has(agent)]
 
 
+def parse_change(change: str) -> tuple[list[int], list[int]]:
+    """Return the agents that a decree adds, and those that it removes: "+3 -1" gives ([3], [1])."""
+    words = change.split()
+    added = [int(word.removeprefix("+")) for word in words if word.startswith("+")]
+    removed = [int(word.removeprefix("-")) for word in words if word.startswith("-")]
+    return added, removed
+
+
 class Electorate:
     """The members by slot. With ``window`` 0, decrees are ignored, because it is unknown when they come into force."""
 
@@ -71,6 +79,7 @@ class Electorate:
         return []
 
     def is_quorum(self, slot: int, agents: int) -> bool:
+        """Whether the bitmask ``agents`` holds a quorum of this slot's members."""
         term = self.terms[0] if len(self.terms) == 1 else self.at(slot)
         return (agents & term.bits).bit_count() >= term.quorum
 
@@ -79,21 +88,27 @@ class Electorate:
         if not self.window:
             return False
         if decree.f == MEMBER:
-            node = int(decree.key)
-            since = int(decree.value)
-            if since <= self.since.get(node, since):
-                return False
-            self.since[node] = since
-            self.changed_at.append(slot + self.window)
-            return True
-        if decree.f != CHANGE or int(decree.expected) != self.last_change or self.last_change > slot:
+            return self._readmit(slot, agent=int(decree.key), since=int(decree.value))
+        if decree.f == CHANGE and self._may_change(slot, expected=int(decree.expected)):
+            return self._change(slot, change=decree.key, since=int(decree.value))
+        return False
+
+    def _readmit(self, slot: int, agent: int, since: int) -> bool:
+        if agent not in self.since or since <= self.since[agent]:
             return False
-        members = dict(self.since)
-        for word in sorted(decree.key.split(), reverse=True):  # removals first
-            if word[0] == "-":
-                members.pop(int(word[1:]), None)
-            else:
-                members.setdefault(int(word[1:]), int(decree.value))
+        self.since[agent] = since
+        self.changed_at.append(slot + self.window)
+        return True
+
+    def _may_change(self, slot: int, expected: int) -> bool:
+        latest_is_in_force = self.last_change <= slot
+        return expected == self.last_change and latest_is_in_force
+
+    def _change(self, slot: int, change: str, since: int) -> bool:
+        added, removed = parse_change(change)
+        members = {agent: incarnation for agent, incarnation in self.since.items() if agent not in removed}
+        for agent in added:
+            members.setdefault(agent, since)
         if not members or members.keys() == self.since.keys():
             return False
         self.since = members

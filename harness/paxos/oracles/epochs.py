@@ -18,6 +18,7 @@ That a client reports an operation as failed only if it was not executed is chec
 
 from typing import Any
 
+from harness.paxos.oracles.events import skipped_commands
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -46,30 +47,33 @@ class Epochs(BaseOracle):
             client = command.client
             seq = command.seq
             epoch = _epoch_of(command)
-            if epoch is not None and (first := self.bound.setdefault((client, seq), epoch)) != epoch:
+            if epoch is None:
+                continue
+            first = self.bound.setdefault((client, seq), epoch)
+            if first != epoch:
                 what = f"command {seq} of client {client} was bound to epoch {first}, and now to {epoch}"
                 self.sink.add("epoch/bound-anew", what, time_ns, (agent,), slot)
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        skipped = dict(extra[1]) if extra else {}
+        skipped = skipped_commands(extra)
         for index, command in enumerate(value or ()):
             if command.f == "epoch":
                 self.epoch = slot
                 continue
             epoch = _epoch_of(command)
-            why = skipped.get(index)
+            skipped_as = skipped.get(index)
             if epoch is None:
                 continue
             what = f"in epoch {self.epoch}: command {command.seq} of client {command.client}, which is bound to {epoch}"
-            if why is None and epoch != self.epoch:
+            if skipped_as is None and epoch != self.epoch:
                 self.sink.blame("epoch/executed", agent, f"executes {what}", time_ns, slot)
-            elif why is None:
+            elif skipped_as is None:
                 self.executed.add((command.client, command.seq))
-            elif why == "outdated" and (command.client, command.seq) in self.executed:
+            elif skipped_as == "outdated" and (command.client, command.seq) in self.executed:
                 self.sink.blame("epoch/refused", agent, f"refuses {what} and was executed there", time_ns, slot)
-            elif why == "outdated" and epoch == self.epoch:
+            elif skipped_as == "outdated" and epoch == self.epoch:
                 self.sink.blame("epoch/refused", agent, f"refuses {what}", time_ns, slot)
 
 

@@ -68,11 +68,12 @@ class Heartbeats(BaseOracle):
         self.decisions = decisions
         self.snapshots = snapshots
         self.deaf_ns = DEAF_TIMEOUTS * election_timeout_ns
-        self.prefix = 0
+        self.chosen_up_to = 0
         """Every slot up to this is chosen."""
         self.overtaken: dict[int, _Compaction] = {}
         """The leaders that have heard of a compaction above their commit index."""
         self.leader_since: dict[int, tuple[Ballot, int]] = {}
+        """Agent -> the ballot and the time at which it last became leader."""
         self.unreachable_ns = UNREACHABLE_TIMEOUTS * election_timeout_ns
         self.heard_ns: dict[tuple[int, int], int] = {}
         """(leader, learner) -> when the leader last listed that learner as heard."""
@@ -85,7 +86,7 @@ class Heartbeats(BaseOracle):
     ) -> None:
         """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
         stable, heard = extra
-        if slot > self.prefix:
+        if slot > self.chosen_up_to:
             self._check_commit(agent, time_ns, ballot, slot)
         if agent not in self.snapshots.learners:
             self._check_stable(agent, time_ns, ballot, stable, heard)
@@ -93,6 +94,7 @@ class Heartbeats(BaseOracle):
             self._check_quorum_contact(agent, time_ns, ballot, slot + 1, heard)
 
     def _check_stable(self, agent: int, time_ns: int, ballot: Ballot, stable: int, heard: list[int] | None) -> None:
+        """Check a stable slot that the leader announces. If it is justified, acceptors may compact up to it."""
         snapshots = self.snapshots
         for learner in heard or ():
             self.heard_ns[agent, learner] = time_ns
@@ -114,8 +116,8 @@ class Heartbeats(BaseOracle):
             self.sink.blame("stable/not-durable", agent, what, time_ns, stable, ballot=ballot)
 
     def _check_commit(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
-        while self.prefix < commit:
-            slot = self.prefix + 1
+        while self.chosen_up_to < commit:
+            slot = self.chosen_up_to + 1
             if slot not in self.decisions.chosen and not self.votes.has_quorum(slot):
                 what = (
                     f"says at {show(ballot)} that all slots up to {commit} are chosen, but slot {slot} is not: no "
@@ -123,7 +125,7 @@ class Heartbeats(BaseOracle):
                 )
                 self.sink.blame("commit/not-chosen", agent, what, time_ns, slot, ballot=ballot, commit=commit)
                 return
-            self.prefix = slot
+            self.chosen_up_to = slot
 
     def on_heard_cut(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -155,7 +157,8 @@ class Heartbeats(BaseOracle):
         if led != ballot or time_ns - since_ns <= self.deaf_ns:
             return
         members = self.votes.electorate.at(open_slot)
-        if members.first and not members.has(agent):
+        members_have_changed = members.first > 0
+        if members_have_changed and not members.has(agent):
             return  # the leader was removed from the membership; the rule members/goes-on covers that case
         reached = {node for node in (*heard, agent) if members.has(node)}
         if len(reached) < members.quorum:

@@ -54,8 +54,11 @@ class Snapshots:
 class _Leadership(msgspec.Struct):
     ballot: Ballot
     first_new: int
+    """The slot after those that phase 1 found open."""
     next_new: int
+    """The slot after the highest new one in which the leader has proposed."""
     inherited: set[int] = set()
+    """The slots below ``first_new`` in which it has proposed."""
 
 
 class Leaderships(BaseOracle):
@@ -102,21 +105,23 @@ class Leaderships(BaseOracle):
         self.leaderships[agent] = _Leadership(ballot, slot, slot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        term = self.leaderships.get(agent)
-        if term is None or term.ballot != ballot:
+        leadership = self.leaderships.get(agent)
+        if leadership is None or leadership.ballot != ballot:
             return  # ballot/not-led reports that
-        if slot < term.first_new:
-            term.inherited.add(slot)
+        if slot < leadership.first_new:
+            leadership.inherited.add(slot)
             return
-        if slot == term.next_new and slot != term.first_new:
-            term.next_new = slot + 1
+        is_first_new_proposal = leadership.next_new == leadership.first_new
+        if is_first_new_proposal:
+            unchecked_from = self.prepared.get(agent, leadership.first_new)
+        elif slot == leadership.next_new:  # the usual case
+            leadership.next_new = slot + 1
             return
-        below = range(term.next_new, slot)
-        if term.next_new == term.first_new:
-            below = range(self.prepared.get(agent, term.first_new), slot)
-        term.next_new = max(term.next_new, slot + 1)
-        for at in below:
-            if at not in term.inherited and not self._is_chosen(at):
+        else:
+            unchecked_from = leadership.next_new
+        leadership.next_new = max(leadership.next_new, slot + 1)
+        for at in range(unchecked_from, slot):
+            if at not in leadership.inherited and not self._is_chosen(at):
                 what = (
                     f"proposes in slot {slot} at {show(ballot)} before slot {at}, leaving a gap: that slot is neither "
                     "proposed by this leader nor known to be chosen"

@@ -46,13 +46,22 @@ class LostMemory(BaseOracle):
     def must_be_damaged(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
+        """A second handler of ``memory_lost``, which checks memory/not-lost."""
+        symptom = extra
         if agent not in self.damaged:
-            what = f"abstains because {extra}, but no fault damaged its disk"
+            what = f"abstains because {symptom}, but no fault damaged its disk"
             self.sink.blame("memory/not-lost", agent, what, time_ns)
+
+    def readmit(self, agent: int) -> None:
+        """The agent has rejoined as a new member, and may take part again."""
+        self.lost.discard(agent)
+
+    def must_abstain(self, agent: int) -> bool:
+        return agent in self.lost
 
     def took_part(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
         """Report a violation if an agent that must abstain took part in the protocol. ``what`` describes its action."""
-        if agent in self.lost:
+        if self.must_abstain(agent):
             sentence = f"{what} {show(ballot)}, though it has forgotten what it promised and voted before"
             self.sink.blame("memory/takes-part", agent, sentence, time_ns, ballot=ballot)
 

@@ -27,6 +27,7 @@ from typing import Any, NamedTuple
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.elections import Elections
+from harness.paxos.oracles.electorate import parse_change
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -38,6 +39,8 @@ The nodes' own limit is one."""
 
 
 class _Change(NamedTuple):
+    """A decree: when it was proposed or applied, its slot, and the resulting members."""
+
     time_ns: int
     slot: int
     members: frozenset[int]
@@ -63,8 +66,8 @@ class MemberChanges(BaseOracle):
         self.heard: dict[int, list[int]] = {}
         """Leader -> the agents that its last heartbeat listed as heard. A node that was reachable when a change was
         proposed is in this list or the next."""
-        self.pending: dict[int, tuple[int, int, set[int]]] = {}
-        """Leader -> (time, slot, members) of a proposed change, to be checked at its next heartbeat."""
+        self.pending: dict[int, _Change] = {}
+        """Leader -> the change that it has proposed, to be checked at its next heartbeat."""
         self.proposed: set[tuple[int, Any]] = set()
         """(slot, decree) pairs. These are checked only once: a later leader must re-propose an inherited decree in any
         case."""
@@ -110,6 +113,7 @@ class MemberChanges(BaseOracle):
         self.asked_ns.pop(agent, None)
 
     def on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """The replica has computed the members from ``slot`` on."""
         members = frozenset(extra)
         self.last_decree[agent] = _Change(time_ns, slot - self.electorate.window, members)
         term = self.electorate.at(slot)
@@ -141,11 +145,11 @@ class MemberChanges(BaseOracle):
         self.last_slot[ballot] = slot
         if self.elections is not None:
             self._check_members_known(agent, inc, time_ns, slot)
-        overtaken = ballot < max(self.promises.led, default=ballot)
+        is_deposed = ballot < max(self.promises.led, default=ballot)
         for command in value or ():
             if command.f == CHANGE and (slot, command) not in self.proposed:
                 self.proposed.add((slot, command))
-                if not overtaken and int(command.expected) == self.electorate.last_change:
+                if not is_deposed and int(command.expected) == self.electorate.last_change:
                     self._check_proposed_change(agent, time_ns, slot, command.key)
 
     def _check_members_known(self, agent: int, inc: int, time_ns: int, slot: int) -> None:
@@ -159,8 +163,12 @@ class MemberChanges(BaseOracle):
             self.sink.blame("members/not-known", agent, what, time_ns, slot)
 
     def _check_filling(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
+        """Check members/not-filled at a leader's heartbeat."""
         first = self.electorate.last_change
-        if self.last_slot.get(ballot) != commit or not first - self.electorate.window <= commit < first - 1:
+        decree_slot = first - self.electorate.window
+        change_is_waiting = decree_slot <= commit and commit + 1 < first
+        nothing_in_flight = self.last_slot.get(ballot) == commit
+        if not (change_is_waiting and nothing_in_flight):
             return
         idle_ns = time_ns - self.idle_since_ns.setdefault((ballot, commit), time_ns)
         if idle_ns > self.timeout_ns // 2:
@@ -172,30 +180,30 @@ class MemberChanges(BaseOracle):
         """``change`` lists the nodes to add and remove, as in "+3 -1"."""
         if not self.fault_free.get(agent) or not self.timeout_ns:
             return
-        members = set(self.electorate.latest.agents)
-        for word in change.split():
-            node = int(word[1:])
-            if word[0] == "-":
-                members.discard(node)
-                continue
-            members.add(node)
-            progress = self.decisions.progress(node)
-            applied = max(progress.slot, progress.covered)
-            before, restarted_ns = self.before_restart.get(node, (0, 0))
-            if time_ns - restarted_ns < LAG_TIMEOUTS * self.timeout_ns:
-                applied = max(applied, before)  # the leader may not know of the restart yet
-            known = bisect_right(self.applied_ns, time_ns - LAG_TIMEOUTS * self.timeout_ns)
-            if applied < known:
-                what = (
-                    f"proposes {self.sink.name(node)} as a member in slot {slot}, but that node lags: it has applied "
-                    f"only slot {applied}, while {known} slots were already applied {LAG_TIMEOUTS} election timeouts "
-                    "ago"
-                )
-                self.sink.blame("members/lagging", agent, what, time_ns, slot, other=node)
-        self.pending[agent] = time_ns, slot, members
+        added, removed = parse_change(change)
+        for newcomer in added:
+            self._check_caught_up(agent, time_ns, slot, newcomer)
+        members = frozenset(self.electorate.latest.agents).union(added).difference(removed)
+        self.pending[agent] = _Change(time_ns, slot, members)
+
+    def _check_caught_up(self, leader: int, time_ns: int, slot: int, newcomer: int) -> None:
+        cutoff_ns = time_ns - LAG_TIMEOUTS * self.timeout_ns
+        required = bisect_right(self.applied_ns, cutoff_ns)  # the number of slots applied by then
+        progress = self.decisions.progress(newcomer)
+        applied = max(progress.slot, progress.covered)
+        if newcomer in self.before_restart:
+            reached_before, restarted_ns = self.before_restart[newcomer]
+            if restarted_ns > cutoff_ns:  # the leader may not know of the restart yet
+                applied = max(applied, reached_before)
+        if applied < required:
+            what = (
+                f"proposes {self.sink.name(newcomer)} as a member in slot {slot}, but that node lags: it has applied "
+                f"only slot {applied}, while {required} slots were already applied {LAG_TIMEOUTS} election timeouts ago"
+            )
+            self.sink.blame("members/lagging", leader, what, time_ns, slot, other=newcomer)
 
     def _check_quorum_reachable(self, agent: int, time_ns: int, heard: list[int]) -> None:
-        since_ns, slot, members = self.pending.pop(agent, (0, 0, set()))
+        since_ns, slot, members = self.pending.pop(agent)
         reachable = members.intersection((*heard, agent))
         if time_ns - since_ns < self.timeout_ns and len(reachable) < len(members) // 2 + 1:
             what = (
@@ -219,28 +227,37 @@ class MemberChanges(BaseOracle):
             self.heard[agent] = heard
             if caught_up:
                 self._check_filling(agent, time_ns, ballot, slot)
-        if self.electorate.at(slot + 1).has(agent) or not caught_up:
-            return
+        if caught_up and not self.electorate.at(slot + 1).has(agent):
+            self._check_steps_down(agent, time_ns, ballot, next_slot=slot + 1)
+
+    def _check_steps_down(self, agent: int, time_ns: int, ballot: Ballot, next_slot: int) -> None:
+        """The leader has sent a heartbeat, although it knows that it is not a member of the next slot."""
         since_ns = self.removed_since_ns.setdefault((agent, ballot), time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
             what = (
                 f"still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after its last slot as a member was "
-                f"chosen; the members are now {self._names(self.electorate.at(slot + 1).agents)}"
+                f"chosen; the members are now {self._names(self.electorate.at(next_slot).agents)}"
             )
-            self.sink.blame("members/goes-on", agent, what, time_ns, slot + 1, ballot=ballot)
+            self.sink.blame("members/goes-on", agent, what, time_ns, next_slot, ballot=ballot)
 
     def on_told_pre_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        decree = self.last_decree.get(agent)
-        learned = self.decisions.learned_by(agent, inc) or 0
-        if decree is None or agent in decree.members or learned < decree.slot + self.electorate.window - 1:
+        if not self._knows_it_is_removed(agent, inc):
             self.asked_ns.pop(agent, None)
             return
         since_ns = self.asked_ns.setdefault(agent, time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
             what = f"asks for pre-votes, though it knows that it is not a member ({show(ballot)})"
             self.sink.blame("members/disturbs", agent, what, time_ns, ballot=ballot)
+
+    def _knows_it_is_removed(self, agent: int, inc: int) -> bool:
+        """Whether the agent has applied its removal, and has learned all slots in which it was still a member."""
+        decree = self.last_decree.get(agent)
+        if decree is None or agent in decree.members:
+            return False
+        last_as_member = decree.slot + self.electorate.window - 1
+        return (self.decisions.learned_by(agent, inc) or 0) >= last_as_member
 
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -251,7 +268,8 @@ class MemberChanges(BaseOracle):
             return
         if time_ns - decree.time_ns <= self.timeout_ns // 2:
             return
-        if self.elections.position.get(ballot, decree.slot) < decree.slot:
+        candidate_learned = self.elections.position.get(ballot)
+        if candidate_learned is not None and candidate_learned < decree.slot:
             what = (
                 f"grants a pre-vote to {self.sink.name(candidate)}, a node that was removed in slot {decree.slot} and "
                 f"has not learned of its removal ({show(ballot)})"

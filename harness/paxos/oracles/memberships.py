@@ -20,11 +20,12 @@ Assumptions about the events
 """
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import recovered_commit, skipped_commands
 from harness.paxos.oracles.lost_memory import LostMemory
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
@@ -35,8 +36,19 @@ Decreed = Callable[[int, int, int, Any, bool, bool], None]
 """(agent, time_ns, slot, decree, whether the agent applied it, whether it should have)"""
 
 
+class _NewMember(NamedTuple):
+    """An agent that loses its disk twice becomes two different members."""
+
+    agent: int
+    since: int
+    """The incarnation that the decree names. The agent remembers everything from that one on."""
+
+
 class Memberships(BaseOracle):
-    """``LostMemory`` handles each event first, and all other oracles later."""
+    """Applies each decree to the ``Electorate``, which all oracles share, and checks the members that it admits.
+
+    ``LostMemory`` handles each event first, and all other oracles later.
+    """
 
     def __init__(
         self, sink: Sink, lost: LostMemory, ballots: Ballots, votes: Votes, memory: AcceptorMemory, decisions: Decisions
@@ -49,59 +61,76 @@ class Memberships(BaseOracle):
         self.memory = memory
         self.decisions = decisions
         self.electorate = votes.electorate
-        self.decreed: Decreed | None = None
+        self.change_listeners: list[Decreed] = []
         """Called for each decree that adds or removes a node."""
-        self.decrees: dict[tuple[int, int], int] = {}
-        """The first slot in which an admitted agent votes, keyed by (agent, the incarnation that its decree names)."""
+        self.admitted_from: dict[_NewMember, int] = {}
+        """The first slot in which each new member may vote, according to the log."""
         self.readmitted_at = 0
         """The first slot of the latest readmission. Proposals in earlier slots are not checked."""
         self.votes_from: dict[int, int] = {}
-        """New member -> the first slot in which it votes."""
-        self.rejoined_as: dict[int, int] = {}
-        """New member -> the incarnation that its decree names."""
+        """Agent that has rejoined -> the first slot in which it votes, according to the agent itself."""
+        self.rejoined_as: dict[int, _NewMember] = {}
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        electorate = self.electorate
-        if not value or not electorate.window:
+        if not value or not self.electorate.window:
             return
         for index, command in enumerate(value):
             if command.f not in (MEMBER, CHANGE):
                 continue
-            carried_out = all(skipped != index for skipped, _ in extra[1])
-            changed = electorate.apply_decree(slot, command)
-            if self.decreed is not None and command.f == CHANGE:
-                self.decreed(agent, time_ns, slot, command, carried_out, changed)
-            if not changed:
+            takes_effect = self.electorate.apply_decree(slot, command)
+            if command.f == CHANGE:
+                carried_out = index not in skipped_commands(extra)
+                for listener in self.change_listeners:
+                    listener(agent, time_ns, slot, command, carried_out, takes_effect)
+            if takes_effect:
+                self._admit_new_members()
+
+    def _admit_new_members(self) -> None:
+        """Record who is new in the latest membership. What they have promised so far no longer counts."""
+        first_slot = self.electorate.last_change
+        for agent, since in self.electorate.since.items():
+            member = _NewMember(agent, since)
+            has_lost_nothing = since == 0
+            if has_lost_nothing or member in self.admitted_from:
                 continue
-            for node, since in electorate.since.items():
-                if since and (node, since) not in self.decrees:
-                    self.decrees[node, since] = self.readmitted_at = electorate.last_change
-                    for promised in self.promises.promised_by:
-                        self.promises.promised_by[promised] &= ~(1 << node)
+            self.admitted_from[member] = first_slot
+            self.readmitted_at = first_slot
+            self.promises.remove_from_quorums(agent)
 
     def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        decreed = self.decrees.get((agent, extra))
-        # Replicas forget a decree once later ones are in force,
-        # so the agent may report a later membership's first slot.
-        later = decreed is not None and slot > decreed and slot in self.electorate.changed_at
-        if self.electorate.window and decreed != slot and not later:
-            why = f"it was admitted only from slot {decreed} on" if decreed else "no membership change has admitted it"
-            sentence = f"{self.sink.name(agent)}, which had lost its disk, votes again from slot {slot} on, but {why}"
-            self.sink.add("members/not-admitted", sentence, time_ns, (agent,), slot)
+        """The agent says that it votes again from ``slot`` on."""
+        member = _NewMember(agent, since=extra)
+        if self.electorate.window:
+            self._check_admitted(member, time_ns, slot)
         self.votes_from[agent] = slot
         self._check_caught_up(agent, time_ns, self.decisions.learned_by(agent, inc))
-        self.lost.lost.discard(agent)
-        if self.rejoined_as.get(agent) != extra:
-            self.rejoined_as[agent] = extra
-            self.memory.votes.pop(agent, None)
-        for by_agent in (
-            self.promises.promise, self.ballots.highest_seen, self.memory.promises,
-            self.memory.pages, self.memory.last_vote, self.memory.snapshots,
-        ):  # fmt: skip
-            by_agent.pop(agent, None)
-        self.votes.on_floor(agent, inc, time_ns, None, slot - 1, None, None)
+        self._release_from_past(member, slot)
+
+    def _check_admitted(self, member: _NewMember, time_ns: int, slot: int) -> None:
+        first_slot = self.admitted_from.get(member)
+        if first_slot is None:
+            why = "no membership change has admitted it"
+        elif slot >= first_slot and slot in self.electorate.changed_at:
+            # Replicas forget a decree once later ones are in force, so a later membership's first slot is right too.
+            return
+        else:
+            why = f"it was admitted only from slot {first_slot} on"
+        name = self.sink.name(member.agent)
+        sentence = f"{name}, which had lost its disk, votes again from slot {slot} on, but {why}"
+        self.sink.add("members/not-admitted", sentence, time_ns, (member.agent,), slot)
+
+    def _release_from_past(self, member: _NewMember, first_slot: int) -> None:
+        """Notify the oracles that would otherwise blame the new member for forgetting what its old disk held."""
+        agent = member.agent
+        is_same_member = self.rejoined_as.get(agent) == member
+        self.rejoined_as[agent] = member
+        self.lost.readmit(agent)
+        self.ballots.readmit(agent)
+        self.promises.readmit(agent)
+        self.memory.readmit(agent, keep_votes=is_same_member)
+        self.votes.raise_floor(agent, first_slot - 1)
 
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -109,8 +138,8 @@ class Memberships(BaseOracle):
         self.votes_from.pop(agent, None)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        if agent in self.votes_from and isinstance(extra, dict):
-            self._check_caught_up(agent, time_ns, extra.get("commit"))
+        if agent in self.votes_from:
+            self._check_caught_up(agent, time_ns, recovered_commit(extra))
 
     def _check_caught_up(self, agent: int, time_ns: int, learned: int | None) -> None:
         slot = self.votes_from[agent]
@@ -131,10 +160,7 @@ class Memberships(BaseOracle):
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if not self.electorate.last_change or slot < self.readmitted_at:
             return
-        counted = self.promises.counted.get(ballot)
-        promised = self.promises.promised_by.get(ballot, 0)
-        if counted is not None:
-            promised &= counted
+        promised = self.promises.supporters(ballot)
         if not self.electorate.is_quorum(slot, promised):
             members = self.electorate.at(slot)
             have = (promised & members.bits).bit_count()

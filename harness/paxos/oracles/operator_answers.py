@@ -13,10 +13,25 @@ Assumptions about the events
 """
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.paxos.oracles.electorate import Electorate, Term
 from harness.paxos.oracles.oracle import BaseOracle, Sink
+
+_NOBODY = -1
+
+
+class _Request(NamedTuple):
+    """An operator's request. Either ``add`` or ``remove`` may be ``_NOBODY``."""
+
+    add: int
+    remove: int
+    arrived_at: int
+    """The first open slot when the request first arrived."""
+
+    def is_met_by(self, term: Term) -> bool:
+        is_added = self.add == _NOBODY or self.add in term.agents
+        return is_added and self.remove not in term.agents
 
 
 class OperatorAnswers(BaseOracle):
@@ -25,8 +40,9 @@ class OperatorAnswers(BaseOracle):
         super().__init__(sink)
         self.electorate = electorate
         self.open_slot = 1
-        self.requests: dict[tuple[int, int], tuple[int, int, int]] = {}
-        """(client, seq) -> (node to add, node to remove, first open slot when the request first arrived)."""
+        """The first slot that no agent has applied."""
+        self.requests: dict[tuple[int, int], _Request] = {}
+        """Keyed by (client, seq)."""
         self.applied = applied
 
     def on_first_applied(
@@ -40,25 +56,28 @@ class OperatorAnswers(BaseOracle):
     def on_heard_change(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``value``: (node to add, node to remove); -1 means none."""
+        request_id = extra
         add, remove = value
-        self.requests.setdefault(extra, (add, remove, self.open_slot))
+        self.requests.setdefault(request_id, _Request(add, remove, self.open_slot))
 
     def on_told_change(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``value``: the status."""
-        if value != "ok" or extra not in self.requests:
+        request_id = extra
+        status: str = value
+        request = self.requests.get(request_id)
+        if status != "ok" or request is None:
             return
-        add, remove, since = self.requests[extra]
-        later = [one for one in self.electorate.terms if since < one.first <= self.open_slot]
-        terms = [self.electorate.at(since), *later]
-        with_added = [term for term in terms if add < 0 or add in term.agents]
-        wanted = [term for term in with_added if remove not in term.agents]
+        later = [term for term in self.electorate.terms if request.arrived_at < term.first <= self.open_slot]
+        terms = [self.electorate.at(request.arrived_at), *later]  # all that have been in force since it arrived
+        wanted = [term for term in terms if request.is_met_by(term)]
         if not wanted:
             name = self.sink.name
             members = terms[-1].agents
-            claim = f"{name(remove)} is not a member" if remove in members else f"{name(add)} is a member"
+            if request.remove in members:
+                claim = f"{name(request.remove)} is not a member"
+            else:
+                claim = f"{name(request.add)} is a member"
             what = f"tells an operator that {claim}, but the members in force are {', '.join(map(name, members))}"
             self.sink.blame("members/wrong-answer", agent, what, time_ns, self.open_slot)
         elif not any(map(self._is_caught_up, wanted)):

@@ -1,4 +1,14 @@
-"""The parts of an oracle: a handler for each kind of event, and a sink for the violations that it finds."""
+"""The parts of an oracle: a handler for each kind of event, and a sink for the violations that it finds.
+
+An oracle checks invariants by watching the events of all agents (Paxos nodes). Its method ``on_KIND`` is called for
+each event of that kind, always with the same arguments:
+
+* ``agent``, ``inc``, ``time_ns``: the node's id, its incarnation (which each restart raises), and the time;
+* ``ballot``, ``slot``, ``value``: what the event is about, as far as its kind has them;
+* ``extra``: further data, which depends on the kind (see ``events.py``).
+
+They are separate arguments, so that the simulator's hottest path creates no object for an event.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
@@ -53,14 +63,16 @@ class Sink:
         agent: int,
         what: str,
         time_ns: int,
-        *slot_and_values: Any,
+        slot: int | None = None,
+        values: tuple[Any, ...] = (),
+        *,
         other: int | None = None,
         **details: Any,
     ) -> None:
         """Add a violation whose sentence is the agent's name followed by ``what``.
         ``other``: a second agent involved."""
         agents = (agent,) if other is None else (agent, other)
-        self.add(rule, f"{self.name(agent)} {what}", time_ns, agents, *slot_and_values, **details)
+        self.add(rule, f"{self.name(agent)} {what}", time_ns, agents, slot, values, **details)
 
 
 class BaseOracle:
@@ -79,7 +91,8 @@ def handlers_of(oracle: object, **shared: Handler) -> dict[str, Handler]:
 def show(ballot: Ballot | None) -> str:
     if ballot is None or ballot == NO_BALLOT:
         return "no ballot"
-    return f"ballot {ballot[0]}.{ballot[1]}"
+    round_, owner = ballot
+    return f"ballot {round_}.{owner}"
 
 
 def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -87,13 +100,15 @@ def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: An
 
 
 def in_turn(handlers: Sequence[Handler]) -> Handler:
+    """Combine handlers into one that calls them in order. One or two, the usual cases, need no loop."""
     if len(handlers) == 1:
         return handlers[0]
-    first, then, *_ = every = tuple(handlers)
+    every = tuple(handlers)
+    first, second = every[:2]
 
     def call_two(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         first(agent, inc, time_ns, ballot, slot, value, extra)
-        then(agent, inc, time_ns, ballot, slot, value, extra)
+        second(agent, inc, time_ns, ballot, slot, value, extra)
 
     def call_all(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         for handler in every:

@@ -43,16 +43,33 @@ class Promises(BaseOracle):
         self.promise: dict[int, Ballot] = {}
         """Each acceptor's current promise. It is missing between a restart and ``recovered``."""
         self.incarnation: dict[int, int] = {}
+        """Acceptor -> the incarnation to which its ``promise`` belongs."""
         self.promised_by: dict[Ballot, int] = {}
         """Ballot -> bit mask of the acceptors that promised exactly this ballot and have not forgotten it."""
         self.led: list[Ballot] = []
+        """The ballots that have had a leader."""
         self.counted: dict[Ballot, int] = {}
         """Ballot -> bit mask of the acceptors whose promises its leader says it counted."""
+
+    def supporters(self, ballot: Ballot) -> int:
+        """A bit mask of the acceptors that promised the ballot and, if its leader says whom it counted, are listed."""
+        promised = self.promised_by.get(ballot, 0)
+        return promised & self.counted.get(ballot, promised)
+
+    def remove_from_quorums(self, agent: int) -> None:
+        """Stop counting the promises that the agent has made so far."""
+        for ballot in self.promised_by:
+            self.promised_by[ballot] &= ~(1 << agent)
+
+    def readmit(self, agent: int) -> None:
+        """The agent has rejoined after losing its disk, and is not bound by its earlier promise."""
+        self.promise.pop(agent, None)
 
     def on_promised(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        held = self._current_promise(agent, inc, time_ns, ballot, "promises")
+        self._notice_restart(agent, inc, time_ns, ballot, "promises")
+        held = self.promise.get(agent, NO_BALLOT)
         if ballot < held:
             what = f"promises {show(ballot)} after {show(held)}"
             self.sink.blame("promise/lowered", agent, what, time_ns, ballot=ballot, held=held)
@@ -61,7 +78,8 @@ class Promises(BaseOracle):
     def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
         """Treat a vote as a promise.
         ``Votes`` calls this unless the vote's ballot is the acceptor's current promise."""
-        held = self._current_promise(agent, inc, time_ns, ballot, "votes at")
+        self._notice_restart(agent, inc, time_ns, ballot, "votes at")
+        held = self.promise.get(agent, NO_BALLOT)
         if ballot < held:
             what = f"votes at {show(ballot)} in slot {slot} though it has promised {show(held)}"
             self.sink.blame("promise/broken", agent, what, time_ns, slot, (value,), ballot=ballot, promised=held)
@@ -71,14 +89,23 @@ class Promises(BaseOracle):
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
     ) -> None:
+        """``ballot`` is the promise that the acceptor has read from its log. It has forgotten all higher ones."""
         self.incarnation[agent] = inc
         held = ballot or NO_BALLOT
+        self._check_no_leader_relied_on_more(agent, time_ns, held)
+        for promised in self.promised_by:
+            if promised > held:
+                self.promised_by[promised] &= ~(1 << agent)
+        self._record(agent, held)
+
+    def _check_no_leader_relied_on_more(self, agent: int, time_ns: int, held: Ballot) -> None:
+        """A promise above ``held`` may be lost if it was never sent, but not if a leader needed or counted it."""
         bit = 1 << agent
-        for led in self.led:
+        for led in dict.fromkeys(self.led):  # each ballot once
             mask = self.promised_by.get(led, 0)
             if led <= held or not mask & bit:
                 continue
-            remaining = self.promised_by[led] = mask & ~bit
+            remaining = mask & ~bit
             _, leader = led
             name = self.sink.name(leader)
             if not self._is_quorum(led, remaining):
@@ -89,10 +116,6 @@ class Promises(BaseOracle):
                 continue
             sentence = f"restarts with a promise of {show(held)}; {what}"
             self.sink.blame("promise/forgotten", agent, sentence, time_ns, other=leader, ballot=led, recovered=held)
-        for promised, mask in self.promised_by.items():
-            if promised > held and mask & bit:
-                self.promised_by[promised] = mask & ~bit
-        self._record(agent, held)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         """``extra``: the acceptors whose promises the leader counted, or None."""
@@ -112,13 +135,12 @@ class Promises(BaseOracle):
         members/not-promised."""
         return self.electorate.is_quorum(self.ballots.first_slot.get(ballot, 0), promised)
 
-    def _current_promise(self, agent: int, inc: int, time_ns: int, ballot: Ballot, action: str) -> Ballot:
-        """After a restart the promise is not known until the acceptor has read its log."""
+    def _notice_restart(self, agent: int, inc: int, time_ns: int, ballot: Ballot, action: str) -> None:
+        """If a new incarnation acts without having ``recovered``, its promise is unknown: it may have lost its disk."""
         if self.incarnation.get(agent) != inc:
             self.incarnation[agent] = inc
             self.promise.pop(agent, None)
             self.memory.took_part(agent, time_ns, ballot, action)
-        return self.promise.get(agent, NO_BALLOT)
 
     def _record(self, agent: int, ballot: Ballot) -> None:
         self.promise[agent] = ballot

@@ -15,13 +15,25 @@ Assumptions about the events
   The leader's messages to itself are not seen.
 """
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.paxos.oracles.answers import Answers, Key
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.memberships import Memberships
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
+
+
+class _Arrival(NamedTuple):
+    """The moment at which a copy of a request reached a leader."""
+
+    applied: int
+    """The highest slot that any agent had applied by then."""
+    time_ns: int
+
+
+_NOT_SEEN = _Arrival(applied=0, time_ns=0)
+"""Stands in for an unknown arrival. It is so early that it causes no violation."""
 
 
 class Reads(BaseOracle):
@@ -34,40 +46,48 @@ class Reads(BaseOracle):
         self.answers = answers
         self.applied = 0
         """Some agent has applied every slot up to this one."""
-        self.arrived: dict[int, dict[Key, tuple[int, int]]] = {}
-        """Leader -> command -> (``applied``, time) when its first copy arrived."""
-        self.latest: dict[tuple[int, Key], tuple[int, int]] = {}
-        """(leader, command) -> (``applied``, time) when its latest copy arrived."""
+        self.first_copy: dict[int, dict[Key, _Arrival]] = {}
+        """Leader -> unanswered command -> the arrival of its first copy."""
+        self.latest_copy: dict[tuple[int, Key], _Arrival] = {}
+        """(leader, unanswered command) -> the arrival of its latest copy."""
         self.first_new: dict[int, int] = {}
+        """Leader -> the slot after those that its phase 1 found open."""
         self.confirmed: dict[Ballot, dict[tuple[int, int], int]] = {}
         """Ballot -> (acceptor, the first slot in which it may vote) -> when it last confirmed the ballot."""
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.arrived[agent] = {}
+        self.first_copy[agent] = {}
         self.first_new[agent] = slot
 
     def on_followed(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        if agent not in self.members.lost.lost:
-            self.confirmed.setdefault(ballot, {})[agent, self.members.votes_from.get(agent, 0)] = time_ns
+        """The agent sends a vote or answers a heartbeat, which confirms the leader of this ballot."""
+        if not self.members.lost.must_abstain(agent):
+            votes_from = self.members.votes_from.get(agent, 0)
+            self.confirmed.setdefault(ballot, {})[agent, votes_from] = time_ns
 
     def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """``extra``: (client, seq)."""
+        key: Key = extra
         self.applied = max(self.applied, *(progress.slot for progress in self.decisions.progress_of.values()))
-        self.arrived.setdefault(agent, {}).setdefault(extra, (self.applied, time_ns))
-        self.latest[agent, extra] = (self.applied, time_ns)
+        arrival = _Arrival(self.applied, time_ns)
+        self.first_copy.setdefault(agent, {}).setdefault(key, arrival)
+        self.latest_copy[agent, key] = arrival
+
+    def _take_arrival(self, leader: int, key: Key, now_ns: int) -> _Arrival:
+        """Remove and return the first arrival of a read that is answered now."""
+        first = self.first_copy.get(leader, {}).pop(key, _NOT_SEEN)
+        latest = self.latest_copy.pop((leader, key), _NOT_SEEN)
+        if latest.time_ns == now_ns and first.time_ns < now_ns:  # this copy may get an answer of its own
+            self.first_copy[leader][key] = latest
+        return first
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         """``slot``: the applied slot; ``extra``: [client, seq, "index" or "lease", read index]."""
         client, seq, proof, index = extra
-        self.answers.executed.add((client, seq))
-        applied, arrived_ns = self.arrived.get(agent, {}).pop((client, seq), (0, 0))
-        latest = self.latest.pop((agent, (client, seq)), None)
-        if latest is not None:
-            _, latest_ns = latest
-            if arrived_ns < latest_ns == time_ns:  # this copy may get an answer of its own
-                self.arrived[agent][client, seq] = latest
+        self.answers.note_read((client, seq))
+        applied, arrived_ns = self._take_arrival(agent, (client, seq), time_ns)
+        next_slot = max(index, slot) + 1  # its members are the ones that could elect another leader
         last_open = self.first_new.get(agent, 1) - 1
         if slot < applied:
             rule = "read/old"
@@ -75,7 +95,7 @@ class Reads(BaseOracle):
         elif slot < last_open:
             rule = "read/inherited"
             why = f"its phase 1 found slots up to {last_open}"
-        elif proof != "lease" and not self._is_confirmed(agent, ballot, max(index, slot) + 1, arrived_ns):
+        elif proof != "lease" and not self._is_confirmed(agent, ballot, next_slot, arrived_ns):
             rule = "read/not-confirmed"
             why = "no quorum has confirmed that ballot since the read arrived"
         else:

@@ -11,6 +11,7 @@ from typing import Any
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import recovered_commit, recovered_votes
 
 Step = tuple[str, Any, int, Any, Any]
 """(kind, ballot, slot, value, extra) of a step of an agent."""
@@ -36,9 +37,9 @@ class Recall:
     def _is_wrong(self, agent: int, kind: str, ballot: Any, slot: int, value: Any, extra: Any) -> bool:
         match kind:
             case "started":
-                return bool(extra["commit"] < self.memory.snapshots.get(agent, 0))
+                return (recovered_commit(extra) or 0) < self.memory.snapshots.get(agent, 0)
             case "recovered":
-                return self.memory.is_missing(agent, ballot, slot, dict(extra or ()))
+                return self.memory.is_missing(agent, promise=ballot, floor=slot, votes=dict(recovered_votes(extra)))
             case "recovered_round":
                 round_, _ = ballot
                 return bool(round_ < self.ballots.highest_seen.get(agent, -1))
@@ -46,6 +47,7 @@ class Recall:
                 chosen, *_ = self.decisions.chosen[slot]
                 return chosen is not value and chosen != value
             case "restored" if extra is not None and slot in self.decisions.state:
-                digest, *_ = self.decisions.state[slot]
-                return bool(digest != extra)
+                restored_digest = extra
+                expected_digest, _ = self.decisions.state[slot]
+                return bool(restored_digest != expected_digest)
         return False

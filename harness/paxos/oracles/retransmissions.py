@@ -55,10 +55,12 @@ class Retransmissions(BaseOracle):
         self.decisions = decisions
         self.deadline_ns = RESEND_INTERVALS * retransmit_ns + blocked_ns if retransmit_ns else 0
         self.turns_ns = len(self.votes.voters) * retransmit_ns
+        """The further time that a leader needs if it resends to one acceptor per interval."""
         self.wanted = wanted
         self.open: dict[int, dict[int, int]] = {}
         """Leader -> slot -> when it was proposed. Chosen slots are removed lazily."""
         self.watched: dict[int, _OpenSlot] = {}
+        """Leader -> its lowest open slot, once that is overdue. Only then are its Accepts tracked."""
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.open[agent] = {}
@@ -75,10 +77,10 @@ class Retransmissions(BaseOracle):
     def on_told_accept(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``extra``: (recipient, commit index)."""
         watched = self.watched.get(agent)
         if watched is not None and watched.slot == slot:
-            watched.sent_ns[extra[0]] = time_ns
+            acceptor, _commit = extra
+            watched.sent_ns[acceptor] = time_ns
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -87,31 +89,45 @@ class Retransmissions(BaseOracle):
         open_slots = self.open.get(agent)
         if not open_slots or not self.deadline_ns:
             return
-        oldest = self._oldest(agent, ballot, slot, open_slots)
+        self._drop_chosen_prefix(agent, ballot, slot, open_slots)
+        oldest = self._overdue_slot(agent, time_ns, ballot, open_slots)
         watched = self.watched.get(agent)
         _, heard = extra
-        if heard is None or oldest is None or time_ns - open_slots[oldest] <= self.deadline_ns:
+        if heard is None or oldest is None:
             self.watched.pop(agent, None)
         elif watched is None or watched.slot != oldest:
             self.watched[agent] = _OpenSlot(oldest, time_ns)
             self.wanted.add("told_accept")
-        elif time_ns - (last_ns := max(watched.sent_ns.values(), default=watched.since_ns)) > self.deadline_ns:
-            self._not_repeated(agent, time_ns, ballot, oldest, last_ns, "an acceptor", "acceptors have not answered")
         else:
-            for acceptor in self._silent(agent, ballot, oldest):
-                sent_ns = watched.sent_ns.get(acceptor, watched.since_ns)
-                if time_ns - sent_ns > self.deadline_ns + self.turns_ns:
-                    who = self.sink.name(acceptor)
-                    self._not_repeated(agent, time_ns, ballot, oldest, sent_ns, who, f"{who} has not answered")
-                    return
+            self._check_repeated(agent, time_ns, ballot, watched)
 
-    def _oldest(self, agent: int, ballot: Ballot, commit: int, open_slots: dict[int, int]) -> int | None:
-        """The lowest slot that waits for another acceptor's vote. Removes the chosen slots before it."""
+    def _drop_chosen_prefix(self, agent: int, ballot: Ballot, commit: int, open_slots: dict[int, int]) -> None:
         for slot in sorted(open_slots):
             if slot > commit and not self._is_chosen(agent, ballot, slot):
-                return slot if self._silent(agent, ballot, slot) else None
+                return
             del open_slots[slot]
-        return None
+
+    def _overdue_slot(self, agent: int, time_ns: int, ballot: Ballot, open_slots: dict[int, int]) -> int | None:
+        """The lowest open slot, if it has waited longer than the deadline for another acceptor's vote."""
+        if not open_slots:
+            return None
+        slot = min(open_slots)
+        is_overdue = time_ns - open_slots[slot] > self.deadline_ns
+        return slot if is_overdue and self._silent(agent, ballot, slot) else None
+
+    def _check_repeated(self, agent: int, time_ns: int, ballot: Ballot, watched: _OpenSlot) -> None:
+        """The Accept must go to some acceptor within the deadline, and to every silent one in its turn."""
+        slot = watched.slot
+        last_ns = max(watched.sent_ns.values(), default=watched.since_ns)
+        if time_ns - last_ns > self.deadline_ns:
+            self._not_repeated(agent, time_ns, ballot, slot, last_ns, "an acceptor", "acceptors have not answered")
+            return
+        for acceptor in self._silent(agent, ballot, slot):
+            sent_ns = watched.sent_ns.get(acceptor, watched.since_ns)
+            if time_ns - sent_ns > self.deadline_ns + self.turns_ns:
+                who = self.sink.name(acceptor)
+                self._not_repeated(agent, time_ns, ballot, slot, sent_ns, who, f"{who} has not answered")
+                return
 
     def _is_chosen(self, agent: int, ballot: Ballot, slot: int) -> bool:
         """Whether the leader can know that the slot is chosen."""
@@ -125,6 +141,7 @@ class Retransmissions(BaseOracle):
         return [voter for voter in voters if voter != agent and not heard >> voter & 1]
 
     def _heard(self, agent: int, ballot: Ballot, slot: int) -> int:
+        """A bitmask of the acceptors whose vote the leader has received."""
         return self.counted.heard.get(agent, {}).get((ballot, slot), 0)
 
     def _not_repeated(
@@ -135,4 +152,4 @@ class Retransmissions(BaseOracle):
             f"{(time_ns - since_ns) / 1e9:.3f} s, though {why}"
         )
         self.sink.blame("proposal/not-repeated", agent, what, time_ns, slot, ballot=ballot)
-        self.watched[agent] = _OpenSlot(slot, time_ns)
+        self.watched[agent] = _OpenSlot(slot, time_ns)  # start over, so that not every heartbeat is reported

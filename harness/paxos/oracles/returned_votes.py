@@ -21,6 +21,7 @@ Assumptions about the events
 from typing import Any
 
 from harness.paxos.oracles.durable_votes import DurableVotes
+from harness.paxos.oracles.events import recovered_votes
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.paxos.oracles.votes import Votes
@@ -49,10 +50,9 @@ class ReturnedVotes(BaseOracle):
             return
         previous = self.votes.latest[agent]
         floor = self.votes.floor[agent]
-        for at, voted in extra or ():
-            vote = int(voted[0]), int(voted[1])
+        for at, vote in recovered_votes(extra):
             if at > floor and (at not in previous or previous[at] < vote):
-                self._returned(agent, time_ns, vote, int(at), f"a vote at {show(vote)} in slot {at}")
+                self._returned(agent, time_ns, vote, at, f"a vote at {show(vote)} in slot {at}")
                 return
 
     def _returned(self, agent: int, time_ns: int, ballot: Ballot, slot: int | None, what: str) -> None:

@@ -6,9 +6,9 @@ and in lockstep, so runs on real processes cannot report some of the points.
 
 from typing import Any
 
-from harness.paxos.oracles.acceptor_memory import ToldPromise
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.durable_votes import DurableVotes
+from harness.paxos.oracles.events import ToldPromise, recovered_votes
 from harness.paxos.oracles.oracle import NO_BALLOT, handlers_of
 from harness.record.rows import Ballot
 
@@ -56,11 +56,11 @@ class Situations:
         """Agent -> the ballot in which it leads, and its first new slot."""
         self._separate_proposers: set[int] = set()
         """Proposers that run as separate processes, which apply nothing."""
-        self._led_last = -1
+        self._led_last: int | None = None
         self._highest_led: Ballot = NO_BALLOT
-        self._reported: tuple[Ballot, dict[int, Ballot]] = (NO_BALLOT, {})
-        """(highest promised ballot, {slot: ballot of a vote}),
-        with the votes that the promises for that ballot report."""
+        self._highest_promised: Ballot = NO_BALLOT
+        self._reported: dict[int, Ballot] = {}
+        """Slot -> the ballot of the first vote that a promise of ``_highest_promised`` has reported there."""
         self.handlers = handlers_of(self)
 
     # -- who leads
@@ -69,7 +69,9 @@ class Situations:
         if agent in self._candidates or agent in self._gave_up:
             self.reached.add("phase 1 lost")
         self._candidates[agent] = ballot
-        if self._first_to_use_round.setdefault(ballot[0], agent) != agent:
+        round_, _ = ballot
+        first_user = self._first_to_use_round.setdefault(round_, agent)
+        if first_user != agent:
             self.reached.add("same round")
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -100,19 +102,21 @@ class Situations:
     def on_told_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        promised, reported = self._reported
-        if ballot > promised:
-            reported = {}
-            self._reported = (ballot, reported)
-        if ballot < promised or not extra:
+        if ballot > self._highest_promised:
+            self._highest_promised = ballot
+            self._reported = {}
+        if ballot < self._highest_promised or not extra:
             return
         for at, (round_, node), chosen in ToldPromise(*extra).votes:
             voted = (round_, node)
             # A repeated Prepare is also answered with votes of its own ballot.
-            if not chosen and voted < ballot and reported.setdefault(at, voted) != voted:
+            if chosen or voted >= ballot:
+                continue
+            first_reported = self._reported.setdefault(at, voted)
+            if first_reported != voted:
                 self.reached.add("two ballots told")
                 tallies = self.votes.slots.get(at, {})
-                tally = tallies.get(reported[at])
+                tally = tallies.get(first_reported)
                 other = tallies.get(voted)
                 if tally and other and tally.value != other.value:
                     self.reached.add("two values told")
@@ -120,8 +124,10 @@ class Situations:
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if ballot is not self._highest_led and ballot < self._highest_led:
             self.reached.add("late leader")
-        if agent in self._leaders and slot < self._leaders[agent][1]:
-            self.reached.add("value inherited" if value else "gap filled")
+        if agent in self._leaders:
+            _, first_new = self._leaders[agent]
+            if slot < first_new:
+                self.reached.add("value inherited" if value else "gap filled")
 
     # -- what is lost and what is left
 
@@ -133,9 +139,9 @@ class Situations:
         if slot < self.votes.floor.get(agent, 0):
             self.reached.add("cut undone")
         chosen = self.votes.chosen
-        for at, (round_, node) in extra or ():
-            tally = self.votes.slots.get(at, {}).get((round_, node))
-            if tally is not None and at in chosen and tally.value is not chosen[at] and tally.value != chosen[at]:
+        for at, voted in recovered_votes(extra):
+            tally = self.votes.slots.get(at, {}).get(voted)
+            if tally is not None and at in chosen and not tally.is_for(chosen[at]):
                 self.reached.add("stale vote back")
 
     def on_restored(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -167,19 +173,27 @@ class Situations:
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        _, skipped = extra if isinstance(extra, (list, tuple)) and len(extra) == 2 else (None, ())
+        if not isinstance(extra, (list, tuple)) or len(extra) != 2:
+            return
+        _results_checksum, skipped = extra
         for _, how in skipped:
             self.reached.add("session gone" if how == "expired" else "command twice")
 
     def all_reached(self) -> tuple[str, ...]:
         """The points reached so far, in the order of ``SITUATIONS``."""
+        reached = self.reached | self._reached_in_tallies()
+        return tuple(name for name in SITUATIONS if name in reached)
+
+    def _reached_in_tallies(self) -> set[str]:
+        """The points that are cheaper to find afterwards than at every vote."""
+        reached = set()
         votes = self.votes
         for slot, value in votes.chosen.items():
             tallies = votes.slots.get(slot, {})
             if len(tallies) < 2:
                 continue
             if any(tally.ever and tally.value != value for tally in tallies.values()):
-                self.reached.add("vote in vain")
+                reached.add("vote in vain")
             if sum(votes.electorate.is_quorum(slot, tally.ever) for tally in tallies.values()) > 1:
-                self.reached.add("chosen twice")
-        return tuple(name for name in SITUATIONS if name in self.reached)
+                reached.add("chosen twice")
+        return reached

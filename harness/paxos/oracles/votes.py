@@ -21,9 +21,10 @@ Assumptions about the events
 """
 
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.checkers.case import brief
+from harness.paxos.oracles.events import recovered_commit, recovered_votes
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
@@ -42,7 +43,16 @@ class Tally:
     """The acceptors that have synced it. Maintained by ``DurableVotes``."""
 
     def is_for(self, value: Any) -> bool:
+        """Identity is tried first, because simulated nodes share their values. The hot handlers inline this."""
         return bool(self.value is value or self.value == value)
+
+
+class _Vote(NamedTuple):
+    ballot: Ballot
+    value: Any
+
+
+_NO_VOTE = _Vote(NO_BALLOT, None)
 
 
 class Votes(BaseOracle):
@@ -97,7 +107,7 @@ class Votes(BaseOracle):
             return
         bit = 1 << agent
         latest = self.latest.get(agent)
-        if latest is None or tally.held & bit:
+        if latest is None or tally.held & bit:  # not an acceptor, or a repeated vote
             return
         tally.ever |= bit
         tally.held |= bit
@@ -126,7 +136,11 @@ class Votes(BaseOracle):
         return any(self.electorate.is_quorum(slot, tally.ever) for tally in self.slots.get(slot, {}).values())
 
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        if slot < self.floor.get(agent, slot + 1):
+        self.raise_floor(agent, slot)
+
+    def raise_floor(self, agent: int, slot: int) -> None:
+        """The agent knows that all slots up to this one are chosen, and may drop its votes there."""
+        if agent not in self.voters or slot < self.floor[agent]:
             return
         # The same floor may be reported twice: when the learner compacts, and when the acceptor does (once the snapshot
         # is durable). The acceptor may vote in between.
@@ -136,43 +150,51 @@ class Votes(BaseOracle):
             del latest[below]
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        if isinstance(extra, dict):
-            self.on_floor(agent, inc, time_ns, None, int(extra.get("commit", 0)), None, None)
+        commit = recovered_commit(extra)
+        if commit is not None:
+            self.raise_floor(agent, commit)
 
     def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """Make the tallies match the votes that the acceptor has read from its log. ``slot`` is its floor."""
         if agent not in self.voters:
             return
         # The floor may drop: compacted slots return if the checkpoint was not durable.
         old_floor = self.floor[agent]
         self.floor[agent] = 0
-        self.on_floor(agent, inc, time_ns, None, slot, None, None)
-        bit = 1 << agent
-        recovered: dict[int, Ballot] = {at: (round_, node) for at, (round_, node) in extra or ()}
-        for at in range(self.floor[agent] + 1, old_floor + 1):
-            for cast_at, gone in self.slots.get(at, {}).items():
-                if cast_at > recovered.get(at, NO_BALLOT):
-                    gone.held &= ~bit
-        before = self.latest[agent]
-        for at in sorted([at for at, held in before.items() if recovered.get(at, NO_BALLOT) < held]):
-            self._check_lost_vote(agent, bit, at, recovered.get(at, NO_BALLOT), time_ns)
-        for at, now in recovered.items():
-            if before.get(at) != now and (tally := self.slots.get(at, {}).get(now)):
-                tally.ever |= bit
-                tally.held |= bit
-        self.latest[agent] = {at: now for at, now in recovered.items() if at > self.floor[agent]}
+        self.raise_floor(agent, slot)
+        floor = self.floor[agent]
+        recovered = dict(recovered_votes(extra))
+        for returned_slot in range(floor + 1, old_floor + 1):
+            self._drop_votes_above(agent, returned_slot, recovered.get(returned_slot, NO_BALLOT))
 
-    def _check_lost_vote(self, agent: int, bit: int, slot: int, now: Ballot, time_ns: int) -> None:
-        """Record that the acceptor lost its votes above ballot ``now`` in this slot,
-        and check that a chosen value survives."""
-        tallies = self.slots[slot]
-        for ballot, tally in tallies.items():
-            if ballot > now:
-                tally.held &= ~bit
+        before = self.latest[agent]
+        for voted_slot in sorted(before):
+            kept = recovered.get(voted_slot, NO_BALLOT)
+            if kept < before[voted_slot]:
+                self._drop_votes_above(agent, voted_slot, kept)
+                self._check_chosen_value_survives(agent, voted_slot, kept, time_ns)
+
+        # The log may also hold votes that are not counted, for example if a kill came between an append and its event.
+        for voted_slot, kept in recovered.items():
+            if before.get(voted_slot) != kept and (tally := self.slots.get(voted_slot, {}).get(kept)):
+                tally.ever |= 1 << agent
+                tally.held |= 1 << agent
+        self.latest[agent] = {voted_slot: kept for voted_slot, kept in recovered.items() if voted_slot > floor}
+
+    def _drop_votes_above(self, agent: int, slot: int, kept: Ballot) -> None:
+        for ballot, tally in self.slots.get(slot, {}).items():
+            if ballot > kept:
+                tally.held &= ~(1 << agent)
+
+    def _check_chosen_value_survives(self, agent: int, slot: int, kept: Ballot, time_ns: int) -> None:
+        """The acceptor has lost its votes above ``kept``. A quorum must still know the slot as chosen, or hold a vote
+        of the ballot that first chose the value or of a later one."""
         if slot not in self.chosen:
             return
+        tallies = self.slots[slot]
         value = self.chosen[slot]
         choosing = [b for b, t in tallies.items() if self.electorate.is_quorum(slot, t.ever) and t.is_for(value)]
-        if not choosing or now >= min(choosing):
+        if not choosing or kept >= min(choosing):
             return
         holders = sum(1 << other for other in self.voters if self.floor[other] >= slot)
         for ballot, tally in tallies.items():
@@ -227,12 +249,11 @@ class Votes(BaseOracle):
         """
         if slot in self.chosen and (self.chosen[slot] is value or self.chosen[slot] == value):
             return
-        tallies = self.slots[slot]
         promised = self.promises.promised_by.get(ballot, 0)
         counted = self.promises.counted.get(ballot)
         members = self.electorate.at(slot)
-        highest: list[tuple[Ballot, Any]] = []
-        others: list[tuple[Ballot, Any]] = []
+        quorum_votes: list[_Vote] = []
+        other_votes: list[_Vote] = []
         for acceptor in self.voters:
             bit = 1 << acceptor
             if not promised & bit:
@@ -242,21 +263,21 @@ class Votes(BaseOracle):
                 if was_counted:
                     return  # it reported the value as chosen
                 continue
-            below = [b for b, tally in tallies.items() if b < ballot and tally.held & bit]
-            top = max(below, default=NO_BALLOT)
-            top_value = tallies[top].value if below else None
+            vote = self._highest_vote_below(acceptor, slot, ballot)
             if was_counted:
-                highest.append((top, top_value))
+                quorum_votes.append(vote)
             else:
-                others.append((top, top_value))
-        if len(highest) < members.quorum:
+                other_votes.append(vote)
+        if len(quorum_votes) < members.quorum:
             return  # promise/no-quorum reports that
-        highest.sort(key=lambda vote: vote[0])
-        weakest = members.quorum - 1 if counted is None else len(highest) - 1
-        least, least_value = highest[weakest]
+        quorum_votes.sort(key=lambda vote: vote.ballot)
+        if counted is None:  # assume the quorum that constrains the leader least
+            least, least_value = quorum_votes[members.quorum - 1]
+        else:
+            least, least_value = quorum_votes[-1]
         if least == NO_BALLOT:
             return
-        allowed_values = [voted for top, voted in (*highest, *others) if top >= least]
+        allowed_values = [vote.value for vote in (*quorum_votes, *other_votes) if vote.ballot >= least]
         if value in allowed_values:
             return
         what = (
@@ -264,3 +285,12 @@ class Votes(BaseOracle):
             f"{show(least)} or higher for another value ({brief(least_value)})"
         )
         self.sink.blame("vote/unsafe-value", agent, what, time_ns, slot, (value, least_value), ballot=ballot)
+
+    def _highest_vote_below(self, acceptor: int, slot: int, ballot: Ballot) -> _Vote:
+        """The vote that the acceptor's promise of this ballot reports for the slot."""
+        tallies = self.slots[slot]
+        held = [lower for lower, tally in tallies.items() if lower < ballot and tally.held & (1 << acceptor)]
+        if not held:
+            return _NO_VOTE
+        highest = max(held)
+        return _Vote(highest, tallies[highest].value)
