@@ -15,7 +15,6 @@ not. ``plan`` is always what really ran. Attempts without effect are not part of
 and readers skip them (``harness.record.rows.last_tries``).
 """
 
-import heapq
 from collections.abc import Callable
 from typing import Any
 
@@ -24,6 +23,7 @@ from msgspec.structs import replace
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.evidence import BEGUN_AGAIN, took_effect
 from nemesis.faults import KINDS, Fault, fault_params
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.steps import Active
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import FaultHost
@@ -59,7 +59,7 @@ class AdaptiveScheduler(ChainedScheduler):
     def needs_more_time(self) -> bool:
         """Whether a fault has yet to begin, finish or take effect, or no operation has succeeded during a fault yet."""
         late = {index for index, active in self._active.items() if active.begun_ns >= self._planned_ns}
-        if any(edge == BEGIN or index in late for _, edge, index in self._due):
+        if any(due.action == BEGIN or due.fault in late for due in self._due):
             return True
         if not all(map(self._is_simulator_only, self._triggers.waiting())):
             return True
@@ -92,7 +92,7 @@ class AdaptiveScheduler(ChainedScheduler):
         """Begin the fault at that time, and drop its trigger."""
         target = self.plan.faults[index].target
         self._change(index, trigger=None, after_ns=0, at_ns=at_ns, target="one" if target == "it" else target)
-        heapq.heappush(self._due, (at_ns, BEGIN, index))
+        self._due.add(at_ns, BEGIN, index)
 
     # -- postponing a fault until a target is up
 
@@ -115,9 +115,10 @@ class AdaptiveScheduler(ChainedScheduler):
             return False
         return any(self._will_recover(node) for node in targets)
 
-    def _will_recover(self, agent: int) -> bool:
-        holds = self.nodes.down.get(agent) or self.nodes.paused.get(agent) or set()
-        return bool(holds) and all(self.plan.faults[fault].duration_ns >= 0 for fault in holds)
+    def _will_recover(self, node: int) -> bool:
+        """Whether faults keep the node down or paused, and all of them end before the final heal."""
+        faults = self.nodes.down.get(node) or self.nodes.paused.get(node) or set()
+        return bool(faults) and all(self.plan.faults[index].duration_ns != UNTIL_THE_END for index in faults)
 
     # -- extending a fault
 
@@ -126,15 +127,18 @@ class AdaptiveScheduler(ChainedScheduler):
         if active is None:
             return
         lasted_ns = max(self.backend.now_ns() - active.begun_ns, active.fault.duration_ns)
-        longest_ns = EXTENSION_FACTOR * active.fault.duration_ns
-        if self._has_taken_effect(active):
-            others_remain = self._due or len(self._active) > 1 or self._triggers.waiting()
-            longest_ns = 0 if self._served() or others_remain else LAST_FAULT_NS
-        if lasted_ns < longest_ns:
+        if self._should_extend(active, lasted_ns):
             self._change(index, duration_ns=lasted_ns + RECHECK_NS)
-            heapq.heappush(self._due, (active.begun_ns + lasted_ns + RECHECK_NS, END, index))
-            return
-        self._end(index)
+            self._due.add(active.begun_ns + lasted_ns + RECHECK_NS, END, index)
+        else:
+            self._end(index)
+
+    def _should_extend(self, active: Active, lasted_ns: int) -> bool:
+        if not self._has_taken_effect(active):
+            # Extensions change only the plan, so `active.fault` still has the original duration.
+            return lasted_ns < EXTENSION_FACTOR * active.fault.duration_ns
+        others_remain = self._due or len(self._active) > 1 or self._triggers.waiting()
+        return not self._served() and not others_remain and lasted_ns < LAST_FAULT_NS
 
     def _has_taken_effect(self, active: Active) -> bool:
         evidence = active.evidence

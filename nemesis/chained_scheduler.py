@@ -11,7 +11,6 @@
 * A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
 """
 
-import heapq
 from collections.abc import Mapping
 from typing import Protocol, runtime_checkable
 
@@ -21,8 +20,9 @@ from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
-from nemesis.port import Evidence, FaultHost
+from nemesis.port import UNPLANNED, Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Edge, Record, Scheduler
+from nemesis.timetable import Timetable
 from nemesis.triggers import FAILOVER, FAULT, SERVED, Triggers, event_of
 from nemesis.verification import Verification
 
@@ -31,14 +31,20 @@ REPORT_DELAY_NS = 150 * MILLISECOND
 """Clients report with a delay, so a success reported this soon after a fault began may predate the fault."""
 LOOK_AHEAD_NS = 400 * MILLISECOND
 """Frequent polling for the leader starts this long before a fault."""
-BIND = 0
-ARM = 1
-EXPIRE = 2
+
+# A fault's *window* is the time in which its trigger can fire. These are the actions that open and close it.
+BIND = 0  # bind the aliases to nodes
+ARM = 1  # start counting the trigger's events
+EXPIRE = 2  # skip the fault if the trigger has not fired
 
 
 def successes(totals: Mapping[str, int]) -> int:
     """The number of successful writes, or of successful reads if the workload has written nothing."""
     return totals.get("changes") or totals.get("ok", 0)
+
+
+def _next_grid_ns(now_ns: int) -> int:
+    return (now_ns // GRID_NS + 1) * GRID_NS
 
 
 @runtime_checkable
@@ -57,18 +63,21 @@ class ChainedScheduler(Scheduler):
         self._verifying: int | None = None
         """The index of the active ``verify`` step."""
         self._end_triggers = Triggers({}, {view.id: view.name for view in backend.agents()})
-        self._windows: list[tuple[int, int, int]] = []
-        """(time, BIND or ARM or EXPIRE, index of the fault)"""
+        """The ``until`` triggers of the active faults."""
+        self._windows = Timetable()
+        """When to ``BIND``, ``ARM`` and ``EXPIRE``."""
         self._aliases_at: dict[int, dict[str, str]] = {}
         """``from_ns`` -> alias -> node name."""
         self._awaiting_success: dict[int, int | None] = {}
         """For faults with ``until: served``: fault index -> the success count to exceed,
         or None until it is sampled."""
-        self._sample_ns = 0
+        self._next_sample_ns = 0
         self._leader: int | None = None
+        """The latest node to have become leader."""
         self._follows_leader = any(
             FAILOVER in (event_of(fault.trigger), event_of(fault.until)) or fault.scenario for fault in plan.faults
         )
+        """Whether changes of the leader must be observed, to derive ``failover`` from them."""
         self._polls_lazily = False
         self.waited_ns: dict[int, int] = {}
         """Fault -> how long it took until its ``until`` fired."""
@@ -85,32 +94,58 @@ class ChainedScheduler(Scheduler):
         return (super().watched_kinds | self._end_triggers.watched_kinds | leader) - {FAILOVER, SERVED}
 
     def next_time_ns(self) -> int | None:
-        times = [heap[0][0] for heap in (self._due, self._windows) if heap]
+        times = [self._due.next_time_ns(), self._windows.next_time_ns()]
         if self._polls_lazily and not self.plan.virtual.lazy_leader:
             times += [time_ns - LOOK_AHEAD_NS for time_ns in self._starts_ns()]
-        return min([*times, self._sample_ns] if self._needs_samples() else times, default=None)
+        if self._needs_samples():
+            times.append(self._next_sample_ns)
+        return min((time_ns for time_ns in times if time_ns is not None), default=None)
+
+    def start(self) -> None:
+        """Call this when the load begins. The first leader was elected before events were watched, so it is queried."""
+        self._leader = self.backend.leader() if self._follows_leader else None
+        self._set_leader_polling(refresh=True)
 
     def advance(self, now_ns: int) -> None:
-        while self._windows and self._windows[0][0] <= now_ns:
-            _, edge, index = heapq.heappop(self._windows)
-            if edge == BIND:
-                self._fault(index)
-            elif edge == ARM:
-                self._arm(index)
-            elif index in self._triggers.waiting():
-                self._triggers.forget(index)
-                fault = self.plan.faults[index]
-                self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} did not fire"})
-        if self._needs_samples() and now_ns >= self._sample_ns:
+        for due in self._windows.pop_due(now_ns):
+            if due.action == BIND:
+                self._bind_aliases(due.time_ns)
+            elif due.action == ARM:
+                self._arm(due.fault)
+            else:
+                self._expire(due.fault)
+        if self._needs_samples() and now_ns >= self._next_sample_ns:
             self._sample(now_ns)
         super().advance(now_ns)
-        self._poll_leader(now=False)
+        self._set_leader_polling()
 
-    def _poll_leader(self, *, now: bool) -> None:
+    def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
+        kinds = [kind]
+        if kind == "leader":
+            if self._leader not in (None, agent):
+                kinds.append(FAILOVER)
+            self._leader = agent
+        for event_kind in kinds:
+            for index in self._end_triggers.observe(agent, role, event_kind, slot):
+                if event_kind == FAILOVER and agent in self._active[index].targets:
+                    self._end_triggers.add(index, FAILOVER)  # the fault's own target took over, so wait for the next
+                else:
+                    self._end_soon(index, now_ns)
+            super().observe(agent, role, event_kind, slot, now_ns)
+
+    def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
+        self._windows.clear()
+        self._cancel_verification("the load ended")
+        super().heal_all(broken)
+
+    # -- polling for the leader, which is slowed down while nothing depends on the answer
+
+    def _set_leader_polling(self, *, refresh: bool = False) -> None:
+        """Switch between lazy and frequent polling. With ``refresh``, poll once now even if the mode stays the same."""
         awaited = self._triggers.watched_kinds | self._end_triggers.watched_kinds
-        awaits_leader = not awaited.isdisjoint((FAILOVER, "leader"))
+        awaits_leader = FAILOVER in awaited or "leader" in awaited
         lazily = not awaits_leader and (self.plan.virtual.lazy_leader or not self._leader_matters())
-        if (now or lazily != self._polls_lazily) and isinstance(self.backend, LeaderHost):
+        if (refresh or lazily != self._polls_lazily) and isinstance(self.backend, LeaderHost):
             self._polls_lazily = lazily
             self.backend.poll_leader(lazily)
 
@@ -123,27 +158,11 @@ class ChainedScheduler(Scheduler):
         return any(time_ns <= soon_ns for time_ns in self._starts_ns())
 
     def _starts_ns(self) -> list[int]:
-        timed = [time_ns for time_ns, edge, _ in self._due if edge == BEGIN]
-        return timed + [time_ns for time_ns, *_ in self._windows]
+        """The times at which a fault begins or its window changes."""
+        timed = [due.time_ns for due in self._due if due.action == BEGIN]
+        return timed + [due.time_ns for due in self._windows]
 
-    def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
-        kinds = [kind]
-        if kind == "leader":
-            if self._leader not in (None, agent):
-                kinds.append(FAILOVER)
-            self._leader = agent
-        for event_kind in kinds:
-            for index in self._end_triggers.observe(agent, role, event_kind, slot):
-                if event_kind == FAILOVER and agent in self._active[index].targets:
-                    self._end_triggers.add(index, FAILOVER)
-                else:
-                    self._end_soon(index, now_ns)
-            super().observe(agent, role, event_kind, slot, now_ns)
-
-    def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
-        self._windows.clear()
-        self._cancel_verification("the load ended")
-        super().heal_all(broken)
+    # -- windows and aliases
 
     def _add(self, fault: Fault) -> None:
         """Schedule the fault that was just appended to the plan.
@@ -152,21 +171,26 @@ class ChainedScheduler(Scheduler):
         index = len(self.plan.faults) - 1
         self._open_window(index, fault, fault.from_ns)
         if fault.at_ns is not None:
-            heapq.heappush(self._due, (fault.at_ns, BEGIN, index))
+            self._due.add(fault.at_ns, BEGIN, index)
 
     def _open_window(self, index: int, fault: Fault, from_ns: int) -> None:
         if from_ns not in self._aliases_at:
-            heapq.heappush(self._windows, (from_ns, BIND, index))
+            self._windows.add(from_ns, BIND, index)
         if fault.trigger is not None:
-            heapq.heappush(self._windows, (from_ns + fault.wait_ns, ARM, index))
+            self._windows.add(from_ns + fault.wait_ns, ARM, index)
+
+    def _bind_aliases(self, from_ns: int) -> None:
+        """Fix the nodes that the aliases mean in all faults with this ``from_ns``, unless that has been done."""
+        if from_ns not in self._aliases_at:
+            draw = stream(f"{self.plan.seed}/aliases/{from_ns}")
+            self._aliases_at[from_ns] = aliases.assign(self.backend.agents(), self.backend.leader(), draw)
 
     def _fault(self, index: int) -> Fault:
+        """The fault with node names in place of its aliases."""
         fault = self.plan.faults[index]
         if fault.from_ns is None:
             return fault
-        if fault.from_ns not in self._aliases_at:
-            draw = stream(f"{self.plan.seed}/aliases/{fault.from_ns}")
-            self._aliases_at[fault.from_ns] = aliases.assign(self.backend.agents(), self.backend.leader(), draw)
+        self._bind_aliases(fault.from_ns)  # in case the fault's `at_ns` is before its `from_ns`
         return aliases.bind_aliases(fault, self._aliases_at[fault.from_ns])
 
     def _arm(self, index: int) -> None:
@@ -174,34 +198,48 @@ class ChainedScheduler(Scheduler):
         if fault.trigger is not None:
             self._triggers.add(index, fault.trigger)
             if fault.within_ns:
-                heapq.heappush(self._windows, ((fault.from_ns or 0) + fault.within_ns, EXPIRE, index))
+                self._windows.add((fault.from_ns or 0) + fault.within_ns, EXPIRE, index)
 
-    def start(self) -> None:
-        """Call this when the load begins. The first leader was elected before events were watched, so it is queried."""
-        self._leader = self.backend.leader() if self._follows_leader else None
-        self._poll_leader(now=True)
+    def _expire(self, index: int) -> None:
+        if index in self._triggers.waiting():
+            self._triggers.forget(index)
+            self._note_not_begun(index, "did not fire")
+
+    # -- beginning a fault
 
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
-        kind = self.plan.faults[index].kind
-        self._cancel_verification(f"fault {index} ({kind}) began")
-        targets = self._targets(index, trigger_node)[0] if self.plan.faults[index].name else []
+        planned = self.plan.faults[index]
+        self._cancel_verification(f"fault {index} ({planned.kind}) began")
+        # Find this node first: the injection may change which nodes the target selects.
+        event_node = self._event_node(index, trigger_node) if planned.name else None
         super()._begin(index, now_ns, trigger_node)
+        if index in self._active:
+            self._await_end(index, now_ns)
+        if event_node is not None:
+            # A replica matches a trigger on any role.
+            self.observe(event_node, role="replica", kind=FAULT + planned.name, slot=0, now_ns=now_ns)
+
+    def _event_node(self, index: int, trigger_node: int | None) -> int:
+        """The node to which the event ``fault:NAME`` belongs: a target, preferably the one that fired the trigger."""
+        targets, _ = self._targets(index, trigger_node)
+        if trigger_node is not None and (trigger_node in targets or not targets):
+            return trigger_node
+        return targets[0] if targets else 0  # a fault on the whole cluster counts for the first node
+
+    def _await_end(self, index: int, now_ns: int) -> None:
+        """Start watching for whatever ends the fault before its duration is over."""
         fault = self._fault(index)
-        if kind == VERIFY and index in self._active:
+        if fault.kind == VERIFY:
             self._verifying = index
-            self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
+            self._next_sample_ns = _next_grid_ns(now_ns)
             self._verify()
-        elif fault.until is not None and index in self._active:
-            if event_of(fault.until) == SERVED:
-                self._awaiting_success[index] = None
-                self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
-            else:
-                self._end_triggers.add(index, fault.until)
-        if fault.name:
-            node = next(iter(targets), 0)
-            if trigger_node is not None and (trigger_node in targets or not targets):
-                node = trigger_node
-            self.observe(node, "replica", FAULT + fault.name, 0, now_ns)
+        elif event_of(fault.until) == SERVED:
+            self._awaiting_success[index] = None
+            self._next_sample_ns = _next_grid_ns(now_ns)
+        elif fault.until is not None:
+            self._end_triggers.add(index, fault.until)
+
+    # -- verification
 
     def _verify(self) -> None:
         """Start the pending verification once no fault is active, or check whether the running one has finished."""
@@ -212,10 +250,10 @@ class ChainedScheduler(Scheduler):
             evidence = self.verification.poll()
             if evidence is not None:
                 self._end_verification(evidence)
-        elif len(self._active) == 1:
+        elif len(self._active) == 1:  # only the verify step itself
             if exited := self.verification.exited():
                 names = tuple(self.nodes.names(exited))
-                self._write("note", -1, "restart", names, self.nodes.restart(exited, active))
+                self._write("note", UNPLANNED, "restart", names, self.nodes.restart(exited, active))
             self.verification.start(active.targets, active.fault.duration_ns)
 
     def _cancel_verification(self, why: str) -> None:
@@ -226,9 +264,9 @@ class ChainedScheduler(Scheduler):
         assert self._verifying is not None
         active = self._active.pop(self._verifying)
         self._verifying = None
-        self._due[:] = sorted(entry for entry in self._due if entry[1:] != (END, active.index))
+        self._due.cancel(END, active.index)
         self._write("note", active.index, VERIFY, active.names, evidence)
-        self._poll_leader(now=True)
+        self._set_leader_polling(refresh=True)
         if self.verification.failed:
             self._due.clear()
             self._windows.clear()
@@ -236,11 +274,14 @@ class ChainedScheduler(Scheduler):
     def _record_row(self, edge: Edge, index: int, kind: str, names: tuple[str, ...], evidence: Evidence) -> None:
         self._write("note" if kind == VERIFY else edge, index, kind, names, evidence)
 
+    # -- sampling the clients' reports
+
     def _needs_samples(self) -> bool:
         return bool(self._awaiting_success) or self._verifying is not None
 
     def _sample(self, now_ns: int) -> None:
-        self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
+        """Advance the verification, and end each fault with ``until: served`` during which a write has succeeded."""
+        self._next_sample_ns = _next_grid_ns(now_ns)
         self._verify()
         totals = self._client_totals()
         if totals:
@@ -254,13 +295,16 @@ class ChainedScheduler(Scheduler):
         report = self.backend.client_report() if isinstance(self.backend, ClientHost) else {}
         return {name: count for name, count in report.items() if isinstance(count, int)}
 
+    # -- ending a fault
+
     def _end_soon(self, index: int, now_ns: int) -> None:
+        """The fault's ``until`` has fired: end it now, or after its ``linger_ns``."""
         active = self._active[index]
         self._awaiting_success.pop(index, None)
         self.waited_ns[index] = now_ns - active.begun_ns
-        self._poll_leader(now=True)
+        self._set_leader_polling(refresh=True)
         if active.fault.linger_ns:
-            heapq.heappush(self._due, (now_ns + active.fault.linger_ns, END, index))
+            self._due.add(now_ns + active.fault.linger_ns, END, index)
         else:
             self._end(index)
 
@@ -274,4 +318,4 @@ class ChainedScheduler(Scheduler):
         if self.plan.faults[index].until is not None:
             self._end_triggers.forget(index)
             self._awaiting_success.pop(index, None)
-            self._due[:] = sorted(entry for entry in self._due if entry[1:] != (END, index))
+            self._due.cancel(END, index)

@@ -3,6 +3,8 @@
 The scheduler (``scheduler.py``) decides when and where, a fault's kind (``faults/``) says which primitives to use, and
 the backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is
 never a silent pass. Healing is idempotent, and never raises for a node that is gone.
+
+An *agent* is a node of the cluster. Methods take nodes by their ids, and a ``fault`` by its index in the plan.
 """
 
 from typing import Any, Protocol
@@ -11,6 +13,8 @@ import msgspec
 
 Parameter = int | float | str
 Evidence = dict[str, Any]
+UNPLANNED = -1
+"""Takes the place of a fault's index in events that belong to no fault of the plan, such as the final heal."""
 
 
 class NotSupported(Exception):
@@ -22,6 +26,8 @@ class EndsTheRun(Exception):
 
 
 class AgentView(msgspec.Struct, frozen=True):
+    """The present state of one node."""
+
     id: int
     name: str
     role: str

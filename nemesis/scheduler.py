@@ -2,7 +2,8 @@
 
 It does no I/O and reads only the backend's clock. The run calls ``advance`` when ``next_time_ns`` has come, ``observe``
 when a node did something that a trigger waits for, and ``heal_all`` at the end. Each kind of fault defines its own
-steps (``faults/``).
+steps (``faults/``). Here a fault is known by its ``index`` in the plan, and a node (an *agent* in ``port.py``) by its
+id.
 
 Rules
 -----
@@ -15,7 +16,6 @@ Rules
 * *Healing a majority*: with ``heal: majority``, faults that disable only a minority (``Steps.disables``) stay active.
 """
 
-import heapq
 from collections import Counter
 from collections.abc import Callable
 from typing import Literal
@@ -26,6 +26,7 @@ from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
 from nemesis.port import EndsTheRun, Evidence, FaultHost, NotSupported
 from nemesis.targets import VOTING_ROLES, resolve
+from nemesis.timetable import Timetable
 from nemesis.triggers import Triggers
 
 Edge = Literal["begin", "end", "note"]
@@ -48,7 +49,8 @@ class Scheduler:
         If there are any, the run cannot pass; its verdict is ERROR or worse."""
         self.healed = False
         self._record = record
-        self._due: list[tuple[int, int, int]] = []
+        self._due = Timetable()
+        """When faults ``BEGIN`` and ``END``."""
         self._triggered_by: dict[int, int] = {}
         """Index of a fault that has yet to begin -> the node that triggered it."""
         self._active: dict[int, Active] = {}
@@ -59,7 +61,7 @@ class Scheduler:
         self.nodes = Nodes(backend, plan.client_links_faulty, self._triggers.on_restart)
         for index, fault in enumerate(plan.faults):
             if fault.at_ns is not None:
-                heapq.heappush(self._due, (fault.at_ns, BEGIN, index))
+                self._due.add(fault.at_ns, BEGIN, index)
 
     @property
     def watched_kinds(self) -> frozenset[str]:
@@ -68,15 +70,15 @@ class Scheduler:
 
     def next_time_ns(self) -> int | None:
         """When ``advance`` must be called next; None: never. Ask again after every ``advance`` and ``observe``."""
-        return self._due[0][0] if self._due else None
+        return self._due.next_time_ns()
 
     def advance(self, now_ns: int) -> None:
-        while self._due and self._due[0][0] <= now_ns:
-            _, edge, index = heapq.heappop(self._due)
-            if edge == BEGIN:
-                self._begin(index, now_ns, self._triggered_by.pop(index, None))
+        """Begin and end the faults that are due."""
+        for due in self._due.pop_due(now_ns):
+            if due.action == BEGIN:
+                self._begin(due.fault, now_ns, self._triggered_by.pop(due.fault, None))
             else:
-                self._time_is_up(index)
+                self._time_is_up(due.fault)
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         """Report a node's event (``triggers.WATCHABLE``).
@@ -87,7 +89,7 @@ class Scheduler:
             after_ns = self.plan.faults[index].after_ns
             if after_ns:
                 self._triggered_by[index] = agent
-                heapq.heappush(self._due, (now_ns + after_ns, BEGIN, index))
+                self._due.add(now_ns + after_ns, BEGIN, index)
             else:
                 self._begin(index, now_ns, agent)
 
@@ -104,10 +106,14 @@ class Scheduler:
                 self._end(index)
         if not self.healed:
             self.healed = True
-            late = [(index, "fired too late") for index in sorted(self._triggered_by)]
-            for index, why in [*((index, "did not fire") for index in self._triggers.waiting()), *late]:
-                fault = self.plan.faults[index]
-                self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} {why}"})
+            for index in self._triggers.waiting():
+                self._note_not_begun(index, "did not fire")
+            for index in sorted(self._triggered_by):
+                self._note_not_begun(index, "fired too late")
+
+    def _note_not_begun(self, index: int, why: str) -> None:
+        fault = self.plan.faults[index]
+        self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} {why}"})
 
     def _disabled_by(self, active: Active) -> list[int]:
         return steps_of(active.fault).disables(active, self.nodes)
@@ -122,17 +128,17 @@ class Scheduler:
         the failures that each role tolerates: fewer than half of the voters and half of any other role, minus damaged
         nodes."""
         roles = {view.id: view.role if view.votes else "learner" for view in self.backend.agents()}
-        spare = {
+        tolerated = {
             role: (count - 1) // 2 if role in VOTING_ROLES else count // 2
             for role, count in Counter(roles.values()).items()
         }
-        for agent in self.nodes.damaged:
-            spare[roles[agent]] -= 1
+        for node in self.nodes.damaged:
+            tolerated[roles[node]] -= 1
         left = set()
-        for agent in self.broken():
-            if spare[roles[agent]] > 0:
-                spare[roles[agent]] -= 1
-                left.add(agent)
+        for node in self.broken():
+            if tolerated[roles[node]] > 0:
+                tolerated[roles[node]] -= 1
+                left.add(node)
         return frozenset(left)
 
     def active(self) -> list[int]:
@@ -155,16 +161,17 @@ class Scheduler:
         draw = stream(f"{self.plan.seed}/fault/{fault_key(self.plan, index)}")
         if ignores_target(fault):
             return [], draw
-        agents = KINDS[fault.kind].steps.candidates(fault_params(fault), self.backend.agents())
-        targets = resolve(fault.target, agents, leader=self.backend.leader(), it=trigger_node, draw=draw)
-        named = {view.id for view in agents}
-        return [node for node in targets if node in named], draw
+        candidates = KINDS[fault.kind].steps.candidates(fault_params(fault), self.backend.agents())
+        targets = resolve(fault.target, candidates, leader=self.backend.leader(), it=trigger_node, draw=draw)
+        eligible = {view.id for view in candidates}  # the leader or the trigger's node may not be among them
+        return [node for node in targets if node in eligible], draw
 
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
+        """Inject the fault, record it, and schedule its end. ``trigger_node`` is the node that fired its trigger."""
         fault = self._fault(index)
         targets, draw = self._targets(index, trigger_node)
-        named = {view.id: view.name for view in self.backend.agents()}
-        names = tuple(named[node] for node in targets)
+        name_of = {view.id: view.name for view in self.backend.agents()}
+        names = tuple(name_of[node] for node in targets)
         key = fault_key(self.plan, index)
         active = Active(
             index,
@@ -180,7 +187,7 @@ class Scheduler:
         self._active[index] = active
         evidence: Evidence = {} if fault.trigger is None else {"trigger": fault.trigger}
         if trigger_node is not None:
-            evidence["triggered_by"] = named[trigger_node]
+            evidence["triggered_by"] = name_of[trigger_node]
         if not targets and not ignores_target(fault):
             evidence["nobody"] = f"no node matches the target {fault.target!r}"
         try:
@@ -193,7 +200,7 @@ class Scheduler:
         except EndsTheRun:
             raise
         except Exception as error:
-            evidence["error"] = self._failed(f"faults[{index}] ({fault.kind}) did not begin", error)
+            evidence["error"] = self._add_error(f"faults[{index}] ({fault.kind}) did not begin", error)
         active.evidence = evidence
         self._record("begin", index, fault.kind, names, evidence)
         # Injection takes time on real processes, so the duration counts from when it has finished.
@@ -201,9 +208,10 @@ class Scheduler:
         if fault.duration_ns == 0:
             self._end(index)
         elif fault.duration_ns > 0:
-            heapq.heappush(self._due, (active.begun_ns + fault.duration_ns, END, index))
+            self._due.add(active.begun_ns + fault.duration_ns, END, index)
 
     def _time_is_up(self, index: int) -> None:
+        """The fault has lasted its duration. A subclass may extend it instead of ending it."""
         self._end(index)
 
     def _end(self, index: int) -> None:
@@ -215,13 +223,13 @@ class Scheduler:
         except EndsTheRun:
             raise
         except Exception as error:
-            evidence = {"error": self._failed(f"faults[{index}] ({active.fault.kind}) could not be healed", error)}
+            evidence = {"error": self._add_error(f"faults[{index}] ({active.fault.kind}) could not be healed", error)}
         self._active.pop(index, None)
         self.nodes.release(active)
         active.evidence = active.evidence | evidence
         self._record("end", index, active.fault.kind, active.names, evidence)
 
-    def _failed(self, what: str, error: Exception) -> str:
+    def _add_error(self, what: str, error: Exception) -> str:
         text = f"{what}: {type(error).__name__}: {error}"
         self.errors.append(text)
         return text

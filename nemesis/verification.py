@@ -40,11 +40,15 @@ class Order(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True):
+    """The clients' progress on an order: first operations must succeed, then the nodes' state digests must agree."""
+
     number: int = 0
+    """The number of that order."""
     stage: Literal["operations", "digests", "done"] = "operations"
     missing: list[tuple[str, int]] = []
     """The (operation kind, node) pairs that were tried and have not succeeded yet. Node -1 means any node."""
     digests: Evidence = {}
+    """The comparison of the digests. Its key ``stable`` is true if they have stopped changing."""
 
 
 class Verification:
@@ -60,7 +64,8 @@ class Verification:
         If so, no further faults are injected, because they could hide the damage."""
         self._nodes = nodes
         self._host = cast(ClientHost, nodes.backend)
-        self._order = Order(0, [], [], {}, None)
+        self._order = Order(number=0, nodes=[], damaged=[], hit={}, first_fault_ns=None)
+        """The latest order that the clients were sent."""
         self._hit: dict[str, list[int]] = {}
         self._first_fault_ns: int | None = None
         self._removed: set[tuple[str, int]] = set()
@@ -73,8 +78,8 @@ class Verification:
         so a connection can stay silent for as long again as its packets were lost."""
 
     def note_fault(self, active: Active) -> None:
+        """Call this when a fault has ended. It affects which nodes must serve, and how soon."""
         kind = active.fault.kind
-        name = str(active.params.get("name", ""))
         self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
             self._first_fault_ns = active.begun_ns
@@ -82,12 +87,25 @@ class Verification:
             now_ns = self._nodes.backend.now_ns()
             backoff_ns = min(now_ns - active.begun_ns, MAX_TCP_BACKOFF_NS)
             self._retransmitted_by_ns = max(self._retransmitted_by_ns, now_ns + backoff_ns)
-        for node, outcome in zip(active.targets, active.evidence.get("outcomes", {}).values(), strict=False):
-            if outcome == DONE:
-                self._removed.discard((self.undoes.get(name, ""), node))
-            undoable = name in self.undoes.values() and not name.startswith(("add", "create"))
-            if undoable or (REMOVES_NODE.search(name) and name not in self.undoes):
-                self._removed.add((name, node))
+        if "outcomes" in active.evidence:
+            self._note_action(active)
+
+    def _note_action(self, active: Active) -> None:
+        """Track the nodes that an operator action removes from service, or brings back."""
+        action = str(active.params.get("name", ""))
+        for node, outcome in zip(active.targets, active.evidence["outcomes"].values(), strict=False):
+            if outcome == DONE and action in self.undoes:
+                self._removed.discard((self.undoes[action], node))
+            if self._may_remove_node(action):  # whatever its outcome: a failed action may have had its effect
+                self._removed.add((action, node))
+
+    def _may_remove_node(self, action: str) -> bool:
+        """Guess from the action's name, and from whether another action undoes it."""
+        has_undo = action in self.undoes.values()
+        if has_undo and not action.startswith(("add", "create")):
+            return True
+        is_undo = action in self.undoes
+        return not is_undo and REMOVES_NODE.search(action) is not None
 
     def exited(self) -> list[int]:
         """The nodes that should be serving and whose disks are intact, but that are down."""
@@ -121,22 +139,33 @@ class Verification:
             return self._finish(PASSED, report)
         down = self._in_service(up=False)
         if not set(down).isdisjoint(self._order.nodes):
-            self._send(self._order.nodes)
+            self._send(self._order.nodes)  # start again without the nodes that have exited meanwhile
             return None
         if report.stage != self._stage:
             self._stage, self._deadline = report.stage, Deadline(self._nodes.backend, self._limit_ns)
         if self._deadline.left_ns() > 0:
             return None
+        return self._time_out(report, down)
+
+    def _time_out(self, report: Report, down: list[int]) -> Evidence:
+        """End a verification whose time is up. It is skipped if that proves nothing against the system."""
         if report.digests.get("stable") or (report.missing and not down):
             self.failed = True
             if starvation := self._deadline.starvation():
                 return self.cancel("the machine was overloaded") | starvation
             return self._finish(FAILED, report)
-        why = f"{', '.join(self._nodes.names(down))} stayed down" if down else "the load sent too few operations"
-        return self._finish(SKIPPED, report) | {"why": "the state digests kept changing" if report.digests else why}
+        if report.digests:
+            why = "the state digests kept changing"
+        elif down:
+            why = f"{', '.join(self._nodes.names(down))} stayed down"
+        else:
+            why = "the load sent too few operations"
+        return self._finish(SKIPPED, report) | {"why": why}
 
     def cancel(self, why: str) -> Evidence:
-        return (self._finish(SKIPPED, Report()) if self.running else {"outcome": SKIPPED}) | {"why": why}
+        if not self.running:
+            return {"outcome": SKIPPED, "why": why}
+        return self._finish(SKIPPED, Report()) | {"why": why}
 
     def _report(self) -> Report:
         report = msgspec.convert(self._host.client_report().get("verification", {}), Report)

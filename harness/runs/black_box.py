@@ -4,7 +4,7 @@ The system is ready when clients are served, has recovered when it passes a veri
 acknowledged write is still there after the last power cut.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Any, cast
 
 import msgspec
@@ -16,6 +16,7 @@ from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
 from harness.runs.early_end import have_diverged
+from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
 from harness.runs.run import Run
 from harness.runs.scheduling import check_targets, unavailable_kinds
 from harness.runs.start_order import ServiceHost, StartOrder
@@ -28,7 +29,7 @@ from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import DEFAULT_MIX, SECOND, Plan, Workload
-from nemesis.port import Evidence
+from nemesis.port import UNPLANNED, Evidence
 from nemesis.suggest import did_you_mean
 
 CLIENTS_START_NS = 30 * SECOND
@@ -38,10 +39,6 @@ SILENCE_FACTOR = 2
 busy machines, where even a healthy system recovers more slowly while faults are being injected."""
 FIRST_SUCCESS_NS = 4 * SECOND
 """Without faults, an operation must succeed within this time plus one operation timeout."""
-FINAL_READS_FACTOR = 10
-"""The final reads may take this multiple of the recovery time, as long as answers keep coming."""
-REREAD_PAUSE_NS = SECOND // 2
-"""The first pause between rounds of final reads, for a system that is still converging."""
 
 
 class Silence:
@@ -59,6 +56,8 @@ class Silence:
 
 
 class BlackBoxProcedure:
+    """Implements ``run.Procedure``, which says when each public method is called."""
+
     def __init__(self, run: Run) -> None:
         self._run = run
         self._backend = cast(BlackBoxBackend, run.backend)
@@ -68,9 +67,12 @@ class BlackBoxProcedure:
         if images_of(self._system):
             self._start_order = StartOrder(run, cast(ServiceHost, run.backend), self._set_up)
         self._silence = Silence()
+        self._final_reads = ReadBack(run, self._backend)
         self._final_fault = ""
+        """The kind of fault that took all nodes down at the end, "power" or "kill". Empty if there was none."""
         self._has_diverged = False
-        self._quiet_s = self._system.quiet_s
+        """Whether the nodes' logs already contradict each other, which makes final reads pointless."""
+        self._convergence_s = self._system.quiet_s
         """How long the final reads may take to converge."""
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
         run.scheduler.verification.undoes = undoing_actions(self._system)
@@ -89,6 +91,7 @@ class BlackBoxProcedure:
                 )
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+        """Pass exits during start-up to the code that waits for the nodes, and keep expected ones out of the record."""
         if self._run.phase == "start" and kind in ("exit", "background"):
             if self._start_order and self._start_order.take_exit(names[0], evidence):
                 return False
@@ -116,34 +119,43 @@ class BlackBoxProcedure:
         self._set_up.must_be_ready()
         if self._start_order:
             self._start_order.await_health()
-        self._backend.start_clients(self._workload())
+        offered = set(self._backend.clients.offered)
+        workload = self._choose_workload(offered)
+        self._adopt_workload(workload, offered)
+        self._backend.start_clients(workload)
         if not self._run.wait_until(self._backend.clients.has_reported, CLIENTS_START_NS):
             raise BackendError(
-                f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; check that the system "
-                "file loads quickly, and that the machine is not overloaded"
+                f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; "
+                "check that the system file loads quickly, and that the machine is not overloaded"
             )
         if plan.durable_first_boot and isinstance(self._backend, HasDisks):
             self._backend.sync_disks()
 
-    def _workload(self) -> str:
-        """Return the workload that the plan names, or else the first one that the system's clients support."""
-        offered = set(self._backend.clients.offered)
+    def _choose_workload(self, offered: set[str]) -> str:
+        """Return the workload that the plan names, or else the first one that the ``offered`` client methods allow."""
         system = self._system
         load = self._run.plan.workload
         requested = system_used(self._run.plan).workload
-        mix = ",".join(f"{function}={share}" for function, share in load.mix.items() if load.mix != DEFAULT_MIX)
-        requested = with_options(requested, None if load.keys == Workload().keys else load.keys, mix)
+        # Where the plan has only the defaults, the workload keeps its own keys and mix.
+        keys = None if load.keys == Workload().keys else load.keys
+        shares = {} if load.mix == DEFAULT_MIX else load.mix
+        mix = ",".join(f"{function}={share}" for function, share in shares.items())
+        requested = with_options(requested, keys, mix)
         declarations = declared.declared_by(system)
         invariants = (declarations.agreement, declarations.never_decreases, declarations.never_decreases_until_restart)
         checks_itself = any((*invariants, declarations.digest, system.checkers))
-        name = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
+        return choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
+
+    def _adopt_workload(self, name: str, offered: set[str]) -> None:
+        """Set the time that the workload's final reads get to converge, and record what the checkers need to know."""
+        system = self._system
         workload = find_workload(name)
         level = level_of(workload.model, workload.level, system.consistency)
-        self._quiet_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
+        self._convergence_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
         # Maelstrom's workloads keep Maelstrom's rules.
         may_lag = workload.reads_may_lag and self._run.plan.cluster.deployment != "maelstrom"
-        if may_lag and not self._quiet_s:
-            self._quiet_s = system.recovery_s
+        if may_lag and not self._convergence_s:
+            self._convergence_s = system.recovery_s
         facts = {
             "name": name,
             "model": workload.model,
@@ -156,7 +168,6 @@ class BlackBoxProcedure:
             "start_date": getattr(self._backend, "start_date", ""),
         }
         self._run.note("workload", (), facts)
-        return name
 
     def should_end_early(self) -> bool:
         """Whether no operation has succeeded for too long.
@@ -167,14 +178,17 @@ class BlackBoxProcedure:
         limit_s = SILENCE_FACTOR * self._system.recovery_s
         if self._run.plan.storm is not None and self._run.scheduler.active():
             self._silence = Silence()  # a storm's faults last until the system reacts, so restart the timer
-        silent_ns = self._silence.lasts_ns(self._succeeded(), self._backend.now_ns())
+        silent_ns = self._silence.lasts_ns(successful_operations(self._backend), self._backend.now_ns())
         if silent_ns <= limit_s * SECOND or not self._run.adaptive:
             return False
         self._run.note("nobody_served", self._run.names, {"for_s": limit_s})
         return True
 
     def _nothing_succeeds(self) -> bool:
-        """Whether no operation has succeeded in time in a run without faults, which means that its set-up is wrong."""
+        """Whether a run without faults has had no success in time, which means that its set-up is wrong.
+
+        If the plan ends before that time, this waits for the rest of it.
+        """
         plan, now_ns = self._run.plan, self._backend.now_ns()
         limit_ns = FIRST_SUCCESS_NS + plan.timing.operation_timeout_ns
         if plan.faults or plan.storm is not None or now_ns < min(limit_ns, plan.duration_ns):
@@ -188,9 +202,6 @@ class BlackBoxProcedure:
         if isinstance(backend, ClientHost):
             return backend.client_report()
         return backend.client_totals() or {}
-
-    def _succeeded(self) -> int:
-        return (self._backend.client_totals() or {}).get("ok", 0)
 
     def converged(self) -> bool:
         """Convergence cannot be observed from outside, so the final reads query every node instead."""
@@ -227,10 +238,10 @@ class BlackBoxProcedure:
             self._final_fault, evidence = "kill", backend.kill(everyone)
         else:
             self._final_fault, evidence = "power", backend.power_cut(everyone, "lost", run.plan.seed)
-        run.record("begin", -1, self._final_fault, run.names, evidence)
+        run.record("begin", UNPLANNED, self._final_fault, run.names, evidence)
 
     def _await_consumers(self) -> None:
-        """Wait until every consumer has reached the end, for as long as they advance."""
+        """Wait until every consumer of a log or watch has reached the end, for as long as their backlog shrinks."""
         run = self._run
         healthy = not run.scheduler.active() and not run.scheduler.verification.failed
         if not healthy or "backlog" not in self._client_report() or run.plan.cluster.deployment == "maelstrom":
@@ -246,57 +257,22 @@ class BlackBoxProcedure:
     def read_back(self) -> None:
         run = self._run
         if self._final_fault:
-            evidence = self._backend.restart(list(range(len(run.names))))
-            evidence |= self._final_reads()
-            run.record("end", -1, self._final_fault, run.names, evidence)
-            back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)
-            if back and self.verify() and isinstance(run.backend, ClientHost):
-                # The verification made writes, so read again: the history must end with complete reads.
-                self._final_reads("read_back" if self._quiet_s else "read_back probed")
+            self._restart_and_read()
         elif not run.plan.final_power_cut and not self._has_diverged:
-            run.note("last_reads", run.names, self._final_reads())
+            run.note("last_reads", run.names, self._final_reads.read(self._convergence_s))
             if run.plan.heal == "majority":  # some nodes were still broken at the first verification
                 self.verify()
 
-    def _final_reads(self, command: str = "read_back") -> Evidence:
-        """Send the workload's final reads to every node, and repeat them while the system may still be converging."""
-        run, backend = self._run, self._backend
-        quiet_ends_ns = backend.now_ns() + int(self._quiet_s * SECOND)
-        pause_ns = REREAD_PAUSE_NS
-        if self._system.final_reads_once:
-            run.sleep(int(self._system.quiet_s * SECOND))
-        while True:
-            late = self._system.final_reads_once or backend.now_ns() >= quiet_ends_ns
-            run.note("last_questions", run.names, {})
-            backend.send_to_clients(command)
-            answered, starvation = self._until_all_answered()
-            if late or backend.clients.nothing_is_missing():
-                return {"read_back": answered, "last_reads": backend.clients.final_reads()} | starvation
-            run.sleep(min(pause_ns, max(0, quiet_ends_ns - backend.now_ns())))
-            pause_ns += pause_ns // 2
-
-    def _until_all_answered(self) -> tuple[bool, Evidence]:
-        """Wait for the final reads while answers keep coming.
-        Draining a long queue, say, can outlast the recovery time."""
-        for _ in range(FINAL_READS_FACTOR):
-            before = self._succeeded()
-            over, starvation = self._run.wait_for_recovery(self._no_answer_is_due, self._run.plan.settle_ns)
-            if over or self._succeeded() <= before:
-                break
-        return self._all_answered(), starvation
-
-    def _no_answer_is_due(self) -> bool:
-        """Nothing restarts a node that has exited by now, so waiting for its answer would not change the verdict."""
-        if not self._run.ends_early:
-            return self._all_answered()
-        exited = [view.name for view in self._backend.agents() if not view.up]
-        if len(exited) == len(self._run.names):
-            return bool(self._backend.clients.final_reads())
-        return self._all_answered() or self._all_answered(apart_from=exited)
-
-    def _all_answered(self, apart_from: Collection[str] = ()) -> bool:
-        states = {state for name, state in self._backend.clients.final_reads().items() if name not in apart_from}
-        return "answered" in states and states <= {"answered", "refuses"}
+    def _restart_and_read(self) -> None:
+        """End the final fault, read what has survived it, and verify that the system works again."""
+        run = self._run
+        evidence = self._backend.restart(list(range(len(run.names))))
+        evidence |= self._final_reads.read(self._convergence_s)
+        run.record("end", UNPLANNED, self._final_fault, run.names, evidence)
+        is_back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)  # a damaged node need not answer
+        if is_back and self.verify() and isinstance(run.backend, ClientHost):
+            # The verification made writes, so read again: the history must end with complete reads.
+            self._final_reads.read(self._convergence_s, only_probed_keys=not self._convergence_s)
 
     def stop(self) -> None:
         """After an interrupt the nodes get no time to shut down: closing the backend kills them."""

@@ -15,8 +15,6 @@ from harness.record.store import read_environment
 from harness.runs import early_end
 from nemesis.plan import load_plan
 
-HARNESS = -1
-"""The fault index of rows that describe the harness itself."""
 PICTURES_VARIABLE = "TORTURE_PICTURES"
 """If this environment variable is 0, reports have no PNG files, which take most of the time to write one."""
 
@@ -29,7 +27,7 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
     """
     plan = load_plan(directory / "plan.json")
     environment = read_environment(directory)
-    rows = [row for row in RecordedRun(directory).faults() if row.fault == HARNESS]
+    rows = [row for row in RecordedRun(directory).faults() if not row.is_planned]
     backend = recorded_backend(plan, environment)
     plan_path = shlex.quote(str(directory / "plan.json"))
     command = f"replay --backend {backend.name}" if backend.deterministic else "run --plan"

@@ -8,8 +8,6 @@ import msgspec
 from harness.record.results import Results
 from harness.record.rows import FaultEvent, RecordedRun
 
-NOTE = -1
-"""The fault index of rows that are notes of the harness."""
 MISTAKES_SHOWN = 10
 
 
@@ -30,7 +28,8 @@ class Figures(msgspec.Struct, frozen=True):
 
     def lines(self) -> list[str]:
         lines = [
-            f"messages   {self.messages_per_operation:g} per operation between nodes and services ({self.messages:,} in all)",
+            f"messages   {self.messages_per_operation:g} per operation between nodes and services "
+            f"({self.messages:,} in all)",
             f"succeeded  {self.succeeded:.2%} of {self.operations:,} operations",
         ]
         if self.stable_latency_ms:
@@ -45,7 +44,7 @@ class Figures(msgspec.Struct, frozen=True):
 
 
 def notes(run: RecordedRun, kind: str) -> list[FaultEvent]:
-    return [row for row in run.faults() if row.fault == NOTE and row.kind == kind]
+    return [row for row in run.faults() if not row.is_planned and row.kind == kind]
 
 
 def figures_of(directory: Path, results: Results) -> Figures:

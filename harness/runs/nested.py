@@ -8,7 +8,7 @@ import pickle
 import queue
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.backends.contract import BackendError
 from harness.backends.registry import BACKENDS
@@ -28,10 +28,18 @@ from harness.systems.resolve import system_used
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
 
 PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host")
+"""Modules that are imported before tracing begins."""
 
 
-def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
-    """Returns the failures of the harness, and the facts for env.json. Raises UserError if the system cannot be run."""
+class NestedOutcome(NamedTuple):
+    errors: tuple[str, ...]
+    """The failures of the harness."""
+    facts: dict[str, Any]
+    """For env.json."""
+
+
+def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> NestedOutcome:
+    """Run the plan, and record it in ``directory``. Raises UserError if the system cannot be run."""
     must_be_supported()
     # The adaptive scheduler's own system calls would break replay, so a trial run settles the plan,
     # and a second is recorded.
@@ -44,12 +52,13 @@ def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tup
     return _run_once(plan, backend, directory, adaptive=False)
 
 
-def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
+def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> NestedOutcome:
+    """Start ``_run_traced`` as a helper process of a tracer that has no nodes, and advance time until it exits."""
     directory = directory.resolve()
     for name in ("logs", assertions.FOLDER):
         (directory / name).mkdir(exist_ok=True)
     environment = inherited_environment() | {"PATH": search_path()}
-    near, far = SeqQueue.pair()
+    our_end, helpers_end = SeqQueue.pair()
     tracer = Tracer((*PRELOADED, BACKENDS[backend].load().__module__))
     try:
         setup = Setup(
@@ -57,28 +66,32 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
         )
         tracer.begin(setup)
         call = pickle.dumps((_run_traced, (encode_plan(plan), backend, str(directory), adaptive)))
-        tracer.simulation.start_helper("harness", call, Descriptor(far.fileno()))
+        tracer.simulation.start_helper("harness", call, Descriptor(helpers_end.fileno()))
         while not any(ended.first for ended in tracer.reply.ended):
             tracer.simulation.run(tracer.reply.now_ns + SECOND, frozenset())
         facts = tracer.simulation.finish(str(directory / "data"))
-        errors, refusal = pickle.loads(near.get(block=False))
+        errors, refusal = pickle.loads(our_end.get(block=False))
     except queue.Empty:
         raise BackendError(f"the run has ended without a result; see {directory / 'logs' / 'harness.log'}") from None
     finally:
         tracer.close()
-        near.close()
-        far.close()
+        our_end.close()
+        helpers_end.close()
     if refusal is not None:
         raise refusal
     programs = file_hashes([*facts["programs"], *system_used(plan).arguments])
-    return errors, facts | {"programs": programs, "virtual_s": round((tracer.reply.now_ns - BOOT_NS) / 1e9, 3)}
+    virtual_s = round((tracer.reply.now_ns - BOOT_NS) / 1e9, 3)
+    return NestedOutcome(errors, facts | {"programs": programs, "virtual_s": virtual_s})
 
 
 def _run_traced(connection: SeqQueue, plan_text: bytes, backend: str, path: str, adaptive: bool) -> None:
+    """The helper process: an ordinary ``Run``, whose errors are sent back through ``connection``."""
     plan, directory = decode_plan(plan_text), Path(path)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
     procedure = plugin_for(plan).procedure.load()
-    run = Run(plan, BACKENDS[backend], procedure, directory, directory / "data", faults, None, adaptive)
+    run = Run(
+        plan, BACKENDS[backend], procedure, directory, directory / "data", faults, progress=None, adaptive=adaptive
+    )
     run.execute()
     faults.close()
     connection.put(pickle.dumps((tuple(run.errors), run.refusal)))

@@ -9,7 +9,7 @@
 import shlex
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -27,16 +27,31 @@ AFTER_LAST_FAULT_NS = 5 * SECOND
 """If a plan has no duration, the load continues this long after its last fault."""
 WITH_TRIGGERS_NS = 30 * SECOND
 """The shortest default duration of a plan whose faults wait for triggers."""
-FIELDS = {
-    "seed": ("--seed", "", "seed"),
-    "name": ("--name", "", "name"),
-    "duration_ns": ("--duration", "", "duration_ns"),
-    "nodes": ("--nodes", "cluster", "nodes"),
-    "clients": ("--clients", "workload", "clients"),
-    "rate": ("--rate", "workload", "rate"),
-    "workload": ("--workload", "system", "workload"),
-}
-"""Field of ``PlanOptions`` -> its option, and the section and field of the plan that it sets."""
+
+
+class PlanField(NamedTuple):
+    """A field of a plan that an option can set too."""
+
+    name: str
+    """Its name, both in the plan and in ``PlanOptions``."""
+    flag: str
+    section: str | None = None
+    """The part of the plan that contains it; None for the top level."""
+
+    def is_in(self, written: PlanJson) -> bool:
+        part = written.get(self.section) if self.section else written
+        return isinstance(part, dict) and self.name in part
+
+
+FIELDS = (
+    PlanField("seed", "--seed"),
+    PlanField("name", "--name"),
+    PlanField("duration_ns", "--duration"),
+    PlanField("nodes", "--nodes", section="cluster"),
+    PlanField("clients", "--clients", section="workload"),
+    PlanField("rate", "--rate", section="workload"),
+    PlanField("workload", "--workload", section="system"),
+)
 
 
 def read_plan(path: Path, asked: PlanOptions | None = None) -> Plan:
@@ -75,27 +90,19 @@ def without_defaults(fields: PlanJson, defaults: PlanJson) -> PlanJson:
 
 
 def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: str) -> PlanJson:
+    """Lay the ``written`` plan over the defaults of its system. It is not validated yet, so it may have any shape."""
     stored = written.get("system")
     if stored is None and not asked.system:
-        return written
-    cluster = written.get("cluster")
-    if isinstance(cluster, dict) and cluster.get("deployment") in ("collapsed", "classic") and asked.system:
-        raise UserError(
-            f"{where} is a plan for the built-in Paxos, so --system cannot run it; copy its faults into a file of their "
-            'own, {"faults": […]}'
-        )
-    decided = [
-        option for name, (option, *at) in FIELDS.items() if getattr(asked, name) is not None and _has(written, *at)
-    ]
-    if decided:
-        raise UserError(f"{', '.join(decided)}: the plan already sets this; change it in the plan, or leave out --plan")
+        return written  # the built-in Paxos, whose defaults are those of `Plan`
+    _refuse_contradictions(written, asked, where)
     try:
         used = _system(stored, asked, folder)
     except msgspec.ValidationError:
         return written  # the type check reports it, with its place in the file
     base: PlanJson = msgspec.to_builtins(base_plan(replace(asked, system=used, settings=())))
     base |= {"seed": asked.seed or 0, "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"))}
-    if isinstance(stored, dict) and {"seed", "timing"} <= written.keys():
+    is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
+    if is_recorded:
         del base["virtual"]["java_lines"]  # a recorded plan without this field must replay without probes
     if used.name == "maelstrom":
         base["cluster"]["deployment"] = "maelstrom"
@@ -106,9 +113,16 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     return base
 
 
-def _has(written: PlanJson, section: str, field: str) -> bool:
-    part = written.get(section) if section else written
-    return isinstance(part, dict) and field in part
+def _refuse_contradictions(written: PlanJson, asked: PlanOptions, where: str) -> None:
+    cluster = written.get("cluster")
+    if isinstance(cluster, dict) and cluster.get("deployment") in ("collapsed", "classic") and asked.system:
+        raise UserError(
+            f"{where} is a plan for the built-in Paxos, so --system cannot run it; "
+            'copy its faults into a file of their own, {"faults": […]}'
+        )
+    flags = [field.flag for field in FIELDS if getattr(asked, field.name) is not None and field.is_in(written)]
+    if flags:
+        raise UserError(f"{', '.join(flags)}: the plan already sets this; change it in the plan, or leave out --plan")
 
 
 def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
@@ -121,7 +135,7 @@ def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
         new = system_used(asked)
         same = Path(new.name).name == Path(old.name).name
         return replace(new, workload=old.workload, settings=(old.settings if same else {}) | new.settings)
-    if old.text is None and ".py" in old.name:
+    if old.text is None and ".py" in old.name:  # a handwritten plan names the file, but has no copy of it
         file = named(_located(shlex.quote(old.name), folder))
         old = replace(old, name=file.name, text=file.text)
     return system_used(replace(asked, system=old))
@@ -139,6 +153,7 @@ def _located(system: str, folder: Path) -> str:
 
 
 def _duration_ns(faults: Any) -> int:
+    """The default duration of a plan with these faults, which are not validated yet."""
     ends_ns = [0]
     if isinstance(faults, list):
         for fault in faults:

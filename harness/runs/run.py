@@ -5,7 +5,7 @@ Rules
 * Whatever happens (Ctrl-C, an exception, a failed heal, a stall), every process is stopped and the record is kept.
 * plan.json is the plan that actually ran. The adaptive scheduler may change a generated plan until each fault has taken
   effect; a user's plan stays as it is.
-* Interrupts and failures of the harness are rows of the record (fault -1; kinds ``interrupted``, ``error`` and
+* Interrupts and failures of the harness are rows of the record (the kinds ``interrupted``, ``error`` and
   ``aborted``), so that a later ``torture check`` reaches the same verdict.
 """
 
@@ -34,20 +34,17 @@ from harness.record.rows import FaultEvent, RowWriter
 from harness.record.scrubbing import scrub_run
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs import early_end
+from harness.runs.fault_phase import FaultPhase
 from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.secret_values import secrets_of
 from nemesis.deadline import Deadline
-from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
-from nemesis.port import Evidence
+from nemesis.port import UNPLANNED, Evidence
 from nemesis.scheduler import Edge
 
 PROGRESS_NS = 100 * MILLISECOND
-MAX_OVERTIME_NS = 60 * SECOND
-"""How long a run may continue after its planned end, until the faults of a generated plan have taken effect."""
-OVERTIME_STEP_NS = 50 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND
 SETTLE_TIMEOUTS = 20
 """The minimum time, in election timeouts,
@@ -126,6 +123,7 @@ def record_run(
     if directory is None:
         directory = new_run_directory(store, plan.name, plan.seed)
         link_latest(store, directory)
+    # "world" is the older key for the backend, which stored runs and their readers still use.
     facts = environment() | {"world": entry.world, "backend": entry.name}
     mask = Mask(secrets_of(plan))
     with writing_to(directory):
@@ -133,14 +131,14 @@ def record_run(
         write_plan(directory, plan)
         write_environment(directory, facts)
         faults = None if entry.own_loop or entry.wraps else RowWriter(directory / "faults" / "nemesis.rows")
-    if entry.wraps:
-        errors, more = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
-        write_environment(directory, facts | more)
+    if entry.wraps:  # the whole `Run` happens inside virtual time: see nested.py
+        errors, backend_facts = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
+        write_environment(directory, facts | backend_facts)
         scrub_run(directory, mask)
-        return RunOutcome(directory, False, errors)
-    if entry.own_loop:
+        return RunOutcome(directory, interrupted=False, errors=errors)
+    if entry.own_loop:  # a simulator, which needs no `Run`
         entry.own_loop(plan, directory)
-        return RunOutcome(directory, False, ())
+        return RunOutcome(directory, interrupted=False, errors=())
     assert faults is not None
     try:
         with nullcontext(directory / "data") if plan.disk.kind == "disk" else memory_directory() as data:
@@ -153,8 +151,9 @@ def record_run(
     finally:
         faults.close()
         scrub_run(directory, mask)
-    if more := run.backend.facts():
-        write_environment(directory, facts | dict(more))
+    backend_facts = run.backend.facts()
+    if backend_facts:
+        write_environment(directory, facts | dict(backend_facts))
     if run.refusal is not None:
         run.refusal.args = tuple(mask.nested(run.refusal.args))
         raise run.refusal
@@ -195,16 +194,16 @@ class Run:
         self.errors: list[str] = []
         self.refusal: UserError | None = None
         """Why the system did not come up, or why the backend cannot run it."""
-        self._faults = faults
+        self._fault_rows = faults
         self._progress = progress
-        self._progress_ns = 0
+        self._next_progress_ns = 0
         self._totals: dict[str, int] = {}
         self._broken: frozenset[int] = frozenset()
         """Nodes that stay broken while the others must make progress."""
         self._interrupt_seen = False
         self._served = ServedDuringFaults()
         self.ends_early = plan.virtual.end_early and backend.deterministic
-        self._early_checks = early_end.EarlyChecks(directory)
+        """Whether to skip what can no longer change the verdict; see ``Virtual.end_early``."""
         self.backend = backend.load().open(plan, directory, data, self.note)
         self.names = tuple(view.name for view in self.backend.agents())
         self.watchdog = Watchdog(self.backend)
@@ -217,6 +216,7 @@ class Run:
 
     @property
     def on_track(self) -> bool:
+        """Whether the run still follows its plan. Otherwise it only cleans up."""
         return not self.errors and not self.interrupted
 
     def execute(self) -> None:
@@ -249,6 +249,7 @@ class Run:
             self._fail(f"the nodes' disks could not be kept: {error}")
 
     def _run_phase(self, phase: Callable[[], None]) -> None:
+        """Run one phase. An error or an interrupt is recorded and ends only this phase, so later ones can clean up."""
         if isinstance(self.refusal, CannotRun):
             return
         try:
@@ -309,85 +310,25 @@ class Run:
         self.note("load", (), {"began_ns": backend.started_ns})
         backend.send_to_clients("start")
         scheduler.start()
-        shortened: Plan | None = None
+        fault_phase = FaultPhase(
+            original_plan=self.plan,
+            backend=backend,
+            scheduler=scheduler,
+            watchdog=self.watchdog,
+            served=self._served,
+            early_checks=early_end.EarlyChecks(self.directory) if self.ends_early else None,
+            note=self.note,
+        )
         try:
-            while (step_ns := self._next_step_ns()) is not None:
-                self._step(step_ns)
-                self._observe()
-                if self._procedure.should_end_early():
-                    break
-                so_far = scheduler.plan
-                scheduler.advance(backend.now_ns())
-                if scheduler.verification.failed:
-                    break
-                if self.ends_early and self._new_episode_follows(so_far) and self._has_failed(so_far):
-                    shortened = replace(so_far, duration_ns=backend.now_ns())
-                    break
-                backend.watch(scheduler.watched_kinds)
-                self._served.update(self._active_faults(), backend.client_totals(), backend.now_ns())
+            fault_phase.run(self._step, self._procedure.should_end_early)
         finally:
-            self._save_plan(shortened or self._executed_plan())
-
-    def _next_step_ns(self) -> int | None:
-        """The time until the scheduler has work again, or None if the faults are over."""
-        now_ns = self.backend.now_ns()
-        until_ns = self.scheduler.plan.duration_ns
-        if now_ns >= until_ns:
-            needs_overtime = self.scheduler.needs_more_time() or self._is_behind()
-            if not needs_overtime or now_ns >= until_ns + MAX_OVERTIME_NS:
-                return None
-            until_ns = now_ns + OVERTIME_STEP_NS
-        next_ns = self.scheduler.next_time_ns()
-        if next_ns is not None:
-            until_ns = min(until_ns, next_ns)
-        return until_ns - now_ns
-
-    def _new_episode_follows(self, so_far: Plan) -> bool:
-        """Whether ``so_far`` ends with a finished verification,
-        and the storm has just added faults that have not begun."""
-        has_grown = 0 < len(so_far.faults) < len(self.scheduler.plan.faults)
-        if self.plan.storm is None or not has_grown:
-            return False
-        return so_far.faults[-1].kind == VERIFY and not self.scheduler.active()
-
-    def _has_failed(self, so_far: Plan) -> bool:
-        with self.watchdog.paused():
-            violation = self._early_checks.first_violation(so_far, self.backend.now_ns())
-        if violation is not None:
-            self.note(early_end.NOTE, (), {"rule": violation.rule})
-        return violation is not None
-
-    def _active_faults(self) -> list[int]:
-        return [index for index in self.scheduler.active() if self.scheduler.plan.faults[index].kind != VERIFY]
-
-    def _is_behind(self) -> bool:
-        """On a slow machine, earlier faults can take so long that some are still due when the planned time is over."""
-        next_ns = self.scheduler.next_time_ns()
-        return next_ns is not None and next_ns < self.scheduler.plan.duration_ns
-
-    def _executed_plan(self) -> Plan:
-        plan = self.scheduler.plan
-        if plan is self.plan:
-            return plan
-        last_ns = max((fault.at_ns or 0 for fault in plan.faults), default=0)
-        return replace(plan, duration_ns=max(self.plan.duration_ns, self.backend.now_ns(), last_ns + 1))
+            self._save_plan(fault_phase.executed_plan())
 
     def _save_plan(self, executed: Plan) -> None:
         """Replace the stored plan with what really ran, if that differs."""
         if executed is not self.plan:
             self.plan = executed
             write_plan(self.directory, executed)
-
-    def _observe(self) -> None:
-        """Pass each trigger event to the scheduler while its node is paused at that event, then resume the node."""
-        backend, scheduler = self.backend, self.scheduler
-        while backend.events:
-            event = backend.events.popleft()
-            view = backend.agents()[event.agent]
-            scheduler.observe(event.agent, view.role, event.kind, event.slot, backend.now_ns())
-            backend.watch(scheduler.watched_kinds)
-            backend.release_hold(event)
-            self.watchdog.beat()
 
     def _heal(self) -> None:
         """Heal everything, or only a majority: the rest stays broken until the clients have made progress."""
@@ -397,9 +338,9 @@ class Run:
         self.scheduler.heal_all(self._broken)
         evidence = self.backend.heal_everything(self._broken, self.scheduler.active())
         if self._broken:
-            evidence["left_broken"] = [self.names[agent] for agent in sorted(self._broken)]
+            evidence["left_broken"] = [self.names[node] for node in sorted(self._broken)]
         if self.on_track:
-            self.record("end", -1, "heal", self.names, evidence)
+            self.record("end", UNPLANNED, "heal", self.names, evidence)
 
     def _heal_rest(self) -> None:
         self.phase = "heal"
@@ -413,7 +354,7 @@ class Run:
         self.phase = "settle"
         if self.on_track:
             works = self._procedure.verify()
-            self.backend.send_to_clients("mark")
+            self.backend.send_to_clients("mark")  # each client's progress counts from here
             bound_ns = self.plan.settle_ns if works else 2 * self.plan.timing.operation_timeout_ns
             progressed, starvation = self.wait_for_recovery(self._all_clients_progressed, bound_ns)
             if works:
@@ -469,8 +410,8 @@ class Run:
         self.watchdog.beat()
         if self.interrupted and not self._interrupt_seen:
             raise _Interrupted
-        if self._progress is not None and (now_ns := self.backend.record_ns()) >= self._progress_ns:
-            self._progress_ns = now_ns + PROGRESS_NS
+        if self._progress is not None and (now_ns := self.backend.record_ns()) >= self._next_progress_ns:
+            self._next_progress_ns = now_ns + PROGRESS_NS
             self._progress(self._status())
 
     def _status(self) -> Status:
@@ -505,8 +446,8 @@ class Run:
 
     def record(self, edge: Edge, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
         """Record a fault event. ``fault`` is the fault's index in the plan,
-        or -1 for an event of the harness itself."""
-        self._faults.write([FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)])
+        or ``UNPLANNED`` for an event of the harness itself."""
+        self._fault_rows.write([FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)])
         if edge != "note":
             self.watchdog.beat()
         if edge == "begin" and isinstance(self.backend, MeasuresCoverage):
@@ -517,6 +458,6 @@ class Run:
         if not self._procedure.should_record(kind, names, evidence):
             return
         try:
-            self.record("note", -1, kind, names, evidence)
+            self.record("note", UNPLANNED, kind, names, evidence)
         except OSError as error:
             self.errors.append(f"the record of faults cannot be written: {error}; free some disk space in the store")

@@ -59,11 +59,12 @@ def scheduler_for(
 def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
     """Raise UserError if the backend cannot see one of the plan's triggers,
     or supports none of the requested fault kinds."""
+    sees_code = "stall" not in unsupported  # both need a backend that can stop a thread at a source line
     for index, fault in enumerate(plan.faults):
-        for kind in (event_of(fault.trigger), event_of(fault.until)):
-            if kind.startswith(CODE) and "stall" in unsupported:
+        for event in (event_of(fault.trigger), event_of(fault.until)):
+            if event.startswith(CODE) and not sees_code:
                 raise UserError(
-                    f"faults[{index}]: only virtual time can wait for {kind}; use torture simulate --system"
+                    f"faults[{index}]: only virtual time can wait for {event}; use torture simulate --system"
                 )
     if plan.storm is None:
         return
@@ -77,7 +78,7 @@ def check_targets(plan: Plan, system: System, cluster: Cluster) -> None:
     for index, fault in enumerate(plan.faults):
         role = fault.target.removeprefix("role:")
         roles = list(dict.fromkeys(node.role for node in cluster.nodes if node.role))
-        if role != fault.target and role not in (roles or ROLES):
+        if fault.target.startswith("role:") and role not in (roles or ROLES):
             raise UserError(f"faults[{index}].target: {_unknown('role', role, roles)}")
         if fault.process:
             names = list(dict.fromkeys(chain.from_iterable(process_names(system, cluster).values())))
@@ -94,7 +95,7 @@ def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]
     wanted = {fault.kind for fault in plan.faults} | ({"power"} if plan.final_power_cut else set())
     if plan.storm is not None:
         usual = {name for name, kind in KINDS.items() if kind.device not in ("members", "memory")} - ONLY_ON_REQUEST
-        usual -= {*excluded_kinds(system), *impossible_kinds(system, plan.cluster.nodes, {})}
+        usual -= {*excluded_kinds(system), *impossible_kinds(system, plan.cluster.nodes, unsupported={})}
         wanted |= set(plan.storm.kinds) or usual
     return {kind: why for kind, why in unsupported.items() if kind in wanted}
 
@@ -119,6 +120,7 @@ def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str])
 
 
 def _offer(plan: Plan, backend: Backend) -> Offer:
+    """What the default strategy, ``storm``, can use on this system and backend."""
     system = system_of(plan)
     unsupported = backend.unsupported_kinds()
     impossible = impossible_kinds(system, len(backend.agents()), unsupported)

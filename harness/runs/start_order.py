@@ -1,5 +1,8 @@
 """Starts a system's services in the order of their ``depends_on``, and runs its jobs and health checks.
 
+A *job* is a service that runs once and exits, such as a migration. A *machine* runs one service: it is either a node of
+the cluster, or it runs a job. Both have the type ``Node``.
+
 As in Compose, the order applies only to the first start: a node that a fault has stopped restarts without waiting.
 """
 
@@ -49,10 +52,11 @@ class StartOrder:
         self._exits: dict[Node, Evidence] = {}
         """How the latest try of each job ended."""
         self._health: dict[str, str] = {}
+        """Node name -> ``HEALTHY``, or what is wrong with its health check."""
         self._health_process: Helper | None = None
 
     def take_exit(self, name: str, evidence: Evidence) -> bool:
-        """Return whether this is the exit of a job, which is not a crash."""
+        """If the machine that exited runs a job, store how it ended and return True: that is not a crash."""
         job = self._jobs.get(name)
         if job in self._running_jobs:
             self._running_jobs.remove(job)
@@ -72,7 +76,12 @@ class StartOrder:
 
     def await_health(self) -> None:
         """Wait for the health checks that no service has waited for. They may need the system's ``setup``."""
-        if not self._run.wait_until(lambda: not self._unhealthy(), self._limit_ns):
+
+        def all_healthy() -> bool:
+            self._poll_health()
+            return not self._unhealthy()
+
+        if not self._run.wait_until(all_healthy, self._limit_ns):
             raise self._timeout()
 
     def _start_health_checks(self) -> None:
@@ -98,12 +107,14 @@ class StartOrder:
             )
         return command
 
-    def _unhealthy(self) -> list[Node]:
+    def _poll_health(self) -> None:
         """Read the latest results. Raises UserError if a node has exited."""
         if self._set_up.ended:
             self._set_up.must_be_ready()
         for report in pending_reports(self._health_process):
             self._health |= report
+
+    def _unhealthy(self) -> list[Node]:
         return [node for node in self._started_ns if self._health.get(node.name, HEALTHY) != HEALTHY]
 
     def _is_done(self) -> bool:
@@ -112,7 +123,7 @@ class StartOrder:
 
     def _advance(self) -> bool:
         """Start what is due. Returns whether that was progress, which a job's second try is not."""
-        self._unhealthy()
+        self._poll_health()
         for job in self._jobs.values():
             has_ended = job in self._exits and job not in self._running_jobs
             if has_ended and not self._has_reached(job, "completed"):
@@ -145,6 +156,7 @@ class StartOrder:
         return all(self._has_reached(one, awaited[one.service]) for one in self._services if one.service in awaited)
 
     def _has_reached(self, machine: Node, condition: Condition) -> bool:
+        """Whether a ``depends_on`` condition holds. "started" means that it listens, or has had the time to."""
         if machine not in self._started_ns:
             return False
         if condition == "healthy":
@@ -163,6 +175,7 @@ class StartOrder:
         return f"the service {job.service} exited with code {ended.get('code')}; it printed:\n    {output}"
 
     def _timeout(self) -> UserError:
+        self._poll_health()
         lines = [f"{self._set_up.name}: not started within {self._system.start_timeout_s:g} s (start_timeout_s)"]
         for node in self._unhealthy():
             lines.append(f"the healthcheck of {node.service or node.name} {self._health[node.name]}")  # noqa: PERF401

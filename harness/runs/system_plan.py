@@ -26,6 +26,7 @@ from nemesis.validation import SIZES_MB, SIZES_MB_TEXT, is_name
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
 LOAD_GENERATION = 2
+"""The ``Workload.generation`` of new plans."""
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
 REAL_TIME_EPISODES, VIRTUAL_EPISODES = 6, 12
@@ -34,8 +35,10 @@ in virtual time)."""
 SET_UP_NS = 5 * SECOND
 """The duration of a run without faults, which checks the system file."""
 FIRST_BOOT_SHARE = 1 / 3
+"""With ``test_first_boot``: the share of runs in which a power cut can lose the files of the first start."""
 SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
 SOCKET_BUFFERS = (0, 0, 0, 0, 32_768, 4096)
+"""The seed chooses ``Virtual.split_share`` and ``Virtual.socket_buffer_bytes`` from these."""
 
 
 class PlanOptions(msgspec.Struct, frozen=True):
@@ -74,17 +77,10 @@ def base_plan(asked: PlanOptions) -> Plan:
     system = load(used)
     must_have_packages(system)
     used = replace(used, images=image_digests(used, system))
-    name, at, options = (asked.workload or used.workload).partition("@")
-    name = name or default_workload(system)
-    separator = "," if at and "@" in name else at  # the default workload may have options of its own
-    named_workload = with_options(name + separator + options, asked.keys, asked.mix)
-    if named_workload:
-        if not named_workload.startswith("@"):
-            find_workload(named_workload)
-        used = replace(used, workload=named_workload)
+    used = replace(used, workload=_workload_spec(asked, used, system) or used.workload)
     workload = Workload(clients=asked.clients or Workload().clients, rate=RATE if asked.rate is None else asked.rate)
     nodes = asked.nodes or default_nodes(system)
-    node_roles(system, nodes)
+    node_roles(system, nodes)  # raises if the system's roles do not fit that many nodes
     return Plan(
         name=asked.name or run_name(used.name),
         cluster=Cluster("system", nodes),
@@ -101,6 +97,18 @@ def base_plan(asked: PlanOptions) -> Plan:
             java_lines=True,
         ),
     )
+
+
+def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
+    """The workload as NAME@OPTIONS, such as ``append@serializable,keys=20``. Either part may be missing."""
+    name, separator, options = (asked.workload or used.workload).partition("@")
+    name = name or default_workload(system)
+    if separator and "@" in name:  # the default workload has options of its own
+        separator = ","
+    spec = with_options(name + separator + options, asked.keys, asked.mix)
+    if spec and not spec.startswith("@"):
+        find_workload(spec)  # raises if it is unknown
+    return spec
 
 
 def _size(system: System, used: SystemUsed, name: str) -> int:
@@ -133,10 +141,17 @@ def _virtual(plan: Plan, system: System) -> Virtual:
 
 
 def plan_for(asked: PlanOptions) -> Plan:
-    """Raises UserError if the system cannot be used, or no such plan can be made."""
+    """Generate the complete plan. Raises UserError if the system cannot be used, or no such plan can be made."""
     base = base_plan(asked)
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
-    frame = Frame(base, "system", base.cluster.nodes, asked.duration_ns, base.settle_ns, base.workload)
+    frame = Frame(
+        base,
+        deployment="system",
+        nodes=base.cluster.nodes,
+        duration_ns=asked.duration_ns,
+        settle_ns=base.settle_ns,
+        workload=base.workload,
+    )
     plan = generate(asked.strategy, seed, frame)
     tests_first_boot = not base.durable_first_boot and stream(f"{seed}/first boot")() < FIRST_BOOT_SHARE
     plan = replace(plan, durable_first_boot=not tests_first_boot)
@@ -162,8 +177,8 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
     Options that the user left out vary with the seed."""
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
-    without = () if asked.rate is None and asked.clients is None else ("surge",)
-    varied = varied_load(plan.seed, asked.virtual, not without and _has_surges(plan, asked))
+    load_is_fixed = asked.rate is not None or asked.clients is not None  # a surge would exceed what the user chose
+    varied = varied_load(plan.seed, asked.virtual, surges=not load_is_fixed and _has_surges(plan, asked))
     load = replace(
         plan.workload, clients=asked.clients or varied.clients, rate=varied.rate if asked.rate is None else asked.rate
     )
@@ -174,7 +189,7 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
             plan.storm or Storm(),
             kinds=tuple(dict.fromkeys(asked.kinds or ())),
             scenarios=1 if asked.duration_ns else usual_episodes,
-            without=without,
+            without=("surge",) if load_is_fixed else (),
         ),
         workload=load,
         duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),
@@ -187,7 +202,10 @@ def _has_surges(plan: Plan, asked: PlanOptions) -> bool:
     used = resolve.system_used(plan)
     system = load(used)
     name = used.workload.partition("@")[0]
-    name = name or next((name for name, one in WORKLOADS.items() if set(one.needs) <= set(offers(system))), "register")
+    if not name:
+        offered = set(offers(system))
+        supported = (candidate for candidate, workload in WORKLOADS.items() if offered.issuperset(workload.needs))
+        name = next(supported, "register")
     allowed = "surge" in asked.kinds if asked.kinds else "surge" not in system.excluded_faults
     return allowed and find_workload(name).stateless_clients
 

@@ -55,24 +55,26 @@ class Watchdog:
         self._backend = backend
         self._beats = 0
         self._paused = False
-        self._unwinds = False
-        self._signalled = False
+        self._is_abortable = False
+        self._abort_signal_pending = False
+        """Whether the next SIGINT comes from ``_abort``, and not from the user."""
         self._run_thread = threading.get_ident()
-        self._handlers: dict[int, Any] = {}
+        self._previous_handlers: dict[int, Any] = {}
+        """Empty outside the main thread, where Python cannot handle signals."""
         self._done = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="watchdog", daemon=True)
 
     def __enter__(self) -> Self:
         if threading.current_thread() is threading.main_thread():
             for number in (signal.SIGINT, signal.SIGTERM):
-                self._handlers[number] = signal.signal(number, self._on_signal)
+                self._previous_handlers[number] = signal.signal(number, self._on_signal)
         self._thread.start()
         return self
 
     def __exit__(self, *_: object) -> None:
         self._done.set()
         self._thread.join()
-        for number, handler in self._handlers.items():
+        for number, handler in self._previous_handlers.items():
             signal.signal(number, handler)
 
     def load_begins(self) -> None:
@@ -88,12 +90,12 @@ class Watchdog:
     @contextmanager
     def abortable(self) -> Iterator[None]:
         """In the main thread, an abort raises Aborted anywhere in this block, even in a blocking call."""
-        self._unwinds = True
+        self._is_abortable = True
         try:
             self.beat()
             yield
         finally:
-            self._unwinds = False
+            self._is_abortable = False
 
     @contextmanager
     def paused(self) -> Iterator[None]:
@@ -105,9 +107,9 @@ class Watchdog:
             self._paused = False
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
-        if self._signalled:
-            self._signalled = False
-            if self._unwinds:
+        if self._abort_signal_pending:
+            self._abort_signal_pending = False
+            if self._is_abortable:
                 raise Aborted
             return
         self.interrupts += 1
@@ -132,10 +134,11 @@ class Watchdog:
                 return
 
     def _abort(self) -> None:
+        """Kill the backend's processes, and signal the run's thread, because only that ends a blocking call."""
         self.aborted = True
         self._backend.abort()
-        if self._handlers:
-            self._signalled = True
+        if self._previous_handlers:
+            self._abort_signal_pending = True
             signal.pthread_kill(self._run_thread, signal.SIGINT)
 
 

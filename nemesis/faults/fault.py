@@ -9,6 +9,8 @@ from nemesis.port import Parameter
 Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
 LONGEST_NS = 10_000_000_000
 """The upper limit of every time parameter."""
+UNTIL_THE_END = -1
+"""The ``duration_ns`` of a fault that lasts until the final heal."""
 
 
 class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

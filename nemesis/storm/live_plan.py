@@ -4,7 +4,6 @@ It changes only the future: it appends faults, ends them early, and extends the 
 finished plan therefore repeats the run on a deterministic backend.
 """
 
-import heapq
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
@@ -83,10 +82,10 @@ class LivePlan(ChainedScheduler):
                 if 0 < fault.within_ns <= within_ns:
                     continue  # it expires earlier in this run, so it must do so in a replay too
                 faults[index] = replace(fault, within_ns=within_ns)
-                heapq.heappush(self._windows, (time_ns, EXPIRE, index))
+                self._windows.add(time_ns, EXPIRE, index)
             elif index in open_ended:
                 faults[index] = replace(fault, duration_ns=time_ns - self._active[index].begun_ns)
-                heapq.heappush(self._due, (time_ns, END, index))
+                self._due.add(time_ns, END, index)
         self.plan = replace(self.plan, faults=tuple(faults))
 
     def waiting(self) -> set[int]:
@@ -95,8 +94,8 @@ class LivePlan(ChainedScheduler):
 
     def busy(self) -> set[int]:
         """The faults that are active, or whose start or trigger is scheduled."""
-        due = {index for _, edge, index in self._due if edge == BEGIN}
-        return {*self._active, *due, *(index for _, edge, index in self._windows if edge != EXPIRE)}
+        starting = {due.fault for due in self._due if due.action == BEGIN}
+        return {*self._active, *starting, *(due.fault for due in self._windows if due.action != EXPIRE)}
 
     def open_ended(self) -> set[int]:
         """The active faults that have no fixed duration."""

@@ -5,14 +5,13 @@ from typing import Any
 
 import pytest
 
-from harness.runs.black_box import BlackBoxProcedure
+from harness.runs.read_back import ReadBack
 from nemesis.plan import Plan
 
 
 @pytest.mark.parametrize(("answers", "whole"), [([5, 9, 12], True), ([5, 9, 9], False), ([0], False)])
 def test_final_reads_continue_while_answers_arrive(answers: list[int], whole: bool) -> None:
     """``answers``: how many there are after each stretch of waiting; the last of three is the end of the queue."""
-    run = BlackBoxProcedure.__new__(BlackBoxProcedure)
     waited: list[int] = []
     totals = [0, *answers]
 
@@ -20,10 +19,12 @@ def test_final_reads_continue_while_answers_arrive(answers: list[int], whole: bo
         waited.append(bound_ns)
         return len(waited) == 3 and whole, {}
 
-    run._run = SimpleNamespace(plan=Plan(settle_ns=7), wait_for_recovery=wait)
+    run = SimpleNamespace(plan=Plan(settle_ns=7), wait_for_recovery=wait)
     clients = SimpleNamespace(final_reads=lambda: {"n1": "answered" if whole else "answers"})
-    run._backend = SimpleNamespace(clients=clients, client_totals=lambda: {"ok": totals[len(waited)]})
-    assert run._until_all_answered() == (whole, {})
+    backend = SimpleNamespace(clients=clients, client_totals=lambda: {"ok": totals[len(waited)]})
+    reads = ReadBack(run, backend)
+    assert reads._await_answers() == {}
+    assert reads._all_answered() is whole
     assert waited == [7] * len(answers)
 
 
@@ -37,12 +38,13 @@ def test_final_reads_do_not_wait_for_a_node_that_has_exited(up: bool, ends_early
         waited.append(not done())
         return done(), {}
 
-    run = BlackBoxProcedure.__new__(BlackBoxProcedure)
-    run._run = SimpleNamespace(plan=Plan(), wait_for_recovery=wait, ends_early=ends_early, names=("n1", "n2"))
-    run._backend = SimpleNamespace(
+    run = SimpleNamespace(plan=Plan(), wait_for_recovery=wait, ends_early=ends_early, names=("n1", "n2"))
+    backend = SimpleNamespace(
         agents=lambda: [SimpleNamespace(name="n1", up=True), SimpleNamespace(name="n2", up=up)],
         clients=SimpleNamespace(final_reads=lambda: {"n1": "answered", "n2": "no connection"}),
         client_totals=lambda: {"ok": 1},
     )
-    assert run._until_all_answered() == (False, {})
+    reads = ReadBack(run, backend)
+    assert reads._await_answers() == {}
+    assert reads._all_answered() is False
     assert waited == [waits]

@@ -1,0 +1,118 @@
+"""The main phase of a run: the clients send their load while the scheduler injects the plan's faults."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from harness.backends.contract import Backend
+from harness.runs import early_end
+from harness.runs.progress import ServedDuringFaults
+from harness.runs.watchdog import Watchdog
+from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.faults.verify import VERIFY
+from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.port import Evidence
+
+MAX_OVERTIME_NS = 60 * SECOND
+"""How long a run may continue after its planned end, until the faults of a generated plan have taken effect."""
+OVERTIME_STEP_NS = 50 * MILLISECOND
+
+
+@dataclass(kw_only=True)
+class FaultPhase:
+    original_plan: Plan
+    """The plan before the run. A scheduler that adapts or generates faults has the current one."""
+    backend: Backend
+    scheduler: ChainedScheduler
+    watchdog: Watchdog
+    served: ServedDuringFaults
+    """This phase updates it, and the scheduler reads it."""
+    early_checks: early_end.EarlyChecks | None
+    """If given, the phase ends as soon as they find a violation."""
+    note: Callable[[str, tuple[str, ...], Evidence], None]
+    """``Run.note``."""
+    _shortened_plan: Plan | None = field(default=None, init=False)
+
+    def run(self, step: Callable[[int], None], should_end: Callable[[], bool]) -> None:
+        """Inject faults until the plan is over, the system has failed, or ``should_end()`` is true.
+
+        ``step(longest_ns)`` lets time pass. Faults that are active at the end are left for the caller to heal.
+        """
+        backend, scheduler = self.backend, self.scheduler
+        while (step_ns := self._next_step_ns()) is not None:
+            step(step_ns)
+            self._deliver_events()
+            if should_end():
+                return
+            so_far = scheduler.plan
+            scheduler.advance(backend.now_ns())  # this may append the next episode of a storm to the plan
+            if scheduler.verification.failed:
+                return
+            if self._check_between_episodes(so_far):
+                self._shortened_plan = replace(so_far, duration_ns=backend.now_ns())
+                return
+            backend.watch(scheduler.watched_kinds)
+            self.served.update(self._active_faults(), backend.client_totals(), backend.now_ns())
+
+    def executed_plan(self) -> Plan:
+        """The plan that repeats what has happened so far. If nothing was changed, it is ``original_plan`` itself."""
+        if self._shortened_plan is not None:
+            return self._shortened_plan
+        plan = self.scheduler.plan
+        if plan is self.original_plan:
+            return plan
+        # In a valid plan, every fault starts before the end.
+        last_start_ns = max((fault.at_ns or 0 for fault in plan.faults), default=0)
+        return replace(plan, duration_ns=max(self.original_plan.duration_ns, self.backend.now_ns(), last_start_ns + 1))
+
+    def _deliver_events(self) -> None:
+        """Pass each trigger event to the scheduler while its node is paused at that event, then resume the node."""
+        backend, scheduler = self.backend, self.scheduler
+        while backend.events:
+            event = backend.events.popleft()
+            view = backend.agents()[event.agent]
+            scheduler.observe(event.agent, view.role, event.kind, event.slot, backend.now_ns())
+            backend.watch(scheduler.watched_kinds)
+            backend.release_hold(event)
+            self.watchdog.beat()
+
+    def _check_between_episodes(self, so_far: Plan) -> bool:
+        """Run the early checks if an episode has just ended. Notes a violation, and returns whether there is one."""
+        if self.early_checks is None or not self._new_episode_follows(so_far):
+            return False
+        with self.watchdog.paused():
+            violation = self.early_checks.first_violation(so_far, self.backend.now_ns())
+        if violation is not None:
+            self.note(early_end.NOTE, (), {"rule": violation.rule})
+        return violation is not None
+
+    def _new_episode_follows(self, so_far: Plan) -> bool:
+        """Whether ``so_far`` ends with a finished verification,
+        and the storm has just added faults that have not begun."""
+        has_grown = 0 < len(so_far.faults) < len(self.scheduler.plan.faults)
+        if self.original_plan.storm is None or not has_grown:
+            return False
+        return so_far.faults[-1].kind == VERIFY and not self.scheduler.active()
+
+    def _next_step_ns(self) -> int | None:
+        """The time until the scheduler has work again, or None if the faults are over."""
+        now_ns = self.backend.now_ns()
+        until_ns = self.scheduler.plan.duration_ns
+        if now_ns >= until_ns:
+            needs_overtime = self.scheduler.needs_more_time() or self._is_behind()
+            if not needs_overtime or now_ns >= until_ns + MAX_OVERTIME_NS:
+                return None
+            until_ns = now_ns + OVERTIME_STEP_NS
+        next_ns = self.scheduler.next_time_ns()
+        if next_ns is not None:
+            until_ns = min(until_ns, next_ns)
+        return until_ns - now_ns
+
+    def _is_behind(self) -> bool:
+        """On a slow machine, earlier faults can take so long that some are still due when the planned time is over."""
+        next_ns = self.scheduler.next_time_ns()
+        return next_ns is not None and next_ns < self.scheduler.plan.duration_ns
+
+    def _active_faults(self) -> list[int]:
+        return [index for index in self.scheduler.active() if self.scheduler.plan.faults[index].kind != VERIFY]
