@@ -10,7 +10,8 @@ the harness talks to the tracer through ``backend.py``.
     launcher.py     keeps a long-lived process that forks one tracer for each run
     simulation.py   the tracer's side of the contract: nodes, faults, clients
     scheduler.py    virtual time, timers, and the choice of the next thread
-    supervisor.py   runs threads, and follows fork, exec and exit
+    thread_runner.py  runs a thread from one system call to the next
+    supervisor.py   follows fork, exec, signals and exit
     tracee.py       threads and processes under ptrace
     seccomp.py      the filter that decides which system calls reach the tracer
     calls/          the classification of all system calls, and one module for each family that is modelled

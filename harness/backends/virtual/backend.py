@@ -1,10 +1,14 @@
-"""The harness's side of the backend `virtual`. It implements ``contract.BlackBoxBackend`` by calling a tracer process.
+"""The harness's side of the backend `virtual`. It implements ``contract.BlackBoxBackend`` by calling a *tracer*, the
+process that runs all programs. Virtual time passes only in ``step``.
+
+A *machine* is a node of the cluster, or the host of a job that runs once. The contract calls nodes *agents*.
 
 The clients' reports are read only at multiples of ``GRID_NS``. What the harness knows at a given virtual time is
 therefore independent of the step sizes that led there, and a stored plan replays exactly.
 """
 
 import os
+import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
@@ -21,8 +25,8 @@ from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, 
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.launcher import Tracer, remote_simulation
-from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Request, Setup
-from harness.backends.virtual.nodes import VirtualNode
+from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Request, Setup
+from harness.backends.virtual.nodes import MachineControl
 from harness.backends.virtual.process_faults import ProcessFaults
 from harness.backends.virtual.support import must_be_supported
 from harness.backends.virtual.traced_clients import TracedClients
@@ -37,6 +41,7 @@ from harness.systems.resolve import system_of, system_used
 from harness.systems.secret_values import secrets_of
 from harness.systems.system import Cluster
 from nemesis.faults import Parameter
+from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import AgentView, Evidence, MemberChange, NotSupported
 
@@ -57,32 +62,40 @@ class VirtualBackend:
         self.start_date = plan.virtual.start_date
         self._roles = dict(members(plan.cluster))
         self.cluster = make_cluster(self.system, list(self._roles), node_address, FOLDERS)
-        self._simulation = simulation = remote_simulation(self._call)
         self.machines = machines_of(self.system, self.cluster, node_address)
-        self._machines = [
-            VirtualNode(one, self.system, self.cluster, self.directory, simulation) for one in self.machines
-        ]
-        self._nodes = self._machines[: len(self.cluster.nodes)]
         self.events: deque[WatchedEvent] = deque()
-        self.started_ns = self._now_ns = BOOT_NS
-        self._clock_runs = self._frozen = False
-        self._tracer: Tracer | None = None
-        self._steps = 0
         self._watched: frozenset[str] = frozenset()
+        """The kinds of event that triggers wait for."""
+
+        self._tracer: Tracer | None = None
+        self._simulation = simulation = remote_simulation(self._call)
+        self._calls_answered = 0
+        self._controls = [
+            MachineControl(machine, self.system, self.cluster, self.directory, simulation) for machine in self.machines
+        ]
+        """Indexed by the machine's number."""
         self._facts: dict[str, Any] = {}
+
+        self._tracer_ns = BOOT_NS
+        """The virtual time at the tracer's last reply. ``now_ns`` counts from the start of the load instead."""
+        self.started_ns = BOOT_NS
+        self._load_started = False
+        self._frozen = False
         self._inspection = INSPECTION.get()
+
         self._code = CodeSites(OwnCode(self.system.include_code, self.system.exclude_code), simulation.breakpoints)
         self._code.follow(plan.reproducer.lines if plan.reproducer else ())
 
-        self._traced = TracedClients(plan, self.system, self.cluster, self.directory, simulation, self._wait)
-        self.clients = self._traced.processes
-        self.run_in_clients_box = self._traced.start_helper
-        self.start_probe = self._traced.start_probe
-        self.start_clients = self._traced.start_load
-        self.poll_leader = self._traced.poll_leader
+        # The parts below implement most methods of the contract.
+        self._traced_clients = TracedClients(plan, self.system, self.cluster, self.directory, simulation, self._wait)
+        self.clients = self._traced_clients.processes
+        self.run_in_clients_box = self._traced_clients.start_helper
+        self.start_probe = self._traced_clients.start_probe
+        self.start_clients = self._traced_clients.start_load
+        self.poll_leader = self._traced_clients.poll_leader
         self.client_totals = self.clients.totals
 
-        processes = ProcessFaults(self._machines, simulation, self._traced, self._wait, self._report)
+        processes = ProcessFaults(self._controls, simulation, self._traced_clients, self._wait, self._report)
         self.kill = self.kill_process = processes.kill
         self.power_cut = processes.power_cut
         self.terminate = processes.terminate
@@ -92,7 +105,7 @@ class VirtualBackend:
         self.pause = self.pause_process = processes.pause
         self.resume = processes.resume
 
-        self._devices = DeviceFaults(self._nodes, simulation)
+        self._devices = DeviceFaults(self._cluster_nodes(), simulation)
         self.add_links = self._devices.add_links
         self.remove_links = self._devices.remove_links
         self.disk_fault = self._devices.disk_fault
@@ -124,35 +137,40 @@ class VirtualBackend:
         for name in ("logs", assertions.FOLDER):
             (self.directory / name).mkdir(parents=True, exist_ok=True)
         in_images = containers(self.plan, self.system, Cluster(tuple(self.machines)))
-        for node in self._machines:
-            node.container = in_images.get(node.name)
+        for control in self._controls:
+            control.container = in_images.get(control.name)
         self._tracer = Tracer(tuple(self.system.packages))
         self._tracer.answer = self._code.offsets_for
         self._tracer.answer_java = self._code.probes_for
         self._tracer.begin(self._setup())
-        for name, seen in self.restart(first_to_start(self.system, self.cluster)).items():
-            if "error" in seen:
-                raise BackendError(f"{name} did not start: {seen['error']}")
+        for name, evidence in self.restart(first_to_start(self.system, self.cluster)).items():
+            if "error" in evidence:
+                raise BackendError(f"{name} did not start: {evidence['error']}")
 
     def _setup(self) -> Setup:
-        used = system_used(self.plan)
-        file = Path(used.name.partition(".py")[0] + ".py")
-        # A replay from another directory keeps the clients' original directory.
-        working_directory = Path.cwd() if located(file, used) == file.absolute() else used.directory
+        # The network is gentle during start-up. ``start_clock`` applies the plan's settings.
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
         return Setup(
             seed=self.plan.seed,
             directory=str(self.directory),
-            working_directory=str(working_directory),
-            nodes=tuple((node.name, node.address) for node in self.machines),
+            working_directory=self._clients_directory(),
+            nodes=tuple((machine.name, machine.address) for machine in self.machines),
             log_events=dict(self.system.log_events),
             environment=dict(os.environ),
             trace=self._inspection.trace,
             virtual=until_load,
-            roots={node.name: node.container.root for node in self._machines if node.container},
-            hostnames={node.name: hostnames(self.system, node) for node in self.machines},
+            roots={control.name: control.container.root for control in self._controls if control.container},
+            hostnames={machine.name: hostnames(self.system, machine) for machine in self.machines},
             secrets=secrets_of(self.plan),
         )
+
+    def _clients_directory(self) -> str:
+        """The clients' working directory. A replay from another directory keeps that of the original run."""
+        used = system_used(self.plan)
+        stem, _, _ = used.name.partition(".py")  # such as "store.py:Store"
+        system_file = Path(f"{stem}.py")
+        is_found_here = located(system_file, used) == system_file.absolute()
+        return str(Path.cwd() if is_found_here else used.directory)
 
     def _call(self, request: Request) -> Any:
         """Forward a method call on ``_simulation`` to the tracer,
@@ -165,14 +183,16 @@ class VirtualBackend:
             self._close_tracer()
             raise
         reply = self._tracer.reply
-        self._now_ns = reply.now_ns
-        self._steps += 1
-        self.events += (WatchedEvent(node, kind, 0, 0) for node, kind in reply.events if kind)
+        self._tracer_ns = reply.now_ns
+        self._calls_answered += 1
+        for node, kind in reply.events:
+            if kind != PROCESS_ENDED:
+                self._add_event(node, kind)
         for ended in reply.ended:
-            if ended.node >= 0:
-                self._machines[ended.node].on_process_end(ended, self.note)
+            if ended.node == CLIENTS:
+                self._traced_clients.on_process_end(ended)
             else:
-                self._traced.on_process_end(ended)
+                self._controls[ended.node].on_process_end(ended, self.note)
         return reply.result
 
     def stop_agents(self) -> None:
@@ -187,7 +207,7 @@ class VirtualBackend:
         finally:
             self._close_tracer()
             sanitize(self.directory / assertions.FOLDER)
-            self._traced.close()
+            self._traced_clients.close()
 
     def _close_tracer(self) -> None:
         tracer, self._tracer = self._tracer, None
@@ -201,16 +221,17 @@ class VirtualBackend:
 
     @property
     def heartbeats(self) -> int:
-        if self._frozen or self._code.reading:  # debugging or reading a large binary is not a stall
-            self._steps += 1
+        """The run's watchdog reports a stall if this number stops changing."""
+        if self._frozen or self._code.reading:  # debugging, or reading a large binary, may take any time
+            return time.monotonic_ns()
         tracer = self._tracer  # another thread may close it
-        return self._steps + (tracer.heartbeats if tracer else 0)
+        return self._calls_answered + (tracer.heartbeats if tracer else 0)
 
     def facts(self) -> Mapping[str, Any]:
         if not self._facts:
             return {}
-        files = [*self._facts["programs"], *(name for node in self._nodes for name in node.named_files)]
-        return self._facts | {"programs": file_hashes(files), "virtual_s": round((self._now_ns - BOOT_NS) / 1e9, 3)}
+        files = [*self._facts["programs"], *(name for node in self._cluster_nodes() for name in node.named_files)]
+        return self._facts | {"programs": file_hashes(files), "virtual_s": round((self._tracer_ns - BOOT_NS) / 1e9, 3)}
 
     # -- time ---------------------------------------------------------------------------------------------------------
 
@@ -218,35 +239,39 @@ class VirtualBackend:
         self._code.validate_sites(self.plan)
         self._simulation.start_clock()
         self._simulation.network.configure(self.plan.virtual)
-        self.started_ns, self._clock_runs = self._now_ns, True
+        self.started_ns = self._tracer_ns
+        self._load_started = True
 
     def now_ns(self) -> int:
-        return self._now_ns - self.started_ns
+        return self._tracer_ns - self.started_ns
 
     def record_ns(self) -> int:
-        return self._now_ns
+        return self._tracer_ns
 
     def step(self, longest_ns: int) -> None:
-        grid_ns = self._now_ns - self._now_ns % GRID_NS + GRID_NS
-        until_ns = min(self._now_ns + longest_ns, grid_ns)
-        if self._clock_runs and (stop_ns := self._inspection.stop_at_ns) is not None:
+        """Run the programs for at most this long. Returns early after a watched event, an exit, or a poll."""
+        next_poll_ns = self._tracer_ns - self._tracer_ns % GRID_NS + GRID_NS
+        until_ns = min(self._tracer_ns + longest_ns, next_poll_ns)
+        stop_ns = self._inspection.stop_at_ns
+        if self._load_started and stop_ns is not None:
             if self.now_ns() >= stop_ns:
                 self._freeze()
             until_ns = min(until_ns, self.started_ns + stop_ns)
         self._simulation.run(until_ns, self._watched)
-        if self._now_ns >= grid_ns:
+        if self._tracer_ns >= next_poll_ns:
             self._poll_clients()
 
     def _wait(self, done: Callable[[], bool], timeout_s: float) -> bool:
         """Let time pass until ``done()`` or the timeout. Triggers do not fire meanwhile."""
-        until_ns = self._now_ns + int(timeout_s * SECOND)
+        until_ns = self._tracer_ns + int(timeout_s * SECOND)
         watched, self._watched = self._watched, frozenset()
-        while not done() and self._now_ns < until_ns:
-            self.step(until_ns - self._now_ns)
+        while not done() and self._tracer_ns < until_ns:
+            self.step(until_ns - self._tracer_ns)
         self._watched = watched
         return done()
 
     def _freeze(self) -> None:
+        """For ``--stop-at``: hand the stopped processes to the user's debugger, and then end the run."""
         assert self._tracer is not None
         description = describe_frozen(self._tracer.pid, self._simulation.freeze(), self.now_ns())
         self._frozen = True
@@ -278,7 +303,10 @@ class VirtualBackend:
 
     def _report(self, node: int, kind: str) -> None:
         if kind in self._watched:
-            self.events.append(WatchedEvent(node, kind, 0, 0))
+            self._add_event(node, kind)
+
+    def _add_event(self, node: int, kind: str) -> None:
+        self.events.append(WatchedEvent(node, kind, slot=0, number=0))  # black-box systems have neither
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
@@ -290,8 +318,8 @@ class VirtualBackend:
 
     def _poll_clients(self) -> None:
         for leader in self.clients.poll_probe():
-            if self._nodes[leader].up:
-                self.note("leader", (self._nodes[leader].name,), {"asked_ns": self._now_ns})
+            if self._controls[leader].up:
+                self.note("leader", (self._controls[leader].name,), {"asked_ns": self._tracer_ns})
                 self._report(leader, "leader")
         if self.clients.probe is not None and not self.clients.probe.alive():
             raise BackendError(f"the process that calls ready() and leader() has died; see {self.directory / 'logs'}")
@@ -299,15 +327,19 @@ class VirtualBackend:
 
     # -- nodes --------------------------------------------------------------------------------------------------------
 
+    def _cluster_nodes(self) -> list[MachineControl]:
+        return [control for control in self._controls if not control.is_job]
+
     def agents(self) -> list[AgentView]:
         return self.clients.describe(
-            [AgentView(node.number, node.name, self._roles[node.name], node.up) for node in self._nodes]
+            [AgentView(node.number, node.name, self._roles[node.name], node.up) for node in self._cluster_nodes()]
         )
 
     def leader(self) -> int | None:
-        return next((number for number in self.clients.leaders if self._nodes[number].up), None)
+        return next((number for number in self.clients.leaders if self._controls[number].up), None)
 
     def processes(self, name: str) -> list[int]:
+        """No ids are offered, because only the tracer may touch the processes."""
         return []
 
     def written_to_image(self, name: str) -> list[str]:
@@ -334,7 +366,7 @@ class VirtualBackend:
         self.watch(())
         self.events.clear()
         self._devices.heal_all(kept_link_faults=faults)
-        healed = [node.number for node in self._nodes if node.number not in broken]
+        healed = [node.number for node in self._cluster_nodes() if node.number not in broken]
         self.resume(healed)
         restarted = self.restart(healed)
         return {"restarted": restarted} if restarted else {}

@@ -181,7 +181,7 @@ class Breakpoints:
     def _scan(self, process: Process) -> list[Mapping]:
         """Find the mapped binaries that get breakpoints; none if the executable itself is excluded. Files are opened
         through /proc, because the node may have its own root directory."""
-        if process.machine.number < 0:
+        if not process.machine.is_node:
             return []
         proc = f"/proc/{process.threads[0].tid}"
         found = []

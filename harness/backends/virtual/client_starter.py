@@ -20,7 +20,7 @@ from harness.backends.virtual import shortcuts
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.node_exec import submit
-from harness.backends.virtual.supervisor import become_tracee
+from harness.backends.virtual.tracee_setup import become_tracee
 from harness.ipc.seq_queue import SeqQueue
 from harness.systems import node_exec
 

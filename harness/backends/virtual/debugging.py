@@ -48,7 +48,7 @@ class CallPrinter:
     def __call__(self, thread: Thread, arguments: tuple[int, ...], result: Any) -> None:
         if thread.machine.name not in self._machines:
             return
-        name = NAMES.get(thread.number, str(thread.number))
+        name = NAMES.get(thread.syscall, str(thread.syscall))
         signature = "" if name == "execve" else _SIGNATURE_OF.get(name, "xxx")
         shown = [
             _show(thread, kind, *arguments[place : place + 2]) for place, kind in enumerate(signature) if kind != "_"

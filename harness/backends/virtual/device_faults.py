@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from harness.backends.virtual.messages import DiskSetting
-from harness.backends.virtual.nodes import VirtualNode
+from harness.backends.virtual.nodes import MachineControl
 from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.port import Evidence, LinkRule, NotSupported
 
@@ -25,7 +25,7 @@ def unsupported_kinds() -> Mapping[str, str]:
 
 
 class DeviceFaults:
-    def __init__(self, nodes: list[VirtualNode], simulation: RemoteSimulation) -> None:
+    def __init__(self, nodes: list[MachineControl], simulation: RemoteSimulation) -> None:
         self._nodes = nodes
         self._simulation = simulation
         self._link_faults: set[int] = set()

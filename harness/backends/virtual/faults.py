@@ -87,7 +87,7 @@ def _recent_connection(machine: Machine, seed: int) -> TcpSocket | None:
     own = [sock for sock in machine.network.sockets if isinstance(sock, TcpSocket) and sock.machine is machine]
     connected = [sock for sock in own if sock.state == OPEN and sock.peer is not None]
     to_others = [sock for sock in connected if sock.target is not machine]
-    to_nodes = [sock for sock in to_others if sock.target.number >= 0]
+    to_nodes = [sock for sock in to_others if sock.target.is_node]
     newest_first = sorted(to_nodes or to_others, key=_last_used_ns, reverse=True)
     return random.Random(seed).choice(newest_first[:CANDIDATES]) if newest_first else None
 

@@ -3,6 +3,9 @@
 Every probe calls the agent, which checks the probe's *flag*: a byte that the tracer sets and clears like a breakpoint.
 The check is native code for two reasons. The JVM cannot see its outcome, so coverage and triggers change neither its
 profiles nor the run. And a thread that is stalled in native code does not hold up the garbage collector.
+
+The agent calls the tracer with a trap, and names one of ``REQUESTS`` in a register. A *library* is a jar or a directory
+of classes. ``breakpoints.py`` treats its flags like the code of a binary (``code_mappings.py``).
 """
 
 import os
@@ -19,7 +22,13 @@ from harness.backends.virtual.sandbox import CLOCK
 from harness.backends.virtual.tracee import Process, Thread
 from harness.backends.virtual.x86_64 import ARGUMENTS, RESULT, STACK
 
-CLASS_LOADS, COPY_CLASS, PROBE_HIT = REQUESTS = range(0x4A415601, 0x4A415604)
+CLASS_LOADS = 0x4A415601
+"""The JVM is loading a class. The tracer answers with the size of a replacement, or 0."""
+COPY_CLASS = 0x4A415602
+"""The agent has allocated a buffer of that size, into which the tracer copies the replacement."""
+PROBE_HIT = 0x4A415603
+"""A thread has reached a probe whose flag is set."""
+REQUESTS = (CLASS_LOADS, COPY_CLASS, PROBE_HIT)
 PROBES_MAX = 1 << 24
 ASSEMBLY_CONSTANTS = {
     "CLASS_LOADS": CLASS_LOADS,
@@ -59,8 +68,9 @@ class JavaAgent:
 
     def executed(self, process: Process) -> None:
         """If the process has just executed ``java``, make it load the agent."""
+        # Forget the JVMs that have exited, and the one that this exec replaces.
         self._jvms = {other: jvm for other, jvm in self._jvms.items() if other.threads and other is not process}
-        if process.machine.number < 0 or not process.machine.virtual.java_lines or not _is_java_launcher(process):
+        if not process.machine.is_node or not process.machine.virtual.java_lines or not _is_java_launcher(process):
             return
         if not _INSTALLED.exists():
             _INSTALLED.write_bytes(_LIBRARY_BYTES)
@@ -112,18 +122,26 @@ class JavaAgent:
         probes = self._known[name, crc32]
         if probes is None:
             return b""
+        flags = jvm.mappings.get(probes.table) or self._allocate_flags(thread, jvm, probes, flags_address)
+        if flags is None:
+            return b""
+        return probes.probed.link(base=flags.start - flags_address)
+
+    def _allocate_flags(self, thread: Thread, jvm: Jvm, probes: ClassProbes, flags_address: int) -> Mapping | None:
+        """Give the class's library the next part of the agent's array of flags. Returns None if the array is full."""
         if probes.table not in self._images:
             assert probes.offsets is not None
             self._images[probes.table] = Image(probes.offsets)
-        if probes.table not in jvm.mappings:
-            image = self._images[probes.table]
-            if jvm.flags_used + len(image.original) > PROBES_MAX:
-                return b""
-            start = flags_address + jvm.flags_used
-            jvm.flags_used += len(image.original)
-            mapping = jvm.mappings[probes.table] = Mapping(start, flags_address + jvm.flags_used, start, image)
-            write_breakpoints(thread.process, mapping, image.wanted(thread.machine.number))
-        return probes.probed.link(jvm.mappings[probes.table].start - flags_address)
+        image = self._images[probes.table]
+        count = len(image.original)
+        if jvm.flags_used + count > PROBES_MAX:
+            return None
+        start = flags_address + jvm.flags_used
+        flags = Mapping(start, start + count, bias=start, image=image)
+        jvm.flags_used += count
+        jvm.mappings[probes.table] = flags
+        write_breakpoints(thread.process, flags, image.wanted(thread.machine.number))
+        return flags
 
 
 def _is_java_launcher(process: Process) -> bool:
@@ -140,7 +158,7 @@ def _insert_first_argument(thread: Thread, argument: bytes) -> None:
     which breaks scripts that parse its version."""
     thread.load_registers()
     stack = thread.registers[STACK]
-    words = _words(thread, stack + 8)
+    words = _words(thread, stack + 8)  # after argc come two lists of pointers, each ended by a null
     arguments = list(takewhile(bool, words))
     environment = list(takewhile(bool, words))
     if len(arguments) < 2 or argument in map(thread.read_path, arguments):  # the launcher may execute itself again
@@ -150,7 +168,7 @@ def _insert_first_argument(thread: Thread, argument: bytes) -> None:
     arguments.insert(1, text_address)
     vectors = [len(arguments), *arguments, 0, *environment, 0]
     block = struct.pack(f"{len(vectors)}Q", *vectors) + thread.proc_file("auxv")
-    new_stack = (text_address - len(block)) // 16 * 16
+    new_stack = (text_address - len(block)) // 16 * 16  # the ABI's alignment
     thread.write(new_stack, block)
     thread.registers[STACK] = new_stack
     thread.store_registers()

@@ -12,6 +12,7 @@ from harness.backends.virtual.clock import NodeClock
 from harness.backends.virtual.identity import Owner
 from harness.backends.virtual.tracee import Process, Thread
 from nemesis.dates import date_ns
+from nemesis.faults.messages import CLIENTS
 from nemesis.plan_data import Virtual
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ class Machine:
         self, number: int, name: str, address: str, supervisor: Supervisor, network: Network, virtual: Virtual
     ) -> None:
         self.number = number
+        self.is_node: bool = number != CLIENTS
         self.name: str = name
         self.address = address
         self.supervisor = supervisor
@@ -116,7 +118,7 @@ class Machine:
         self.supervisor.log.rows.append((self.scheduler.now, self.number, thread.tid, call_log.DATA, crc32(data)))
 
     def clock_changed(self) -> None:
-        self.supervisor.forget_clock()
+        self.supervisor.runner.forget_clock()
         for thread in self.threads():
             if thread.waits:
                 self.scheduler.block(thread, thread.deadline, thread.deadline_is_wall)

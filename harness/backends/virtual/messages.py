@@ -15,6 +15,8 @@ BOOT_NS = 1000 * 10**9
 FOLDERS = Path("/run/torture")
 """The parent of the nodes' folders, in every run."""
 SCRATCH = FOLDERS / ".scratch"
+PROCESS_ENDED = ""
+"""The kind of an event that only returns control to the harness, so that it sees ``Reply.ended`` at once."""
 
 
 class Request(NamedTuple):
@@ -45,6 +47,8 @@ def receive_descriptor(channel: socket.socket) -> int:
 
 
 class Setup(NamedTuple):
+    """The first message to a new tracer."""
+
     seed: int
     directory: str
     working_directory: str
@@ -65,6 +69,8 @@ class Setup(NamedTuple):
 
 
 class Program(NamedTuple):
+    """A command to start on a node. ``name`` is "" for a node's only program; ``log`` is a file name in logs/."""
+
     name: str
     command: tuple[str, ...]
     environment: dict[str, str]
@@ -78,9 +84,11 @@ class Ended(NamedTuple):
     """Reports that a program's initial or last process has exited, or that one of its daemon processes has crashed."""
 
     node: int
+    """The node's number, or ``CLIENTS``."""
     program: str
     code: int
     first: bool
+    """Whether it was the initial process."""
     left: int
     """The number of the program's processes that are still running."""
     refused: list[str]
@@ -88,9 +96,12 @@ class Ended(NamedTuple):
 
 
 class Reply(NamedTuple):
+    """The answer to a ``Request``, with all that happened while the tracer carried it out."""
+
     result: Any
     now_ns: int
     events: list[tuple[int, str]]
+    """The node and kind of each event that a trigger waits for."""
     ended: list[Ended]
 
 

@@ -14,8 +14,8 @@ from harness.backends.virtual.messages import Program
 from harness.backends.virtual.programs import fork_program, give_identity
 from harness.backends.virtual.sandbox import Box
 from harness.backends.virtual.seccomp import last_error, libc
-from harness.backends.virtual.supervisor import CANNOT_RUN
 from harness.backends.virtual.tracee import EXEC_PREFIX, Process, Thread
+from harness.backends.virtual.tracee_setup import CANNOT_RUN
 from harness.backends.virtual.x86_64 import NUMBERS
 from harness.images.accounts import find_account
 from harness.record import assertions

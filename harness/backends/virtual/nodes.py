@@ -68,7 +68,7 @@ class ProgramState:
     exit_code: int | None = None
 
 
-class VirtualNode:
+class MachineControl:
     def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, tracer: RemoteSimulation) -> None:
         self.node = node
         self.name = node.name

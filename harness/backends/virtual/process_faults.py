@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from harness.backends.virtual.nodes import ProgramState, VirtualNode
+from harness.backends.virtual.nodes import MachineControl, ProgramState
 from harness.backends.virtual.traced_clients import TracedClients, Wait
 from nemesis.port import Evidence
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 class ProcessFaults:
     def __init__(
         self,
-        nodes: list[VirtualNode],
+        nodes: list[MachineControl],
         simulation: RemoteSimulation,
         clients: TracedClients,
         wait: Wait,
@@ -34,7 +34,7 @@ class ProcessFaults:
         self._wait = wait
         self._report = report
 
-    def _select(self, agents: Iterable[int], process: str = "") -> list[VirtualNode]:
+    def _select(self, agents: Iterable[int], process: str = "") -> list[MachineControl]:
         nodes = (self._nodes[number] for number in agents)
         return [node for node in nodes if not process or process in node.parts]
 
@@ -57,13 +57,13 @@ class ProcessFaults:
 
     def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
         """Wait for terminated processes to exit, and kill those that take too long."""
-        exiting: dict[VirtualNode, list[ProgramState]] = {}
+        exiting: dict[MachineControl, list[ProgramState]] = {}
         for node in self._select(agents, process):
             parts = [part for part in node.selected(process) if part.expected_to_die]
             if parts:
                 exiting[node] = parts
 
-        def still_running() -> list[VirtualNode]:
+        def still_running() -> list[MachineControl]:
             return [node for node, parts in exiting.items() if any(part.alive for part in parts)]
 
         self._wait(lambda: not still_running(), within_ns / 1e9)
@@ -87,7 +87,7 @@ class ProcessFaults:
             self._report(node.number, "started")
         return self._clients.processes.after_restart(evidence)
 
-    def _replace(self, lost: VirtualNode) -> Evidence:
+    def _replace(self, lost: MachineControl) -> Evidence:
         """Add a wiped node to the cluster as a new member, unless all nodes were wiped."""
         cluster_survives = not all(node.wiped for node in self._nodes if not node.is_job)
         lost.node = replace(lost.node, replaces=cluster_survives)

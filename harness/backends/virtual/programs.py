@@ -11,8 +11,8 @@ from harness.backends.virtual.calls import FILTER
 from harness.backends.virtual.identity import Identity
 from harness.backends.virtual.messages import Program
 from harness.backends.virtual.sandbox import Box
-from harness.backends.virtual.supervisor import become_tracee
 from harness.backends.virtual.tracee import Process
+from harness.backends.virtual.tracee_setup import become_tracee
 
 
 def fork_program(box: Box, program: Program, fds: Sequence[int]) -> int:

@@ -1,7 +1,11 @@
 """Virtual time, and the choice of the thread that runs next.
 
-``run`` may be interrupted and continued at any time without changing what happens,
-so a run does not depend on how often the harness polls it.
+Each traced thread has a coroutine (``thread_runner.py``). A *turn* advances that coroutine until the thread blocks or
+is preempted. When no thread is runnable, time jumps to the next timer.
+
+An *event* is something that can trigger a fault, such as a sync or a log line. If its kind is *watched*, ``run``
+returns at once, so that the harness can inject the fault at that point. ``run`` may be interrupted and continued at any
+time without changing what happens, so a run does not depend on how often the harness polls it.
 """
 
 import heapq
@@ -13,6 +17,7 @@ from typing import Any
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.tracee import Process, Thread, Waiting
 from harness.backends.virtual.x86_64 import NUMBERS
+from nemesis.faults.messages import CLIENTS
 from nemesis.sites import SiteWatcher
 
 CALL_NS = 2_000
@@ -26,6 +31,14 @@ _NANOSLEEP = NUMBERS["nanosleep"]
 _IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
 """The calls in which Go's idle threads wait.
 If other code makes them, their handlers wake Go's monitor thread (sysmon)."""
+
+_Timer = tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]
+"""(time, serial number, action, arguments); a plain tuple, because nearly every wait makes one.
+
+The timeout of a wait has no action, and the arguments (thread, its ``wait_count``). Timeouts are never cancelled: one
+is *stale*, and does nothing, if its thread has begun another wait since."""
+_TIME = 0
+"""The index of a timer's time."""
 
 
 class Scheduler:
@@ -46,14 +59,14 @@ class Scheduler:
         self.ready = select.epoll()
         self.on_ready: dict[int, Callable[[int], None]] = {}
         """The handlers of epoll events, keyed by the tracer's file descriptor."""
-        self._timers: list[tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]] = []
-        """(time, serial number, action, arguments).
-        For a wait's timeout: no action, and arguments (thread, ``wait_count``)."""
+        self._timers: list[_Timer] = []
+        """A heap. The serial number makes timers with the same time fire in the order of their creation."""
         self._serial = 0
-        self._sweep_at = MAX_STALE_TIMERS
+        self._max_timers = MAX_STALE_TIMERS
         self._draw = self.stream("threads").random
 
     def stream(self, name: str) -> random.Random:
+        """A random generator for one purpose, so that draws for one purpose do not shift those for another."""
         return random.Random(f"{self.seed}/virtual/{name}")
 
     def at(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None:
@@ -61,12 +74,16 @@ class Scheduler:
         heapq.heappush(self._timers, (time_ns, self._serial, action, arguments))
 
     def report(self, node: int, kind: str) -> None:
-        if kind in self.watched and node >= 0:
+        """Record that an event has happened on a node, if its kind is watched."""
+        if kind in self.watched and node != CLIENTS:
             self.events.append((node, kind))
             self.causes[node, kind] = self.running
 
     def run(self, until_ns: int) -> None:
-        """Run threads and timers until that time, or until there is a watched event."""
+        """Run threads and timers until that time, or until there is a watched event.
+
+        This loop runs once per turn, so it uses local variables and is not split into methods.
+        """
         timers = self._timers
         runnable = self.runnable
         events = self.events
@@ -74,24 +91,27 @@ class Scheduler:
         poll = self.ready.poll
         on_ready = self.on_ready
         pop = heapq.heappop
-        self._sweep()
+        self._drop_stale_timers()
         self._resume_suspended()
-        quiet = False  # no descriptor can have become ready since the last poll
+        skip_poll = False
         while not events and self.now < until_ns:
-            found = () if quiet else poll(0, 256)
-            if found:
-                for fd, what in found:
+            # 1. Handle the descriptors that the last turn or timer has made ready.
+            ready = () if skip_poll else poll(0, 256)
+            if ready:
+                for fd, epoll_events in ready:
                     if fd in on_ready:
-                        on_ready[fd](what)
+                        on_ready[fd](epoll_events)
                 if not runnable:
                     continue  # an action may have made another descriptor ready
-            quiet = False
-            if runnable and not (timers and timers[0][0] <= self.now):
+            skip_poll = False
+            if runnable and not (timers and timers[0][_TIME] <= self.now):
+                # 2. Unless a timer is due, give a random thread a turn.
                 chosen = int(draw() * len(runnable)) if len(runnable) > 1 else 0
                 thread = self.running = runnable.pop(chosen)
                 if thread.alive and not (thread.machine.may_hold_threads and thread.machine.park_if_held(thread)):
                     next(thread.coroutine, None)
-            elif timers and timers[0][0] < until_ns:
+            elif timers and timers[0][_TIME] < until_ns:
+                # 3. Otherwise fire the earliest timer.
                 time_ns, _, action, arguments = pop(timers)
                 if time_ns > self.now:
                     self.now = time_ns
@@ -101,7 +121,7 @@ class Scheduler:
                 thread, wait_count = arguments
                 if thread.wait_count == wait_count:
                     self.wake(thread)
-                quiet = not found
+                skip_poll = not ready  # a timeout touches no descriptor, so the next poll would be empty too
             else:
                 self.now = until_ns
 
@@ -111,9 +131,9 @@ class Scheduler:
         if thread is not None and thread.alive and not thread.machine.park_if_held(thread, new_turn=False):
             next(thread.coroutine, None)
 
-    def _sweep(self) -> None:
+    def _drop_stale_timers(self) -> None:
         """Drop the timers of waits that have already ended. With long timeouts, they would otherwise pile up."""
-        if len(self._timers) <= self._sweep_at:
+        if len(self._timers) <= self._max_timers:
             return
         live = []
         for timer in self._timers:
@@ -125,28 +145,33 @@ class Scheduler:
             live.append(timer)
         self._timers[:] = live
         heapq.heapify(self._timers)
-        self._sweep_at = 2 * len(self._timers) + MAX_STALE_TIMERS
+        self._max_timers = 2 * len(self._timers) + MAX_STALE_TIMERS
 
     # -- waiting
 
     def block(self, thread: Thread, deadline: int | None, wall: bool = False, wakes_monitor: bool = True) -> None:
-        """Block the thread until ``wake``, or until its node's clock reaches the deadline.
-        The caller must yield next."""
+        """Block the thread until ``wake``, or until its node's clock reaches the deadline. The caller must yield next.
+
+        The deadline is on the wall clock if ``wall``, and otherwise on the monotonic clock.
+        """
         thread.waits = True
         thread.deadline, thread.deadline_is_wall = deadline, wall
         thread.wait_count += 1
         if deadline is not None and (time_ns := thread.machine.clock.time_of_reading(deadline, wall)) < FOREVER_NS:
             self._serial += 1
             heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.wait_count)))
-        if wakes_monitor and thread.number not in _IDLE_CALLS:
+        if wakes_monitor and thread.syscall not in _IDLE_CALLS:
             self.wake_monitor(thread.process)
 
     def wake_monitor(self, process: Process) -> None:
-        """Wake Go's monitor thread (sysmon), because a thread is about to block and may hold a Go processor (P)."""
+        """Wake Go's monitor thread (sysmon), because a thread is about to block and may hold a Go processor (P).
+
+        The monitor otherwise sleeps for longer than it asks for; see ``go_runtime.py``.
+        """
         monitor = process.monitor
         if monitor is not None:
             monitor.short_sleeps = 0
-            if monitor.number == _NANOSLEEP:
+            if monitor.syscall == _NANOSLEEP:
                 self.wake(monitor)
 
     def wake(self, thread: Thread) -> None:
@@ -169,6 +194,7 @@ class Scheduler:
         return self.delay(thread, min(YIELD_NS << min(thread.yield_streak, 20), MAX_YIELD_NS))
 
     def watch_descriptor(self, fd: int, events: int, action: Callable[[int], None]) -> None:
+        """Call ``action`` with the epoll events whenever this descriptor of the tracer has some."""
         self.ready.register(fd, events)
         self.on_ready[fd] = action
 

@@ -76,11 +76,11 @@ def complete_deferred(thread: Thread) -> int:
         target, result = DEFERRED_CALL.unpack_from(pages.shared, place)
         place += DEFERRED_CALL.size
         if result < 0:
-            thread.number = _FUTEX
+            thread.syscall = _FUTEX
             arguments = (target, WAKE | PRIVATE, 1)
             result = wake_waiters(thread, target, PRIVATE, 1)
         else:
-            thread.number = _WRITE
+            thread.syscall = _WRITE
             arguments = (target, DATA + place, result)
             data = pages.shared[place : (place := place + result)]
             if type(found := files.get(target)) is TcpSocket:
@@ -91,7 +91,7 @@ def complete_deferred(thread: Thread) -> int:
         if supervisor.print_call is not None:
             supervisor.print_call(thread, arguments, result)
         scheduler.now += CALL_NS
-        supervisor.log.rows.append((scheduler.now, machine.number, thread.tid, thread.number, result))
+        supervisor.log.rows.append((scheduler.now, machine.number, thread.tid, thread.syscall, result))
         count += 1
     machine.calls += count
     return count

@@ -26,7 +26,7 @@ from harness.backends.virtual.disk import Disk
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.limits import CHECK_EVERY_NS, check_limits
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.messages import FOLDERS, Descriptor, DiskSetting, Ended, Program, Setup
+from harness.backends.virtual.messages import FOLDERS, PROCESS_ENDED, Descriptor, DiskSetting, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
 from harness.backends.virtual.node_exec import EXEC_CALL, Execs
 from harness.backends.virtual.programs import fork_program, give_identity
@@ -172,7 +172,7 @@ class Simulation:
     ) -> Process:
         tracer_ends, program_ends = open_streams(terminal)
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
-        events = self.setup.log_events if machine.number >= 0 else {}
+        events = self.setup.log_events if machine.is_node else {}
         log = OutputLog(self.directory / "logs" / log_name, events, started_ns, lambda: self.scheduler.now, decimals=6)
         log.mask = Mask(self.setup.secrets)
 
@@ -214,7 +214,7 @@ class Simulation:
         if is_first or not others or (in_background and code in CRASHES):
             refused = self._suspect_calls(machine, name)
             self.ended.append(Ended(machine.number, name, code, is_first, len(others), refused))
-            self.scheduler.events.append((machine.number, ""))
+            self.scheduler.events.append((machine.number, PROCESS_ENDED))
         if not others:
             self._close_output(machine, self._running.pop((machine, name)))
 

@@ -27,7 +27,8 @@ class _Stopped(Exception):
 def detect_spin(thread: Thread, longest: int) -> int:
     """Stop a running thread and look for a loop of at most ``longest`` instructions.
 
-    Returns SPINS and sets ``thread.loop`` to its length, or else returns the status of the thread's ptrace stop."""
+    Returns SPINS and sets ``thread.spin_length``, or else returns the status of the thread's ptrace stop.
+    """
     ptrace(INTERRUPT, thread.tid, None, None)
     _, status = os.waitpid(thread.tid, ALL_CHILDREN)
     thread.load_registers()
@@ -38,7 +39,7 @@ def detect_spin(thread: Thread, longest: int) -> int:
         loop = _find_loop(thread, longest)
         # Always leave the thread at the same point in the loop.
         if loop and _step_to(thread, min(loop), max_steps=len(loop) + 1):
-            thread.loop = len(loop)
+            thread.spin_length = len(loop)
             return SPINS
     except _Stopped as stop:
         return int(stop.args[0])

@@ -124,7 +124,7 @@ class TcpSocket(InetSocket):
 
     def option_changed(self, key: Key | None = None) -> None:
         if key in (None, SEND_BUFFER, RECEIVE_BUFFER):
-            planned = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES) if self.machine.number >= 0 else 0
+            planned = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES) if self.machine.is_node else 0
             self._window_bytes = self.options.buffer_bytes(SEND_BUFFER, planned or WINDOW_BYTES)
             capacity = self.options.buffer_bytes(RECEIVE_BUFFER, planned or WINDOW_BYTES) // 2
             before = self._capacity_bytes

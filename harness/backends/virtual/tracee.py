@@ -50,7 +50,7 @@ INTERRUPT = 0x4207
 
 OPTIONS = 0x1F | 0x100000  # mark system call stops; follow fork, vfork, clone and exec; die with the tracer
 
-# Ptrace events, as in ``status >> 16``.
+# The results of ``ptrace_event``.
 FORKED = 1
 VFORKED = 2
 CLONED = 3
@@ -85,6 +85,11 @@ signed = _Signed({small: small for small in range(1024)}).__getitem__
 Small values are a fast dict lookup."""
 
 
+def ptrace_event(status: int) -> int:
+    """The event in the wait status of a ptrace stop; 0 if the thread has stopped for a signal."""
+    return status >> 16
+
+
 def bit(number: int) -> int:
     """The bit that represents signal ``number`` in a signal mask."""
     return 1 << (number - 1)
@@ -98,10 +103,13 @@ class SignalState(NamedTuple):
 
 
 class Process:
-    def __init__(self, pid: int, machine: Machine, listener: int, parent: Process | None, program: str) -> None:
+    def __init__(self, pid: int, machine: Machine, parent: Process | None, program: str) -> None:
         self.pid = pid
         self.machine = machine
-        self.listener = listener
+        self.listener: int
+        """The seccomp descriptor on which its calls arrive. ``Supervisor.spawn`` sets it, and children inherit it."""
+        if parent is not None:
+            self.listener = parent.listener
         self.parent = parent
         self.program = program
         """Name of the node's program that this process is, or descends from."""
@@ -117,6 +125,9 @@ class Process:
         self.futexes: dict[int, list[Thread]] = {}
         self.signal_files: list[Any] = []
         self.timers: dict[int, Any] = {}
+        """The timers of timer_create(2), by id."""
+        self.interval_timers: dict[int, Any] = {}
+        """The timers of setitimer(2), by kind."""
         self.aio_contexts: dict[int, Any] = {}
         self.stopped = False
         """Whether the process is stopped, by a fault or by SIGSTOP from another process of the node."""
@@ -166,9 +177,9 @@ class Process:
 
 class Thread:
     __slots__ = (
-        "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "loop", "machine",
-        "notification", "number", "process", "registers", "retry_until", "short_sleeps", "signal", "signalled",
-        "spins", "tid", "wait_count", "waits", "waker", "yield_streak",
+        "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "machine", "notification",
+        "process", "registers", "retry_until", "short_sleeps", "signal", "signalled", "spin_length", "spins",
+        "syscall", "tid", "wait_count", "waits", "waker", "yield_streak",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -181,9 +192,9 @@ class Thread:
         self.notification: int | None = None
         self.calls = self.spins = 0
         """``calls`` counts the thread's stops for the tracer. ``spins`` counts the consecutive stops in a spin loop."""
-        self.loop = 0
+        self.spin_length = 0
         """The length, in instructions, of the loop in which the thread last spun."""
-        self.number = -1
+        self.syscall = -1
         """The number of the system call in progress."""
         self.signal = 0
         """The signal to deliver when the thread leaves its ptrace stop."""
@@ -340,8 +351,7 @@ class Thread:
             status = wait(self)
             if status >> 8 == signal.SIGTRAP:
                 return
-            ptrace_event = status >> 16
-            self.signal = 0 if ptrace_event else os.WSTOPSIG(status)
+            self.signal = 0 if ptrace_event(status) else os.WSTOPSIG(status)
 
     def load_registers(self) -> None:
         ptrace(GETREGS, self.tid, None, ctypes.addressof(self.registers))

@@ -58,7 +58,7 @@ def end_short_sleeps(process: Process) -> None:
     """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk. They
     may be watching for blocked threads, as Go's sysmon does so that other goroutines can run."""
     for thread in process.threads:
-        if thread.short_sleeps and thread.number in _SLEEPS:
+        if thread.short_sleeps and thread.syscall in _SLEEPS:
             process.machine.scheduler.wake(thread)
         thread.short_sleeps = 0
 

@@ -1,4 +1,8 @@
-"""Insert code into a method, and move its jumps, exception handlers, stack map frames and debug tables to match."""
+"""Insert code into a method, and move its jumps, exception handlers, stack map frames and debug tables to match.
+
+The formats are those of The Java Virtual Machine Specification: 4.7.3 (Code), 4.7.4 (StackMapTable) and 6.5
+(instructions). All offsets count from the start of the method's code.
+"""
 
 import struct
 from collections.abc import Iterator, Mapping
@@ -34,6 +38,8 @@ _LENGTHS = {
     **dict.fromkeys([0xC5, _WIDE], 4),  # multianewarray
     **dict.fromkeys([0xB9, 0xBA, *_LONG_JUMPS], 5),  # invokeinterface, invokedynamic
 }
+"""Opcode -> the length of the instruction. Later entries replace the default of 1."""
+_WIDE_IINC_LENGTH = 6
 
 # The kinds of stack map frame, and the verification types that have an operand.
 _ONE_ITEM = 64
@@ -47,6 +53,8 @@ _UNINITIALIZED = 8
 
 
 class Jump(NamedTuple):
+    """The offsets of a jump, of its operand and of its target. The operand holds the distance, in ``size`` bytes."""
+
     instruction: int
     operand: int
     size: int
@@ -54,6 +62,8 @@ class Jump(NamedTuple):
 
 
 class Handler(NamedTuple):
+    """An exception of the class ``exception`` between ``start`` and ``end`` leads to ``target``."""
+
     start: int
     end: int
     target: int
@@ -61,7 +71,10 @@ class Handler(NamedTuple):
 
 
 class Moves(NamedTuple):
-    """Old offset -> new offset. A *label* lies before the code that was inserted at an instruction."""
+    """Old offset of each instruction -> its two new offsets.
+
+    Its *label* is the start of the code that was inserted before it. Jumps go there, so that they run that code.
+    """
 
     labels: dict[int, int]
     instructions: dict[int, int]
@@ -74,8 +87,8 @@ class Code:
         reader = Reader(data)
         self._max_stack = reader.number()
         self._max_locals = reader.number()
-        self.body = reader.take(reader.number(4))
-        self.handlers = [Handler(*row) for row in reader.table(4)]
+        self.body = reader.take(reader.number(size=4))
+        self.handlers = [Handler(*row) for row in reader.table(columns=4)]
         self._attributes = owner.read_attributes(reader)
         self._jumps: list[Jump] = []
         self.offsets = [0]
@@ -86,7 +99,9 @@ class Code:
     def line_starts(self) -> dict[int, int]:
         """Offset -> the number of the source line that begins or continues there."""
         tables = (
-            Reader(attribute.data).table(2) for attribute in self._attributes if attribute.name == "LineNumberTable"
+            Reader(attribute.data).table(columns=2)
+            for attribute in self._attributes
+            if attribute.name == "LineNumberTable"
         )
         return {offset: number for table in tables for offset, number in table}
 
@@ -97,22 +112,9 @@ class Code:
         """Return the attribute with new code before some instructions. No jump leads to the ``prologue``.
 
         Each piece must be a multiple of four bytes long, which keeps switches aligned. It may use one stack slot."""
-        body = bytearray(prologue)
-        moves = Moves({}, {})
-        for start, end in pairwise(self.offsets):
-            moves.labels[start] = len(body)
-            body += insertions.get(start, b"")
-            moves.instructions[start] = len(body)
-            body += self.body[start:end]
+        body, moves = self._insert(prologue, insertions)
+        self._retarget_jumps(body, moves)
         labels = moves.labels
-        labels[len(self.body)] = len(body)
-        if len(body) > CODE_BYTES_MAX:
-            raise OverflowError("the method is too long")
-        for jump in self._jumps:
-            instruction = moves.instructions[jump.instruction]
-            operand = instruction + jump.operand - jump.instruction
-            distance = labels[jump.target] - instruction
-            body[operand : operand + jump.size] = distance.to_bytes(jump.size, signed=True)
         handlers = [
             (labels[handler.start], labels[handler.end], labels[handler.target], handler.exception)
             for handler in self.handlers
@@ -120,26 +122,54 @@ class Code:
         head = struct.pack(">HHI", self._max_stack + 1, self._max_locals, len(body))
         return head + body + pack_table(handlers) + pack_attributes(self._moved_attributes(moves))
 
+    def _insert(self, prologue: bytes, insertions: Mapping[int, bytes]) -> tuple[bytearray, Moves]:
+        body = bytearray(prologue)
+        moves = Moves(labels={}, instructions={})
+        for start, end in pairwise(self.offsets):
+            moves.labels[start] = len(body)
+            body += insertions.get(start, b"")
+            moves.instructions[start] = len(body)
+            body += self.body[start:end]
+        moves.labels[len(self.body)] = len(body)
+        if len(body) > CODE_BYTES_MAX:
+            raise OverflowError("the method is too long")
+        return body, moves
+
+    def _retarget_jumps(self, body: bytearray, moves: Moves) -> None:
+        """Write the new distances into the new body. Raises OverflowError if one no longer fits its operand."""
+        for jump in self._jumps:
+            instruction = moves.instructions[jump.instruction]
+            operand = instruction + jump.operand - jump.instruction
+            distance = moves.labels[jump.target] - instruction
+            body[operand : operand + jump.size] = distance.to_bytes(jump.size, signed=True)
+
     def _decode(self, offset: int) -> int:
         """Record the instruction's jumps, and return the offset of the next one."""
         opcode = self.body[offset]
         if opcode in (_TABLESWITCH, _LOOKUPSWITCH):
             return self._decode_switch(offset)
         if opcode == _WIDE and self.body[offset + 1] == _IINC:
-            return offset + 6
+            return offset + _WIDE_IINC_LENGTH
         if opcode in _SHORT_JUMPS or opcode in _LONG_JUMPS:
             self._add_jump(offset, offset + 1, _LENGTHS[opcode] - 1)
         return offset + _LENGTHS[opcode]
 
     def _decode_switch(self, offset: int) -> int:
+        """After the opcode and padding to a multiple of four, a switch consists of 4-byte words:
+
+        tableswitch:   default distance, lowest key, highest key, distance, distance, ...
+        lookupswitch:  default distance, count,      key,         distance, key, distance, ...
+        """
         default = offset + 4 - offset % 4
+        second_word = default + 4
+        third_word = default + 8
+        first_case = default + 12
         if self.body[offset] == _TABLESWITCH:
-            low = self._signed(default + 4)
-            high = self._signed(default + 8)
-            cases = range(default + 12, default + 12 + 4 * (high - low + 1), 4)
+            count = self._signed(third_word) - self._signed(second_word) + 1
+            cases = range(first_case, first_case + 4 * count, 4)
         else:
-            count = self._signed(default + 4)
-            cases = range(default + 12, default + 8 + 8 * count, 8)
+            count = self._signed(second_word)
+            cases = range(first_case, third_word + 8 * count, 8)
         if not offset < cases.stop <= len(self.body):
             raise ValueError("a switch exceeds its method")
         for operand in (default, *cases):
@@ -160,7 +190,7 @@ class Code:
             if attribute.name == "StackMapTable":
                 data = _moved_frames(reader, moves)
             elif attribute.name == "LineNumberTable":
-                data = pack_table((labels[offset], number) for offset, number in reader.table(2))
+                data = pack_table((labels[offset], number) for offset, number in reader.table(columns=2))
             elif attribute.name in ("LocalVariableTable", "LocalVariableTypeTable"):
                 data = _moved_variables(reader, labels)
             else:
@@ -170,14 +200,17 @@ class Code:
 
 def _moved_variables(reader: Reader, labels: Mapping[int, int]) -> bytes:
     rows = []
-    for start, length, *variable in reader.table(5):
+    for start, length, *variable in reader.table(columns=5):
         new_start = labels[start] if start else 0  # parameters also exist in the prologue
         rows.append((new_start, labels[start + length] - new_start, *variable))
     return pack_table(rows)
 
 
 def _moved_frames(reader: Reader, moves: Moves) -> bytes:
-    """Each frame stores its distance from the previous one."""
+    """A frame gives the verifier the types of the locals and the stack at a jump target.
+
+    The first frame stores its offset. Each later one stores its distance from the previous one, less 1.
+    """
     frames = []
     offset = previous_label = -1
     for _ in range(reader.number()):
@@ -189,16 +222,18 @@ def _moved_frames(reader: Reader, moves: Moves) -> bytes:
         if kind == _FULL:
             frame += pack_list(_moved_types(reader, reader.number(), moves))  # locals
             frame += pack_list(_moved_types(reader, reader.number(), moves))  # stack
-        else:
-            count = 1 if kind == _ONE_ITEM_EXTENDED else max(0, kind - _SAME_EXTENDED)
-            frame += b"".join(_moved_types(reader, count, moves))
+        elif kind == _ONE_ITEM_EXTENDED:
+            frame += b"".join(_moved_types(reader, 1, moves))  # stack
+        elif kind > _SAME_EXTENDED:  # an "append" frame
+            new_locals = kind - _SAME_EXTENDED
+            frame += b"".join(_moved_types(reader, new_locals, moves))
         frames.append(frame)
     return pack_list(frames)
 
 
 def _read_frame_head(reader: Reader) -> tuple[int, int]:
     """Return the kind and the distance. Short kinds become extended ones, which have room for any distance."""
-    kind = reader.number(1)
+    kind = reader.number(size=1)
     if kind < _ONE_ITEM:
         return _SAME_EXTENDED, kind
     if kind < _RESERVED:

@@ -5,6 +5,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 MAGIC = b"\xca\xfe\xba\xbe"
+
+# A constant begins with one of these tags.
 UTF8 = 1
 INTEGER = 3
 LONG = 5
@@ -14,28 +16,34 @@ METHOD = 10
 NAME_AND_TYPE = 12
 
 _CONSTANT_BYTES = {
-    3: 4,
-    4: 4,
-    5: 8,
-    6: 8,
-    7: 2,
-    8: 2,
-    9: 4,
-    10: 4,
-    11: 4,
-    12: 4,
-    15: 3,
-    16: 2,
-    17: 4,
-    18: 4,
-    19: 2,
-    20: 2,
+    INTEGER: 4,
+    4: 4,  # Float
+    LONG: 8,
+    DOUBLE: 8,
+    CLASS: 2,
+    8: 2,  # String
+    9: 4,  # Fieldref
+    METHOD: 4,
+    11: 4,  # InterfaceMethodref
+    NAME_AND_TYPE: 4,
+    15: 3,  # MethodHandle
+    16: 2,  # MethodType
+    17: 4,  # Dynamic
+    18: 4,  # InvokeDynamic
+    19: 2,  # Module
+    20: 2,  # Package
 }
+"""Tag -> the size of the content that follows it. A UTF8 constant has a 16-bit length, and then the text."""
+_TAG_BYTES = 1
+_HEAD_BYTES = _TAG_BYTES + 2
+"""Every constant is at least this long. A UTF8 constant's text begins here."""
 MALFORMED = (ValueError, LookupError, OverflowError, struct.error)
 """The exceptions for a damaged class, or for one that would exceed a limit of the format."""
 
 
 class Reader:
+    """Reads bytes and big-endian numbers in sequence."""
+
     def __init__(self, data: bytes) -> None:
         self._data = data
         self.position = 0
@@ -98,7 +106,10 @@ class Member:
 
 
 class ClassFile:
-    """Only ``constants`` and ``methods`` may be changed."""
+    """A parsed class. Only ``constants`` and ``methods`` may be changed.
+
+    ``constants`` is the constant pool. The rest of the file refers to names and types by their index in it.
+    """
 
     def __init__(self, data: bytes) -> None:
         if not data.startswith(MAGIC):
@@ -110,7 +121,7 @@ class ClassFile:
         reader.number()  # access flags
         self.name = self._class_name(reader.number())
         self.superclass = self._class_name(reader.number())
-        reader.table(1)  # interfaces
+        reader.table(columns=1)  # interfaces
         self._read_members(reader)  # fields
         self._before_methods = data[start : reader.position]
         self.methods = self._read_members(reader)
@@ -126,7 +137,7 @@ class ClassFile:
         return package + slash + self.text(int.from_bytes(source.data))
 
     def text(self, index: int) -> str:
-        return self.constants[index][3:].decode(errors="replace")
+        return self.constants[index][_HEAD_BYTES:].decode(errors="replace")
 
     def add_constant(self, tag: int, content: bytes) -> int:
         self.constants.append(bytes([tag]) + content)
@@ -139,7 +150,7 @@ class ClassFile:
         attributes = []
         for _ in range(reader.number()):
             name_index = reader.number()
-            attributes.append(Attribute(self.text(name_index), name_index, reader.take(reader.number(4))))
+            attributes.append(Attribute(self.text(name_index), name_index, reader.take(reader.number(size=4))))
         return attributes
 
     def pack_head(self, more_constants: int = 0) -> bytes:
@@ -151,7 +162,7 @@ class ClassFile:
         return self._before_methods + methods + pack_attributes(self._attributes)
 
     def _class_name(self, index: int) -> str:
-        return self.text(int.from_bytes(self.constants[index][1:]))
+        return self.text(int.from_bytes(self.constants[index][_TAG_BYTES:]))
 
     def _read_members(self, reader: Reader) -> list[Member]:
         members = []
@@ -166,10 +177,11 @@ def _read_constants(reader: Reader) -> list[bytes]:
     count = reader.number()
     constants = [b""]
     while len(constants) < count:
-        head = reader.take(3)
+        head = reader.take(_HEAD_BYTES)
         tag = head[0]
-        rest = int.from_bytes(head[1:]) if tag == UTF8 else _CONSTANT_BYTES[tag] - 2
-        constants.append(head + reader.take(rest))
+        text_bytes = int.from_bytes(head[_TAG_BYTES:])  # if it is a UTF8 constant
+        size = _HEAD_BYTES + text_bytes if tag == UTF8 else _TAG_BYTES + _CONSTANT_BYTES[tag]
+        constants.append(head + reader.take(size - _HEAD_BYTES))
         if tag in (LONG, DOUBLE):
             constants.append(b"")
     return constants

@@ -1,6 +1,9 @@
-"""The line table and the probed classes of a *library*: a jar, or a directory of class files.
+"""The line table (``table.py``) and the probed classes (``probes.py``) of a *library*: a jar, or a directory of
+classes.
 
-In the table, a probe's number takes the place of an offset in a binary.
+The JVM does not say where a class came from, so the finder looks for its size and checksum in the libraries that the
+JVM has opened. The first hit puts probes into the whole library. In the table, a probe's number takes the place of an
+offset in a binary.
 """
 
 import zipfile
@@ -40,7 +43,7 @@ class _Listing(NamedTuple):
     read_classes: Callable[[], Iterable[bytes]]
 
 
-_libraries: dict[str, Library] = {}
+_built_by_key: dict[str, Library] = {}
 
 
 def fingerprint(size: int, crc32: int) -> int:
@@ -55,7 +58,7 @@ class LibraryFinder:
         self._own = own
         self._listings: dict[str, _Listing | None] = {}
 
-    def find(self, name: str, wanted: int, jars: Iterable[str], class_file: str) -> Library | None:
+    def find(self, name: str, class_fingerprint: int, jars: Iterable[str], class_file: str) -> Library | None:
         """The library that has probes for the class with this name and fingerprint.
 
         ``jars``: those that the JVM has opened. ``class_file``: the one that the loading thread opened last."""
@@ -63,9 +66,9 @@ class LibraryFinder:
             return None
         with suppress(*_UNREADABLE):
             for listing in self._candidates(name, jars, class_file):
-                if listing is not None and wanted in listing.fingerprints:
-                    library = self._library(listing)
-                    return library if wanted in library.classes else None
+                if listing is not None and class_fingerprint in listing.fingerprints:
+                    library = self._load_or_build(listing)
+                    return library if class_fingerprint in library.classes else None
         return None
 
     def _candidates(self, name: str, jars: Iterable[str], class_file: str) -> Iterator[_Listing | None]:
@@ -73,11 +76,11 @@ class LibraryFinder:
             # Search only the top package, because the class path may be a directory with much else in it.
             package = name.partition("/")[0] if "/" in name else ""
             directory = class_file.removesuffix(f"{name}.class") + package
-            yield self._listing(directory, partial(self._list_directory, recursive=bool(package)))
+            yield self._cached_listing(directory, partial(self._list_directory, recursive=bool(package)))
         for jar in jars:
-            yield self._listing(jar, self._list_jar)
+            yield self._cached_listing(jar, self._list_jar)
 
-    def _listing(self, path: str, make: Callable[[Path], _Listing]) -> _Listing | None:
+    def _cached_listing(self, path: str, make: Callable[[Path], _Listing]) -> _Listing | None:
         if path not in self._listings:
             try:
                 self._listings[path] = make(Path(path))
@@ -97,15 +100,15 @@ class LibraryFinder:
         fingerprints = frozenset(fingerprint(len(data), zlib.crc32(data)) for data in classes)
         return _Listing("classes", table_key(b"".join(classes), self._own), fingerprints, lambda: classes)
 
-    def _library(self, listing: _Listing) -> Library:
+    def _load_or_build(self, listing: _Listing) -> Library:
         key = listing.key
-        library = _libraries.get(key) or load_cached(key, Library)
+        library = _built_by_key.get(key) or load_cached(key, Library)
         if library is None:
             library = build_library(key, listing.name, listing.read_classes(), self._own)
             store_cached(key, library, len(library.table.outline.lines))
-        if len(_libraries) > LIBRARIES_MAX:
-            _libraries.clear()
-        _libraries[key] = library
+        if len(_built_by_key) > LIBRARIES_MAX:
+            _built_by_key.clear()
+        _built_by_key[key] = library
         return library
 
 
@@ -148,10 +151,13 @@ def _line_table(key: str, name: str, methods: Sequence[ProbedMethod], probe_coun
 
     known_lines: dict[tuple[str, int], Line] = {}
     line_of_probe = {}
-    for method in sorted(methods, key=lambda method: ".lambda$" in method.name):
+    lambdas_last = sorted(methods, key=lambda method: ".lambda$" in method.name)
+    for method in lambdas_last:
         for probe, number in method.lines.items():
             line = Line(files[method.path], number, functions[method.name])
-            line_of_probe[probe] = known_lines.setdefault((method.path, number), line) if number else line
+            if number:  # 0 stands for the entry of a method without line numbers, which is never shared
+                line = known_lines.setdefault((method.path, number), line)
+            line_of_probe[probe] = line
     lines = {line: index for index, line in enumerate(sorted(set(line_of_probe.values())))}
 
     return LineTable(

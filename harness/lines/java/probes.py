@@ -1,6 +1,9 @@
 """Put a probe, ``TortureProbe.hit(id)``, before each source line of a class and at the entry of each method.
 
 A probe has no branch and adds no member, so stack traces, reflection and serialization stay the same.
+
+Probes are numbered within their jar or directory. An *id* must be unique in the JVM, so it is known only when the class
+loads. Each probe therefore loads its id from a constant, which ``ProbedClass.link`` appends to the constant pool.
 """
 
 import struct
@@ -26,7 +29,7 @@ _PROBE = struct.Struct(">BHBH2x")
 """ldc_w ID; invokestatic hit; nop; nop"""
 _ID = struct.Struct(">BI")
 _ASTORE = (0x3A, 0x4B, 0x4C, 0x4D, 0x4E)
-_BRIDGE = 0x40
+_BRIDGE = 0x40  # the flag of a forwarding method that the compiler has generated
 
 
 class ProbedMethod(NamedTuple):
@@ -40,7 +43,7 @@ class ProbedMethod(NamedTuple):
 
 
 class ProbedClass(NamedTuple):
-    """A class file with a gap for the ids of its probes. Probes are numbered within their jar or directory."""
+    """A class file, split at the end of its constant pool."""
 
     head: bytes
     tail: bytes
@@ -53,45 +56,55 @@ class ProbedClass(NamedTuple):
         return self.head + b"".join(ids) + self.tail
 
 
-def add_probes(owner: ClassFile, first_probe: int) -> tuple[ProbedClass, list[ProbedMethod]]:
-    """A method that would become too long stays as it is, and has no lines. Raises one of ``MALFORMED``."""
-    hit = _add_hit_method(owner)
+def add_probes(class_file: ClassFile, first_probe: int) -> tuple[ProbedClass, list[ProbedMethod]]:
+    """Insert probes into ``class_file``, numbered from ``first_probe``. Raises one of ``MALFORMED``.
 
-    def call(probe: int) -> bytes:
-        id_index = len(owner.constants) + probe - first_probe
+    A method that would become too long stays as it is, and has no lines.
+    """
+    hit = _add_hit_method(class_file)
+
+    def probe_code(probe: int) -> bytes:
+        id_index = len(class_file.constants) + probe - first_probe
         return _PROBE.pack(_LDC_W, id_index, _INVOKESTATIC, hit)
 
     probed = []
     next_probe = first_probe
-    for method in owner.methods:
-        name = owner.text(method.name_index)
+    for method in class_file.methods:
+        name = class_file.text(method.name_index)
         attribute = find_attribute(method.attributes, "Code")
         if attribute is None or method.flags & _BRIDGE or name.startswith("access$"):
             continue
         with suppress(*MALFORMED):
-            code = Code(owner, attribute.data)
-            places = _places(code)
+            code = Code(class_file, attribute.data)
+            line_at = _lines_to_probe(code)
             entry = next_probe
-            first_line_is_entry = 0 in places and 0 not in code.targets()
-            prologue = b"" if first_line_is_entry else call(entry)
-            probes = dict(enumerate(places, entry + bool(prologue)))
-            attribute.data = code.with_insertions(prologue, {offset: call(probe) for probe, offset in probes.items()})
-            lines = {probe: places[offset] for probe, offset in probes.items()} or {entry: 0}
-            qualified = f"{owner.name.replace('/', '.')}.{'_'.join(name.split())}"
-            probed.append(ProbedMethod(owner.source_path, qualified, len(code.body), entry, lines))
+            # The first line's probe also marks the entry, unless a loop returns to that line.
+            if 0 in line_at and 0 not in code.targets():
+                prologue = b""
+                offset_of_probe = dict(enumerate(line_at, start=entry))
+            else:
+                prologue = probe_code(entry)
+                offset_of_probe = dict(enumerate(line_at, start=entry + 1))
+            insertions = {offset: probe_code(probe) for probe, offset in offset_of_probe.items()}
+            attribute.data = code.with_insertions(prologue, insertions)
+            lines = {probe: line_at[offset] for probe, offset in offset_of_probe.items()} or {entry: 0}
+            qualified = f"{class_file.name.replace('/', '.')}.{'_'.join(name.split())}"
+            probed.append(ProbedMethod(class_file.source_path, qualified, len(code.body), entry, lines))
             next_probe = max(lines) + 1
-    head = owner.pack_head(more_constants=next_probe - first_probe)
-    return ProbedClass(head, owner.pack_tail(), first_probe, next_probe), probed
+    head = class_file.pack_head(more_constants=next_probe - first_probe)
+    return ProbedClass(head, class_file.pack_tail(), first_probe, next_probe), probed
 
 
-def _add_hit_method(owner: ClassFile) -> int:
+def _add_hit_method(class_file: ClassFile) -> int:
     """Add a reference to the method that ``java_agent.s`` defines, and return its index."""
-    probe_class = owner.add_constant(CLASS, pack_numbers(owner.add_text(b"java/lang/TortureProbe")))
-    signature = owner.add_constant(NAME_AND_TYPE, pack_numbers(owner.add_text(b"hit"), owner.add_text(b"(I)V")))
-    return owner.add_constant(METHOD, pack_numbers(probe_class, signature))
+    probe_class = class_file.add_constant(CLASS, pack_numbers(class_file.add_text(b"java/lang/TortureProbe")))
+    signature = class_file.add_constant(
+        NAME_AND_TYPE, pack_numbers(class_file.add_text(b"hit"), class_file.add_text(b"(I)V"))
+    )
+    return class_file.add_constant(METHOD, pack_numbers(probe_class, signature))
 
 
-def _places(code: Code) -> dict[int, int]:
+def _lines_to_probe(code: Code) -> dict[int, int]:
     """Offset -> line number for each probe, in order.
 
     A statement of several lines often returns to its first one.
@@ -100,14 +113,14 @@ def _places(code: Code) -> dict[int, int]:
     targets = code.targets()
     handlers = {handler.target for handler in code.handlers}
     places = {}
-    passed: set[int] = set()
+    lines_since_target: set[int] = set()
     for offset, following in pairwise(code.offsets):
         if offset in targets:
-            passed.clear()
+            lines_since_target.clear()
         number = starts.get(offset)
-        if not number or number in passed:
+        if not number or number in lines_since_target:
             continue
-        passed.add(number)
+        lines_since_target.add(number)
         # A `finally` handler covers its own first instruction, and HotSpot may not compile one with a call there.
         stores_exception = offset in handlers and code.body[offset] in _ASTORE
         if stores_exception and following not in starts and following not in targets:

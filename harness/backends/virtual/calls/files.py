@@ -57,7 +57,7 @@ _STATX_DEVICE = 136
 @handles("fsync", "fdatasync")
 def sync_file(thread: Thread, fd: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    data_only = thread.number == NUMBERS["fdatasync"]
+    data_only = thread.syscall == NUMBERS["fdatasync"]
     return file.disk.sync(thread, file, data_only) if isinstance(file, DiskFile) else UNLOGGED
 
 
@@ -347,7 +347,7 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
     """Report the node's disk as ext4 with its simulated size and free space,
     and every other file system as half empty."""
-    path = _path_at(thread, AT_CWD, which) if thread.number == NUMBERS["statfs"] else _path_at(thread, which, 0)
+    path = _path_at(thread, AT_CWD, which) if thread.syscall == NUMBERS["statfs"] else _path_at(thread, which, 0)
     if thread.execute_call() == 0:
         kind = thread.read(buffer, 8)
         disk = thread.machine.disk

@@ -93,7 +93,7 @@ def close(thread: Thread, fd: int, *_: int) -> Result:
     if description := thread.process.files.pop(signed(fd), None):
         description.release()
         thread.process.set_shortcuts(signed(fd), 0)
-        if isinstance(description, InetSocket) and description.is_local() and thread.number == NUMBERS["close"]:
+        if isinstance(description, InetSocket) and description.is_local() and thread.syscall == NUMBERS["close"]:
             thread.execute_call()
             description.notice_close()
     return UNLOGGED

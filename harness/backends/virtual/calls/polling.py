@@ -30,7 +30,7 @@ def epoll_wait(thread: Thread, fd: int, events: int, max_count: int, timeout_ms:
         return -errno.EINVAL
     timeout_ms = signed(timeout_ms)
     timeout_ns = timeout_ms * 1_000_000 if timeout_ms >= 0 else None
-    has_mask = mask and thread.number != _EPOLL_WAIT
+    has_mask = mask and thread.syscall != _EPOLL_WAIT
     return description.wait(thread, timeout_ns, read_mask(thread, mask) if has_mask else None)
 
 
@@ -46,7 +46,7 @@ def epoll_wait_precisely(
 
 @handles("poll", "ppoll")
 def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *_: int) -> Waiting:
-    if thread.number == _POLL:
+    if thread.syscall == _POLL:
         timeout_ns = signed(timeout) * 1_000_000 if signed(timeout) >= 0 else None
         mask = None
     else:
@@ -61,12 +61,12 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
         if fd >= 0:
             wanted[fd] = wanted.get(fd, 0) | events
     if _can_send(thread, asked) or (yield from until_ready(thread, wanted, timeout_ns, mask)) != TIMED_OUT:
-        if thread.number == _POLL or not timeout:
+        if thread.syscall == _POLL or not timeout:
             return None
         return _without_real_time(thread, timeout)
     if any(returned for _, _, returned in asked):
         thread.write(address, b"".join(_POLL_FD.pack(fd, events, 0) for fd, events, _ in asked))
-    if thread.number != _POLL:
+    if thread.syscall != _POLL:
         thread.write_ns(timeout, 0)
     return 0
 
@@ -83,12 +83,12 @@ def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
 
 @handles("select", "pselect6")
 def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, timeout: int, mask_at: int) -> Waiting:
-    unit_ns = 1000 if thread.number == _SELECT else 1
+    unit_ns = 1000 if thread.syscall == _SELECT else 1
     timeout_ns = thread.read_ns(timeout, unit_ns) if timeout else None
     if timeout_ns == 0 or signed(count) < 0:
         return None
     mask = None
-    if thread.number != _SELECT and mask_at:  # pselect6 gets a pointer to the mask's address
+    if thread.syscall != _SELECT and mask_at:  # pselect6 gets a pointer to the mask's address
         (mask_address,) = struct.unpack("Q", thread.read(mask_at, 8))
         mask = read_mask(thread, mask_address)
     size = (signed(count) + 7) // 8

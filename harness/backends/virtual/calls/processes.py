@@ -118,7 +118,7 @@ def _report_change(thread: Thread, child: Process, options: int, status: int, in
 @handles("wait4", "waitid")
 def wait_for_child(thread: Thread, *arguments: int) -> Waiting:
     """Stops and continues are simulated, so they are reported here. The kernel reports exits."""
-    is_wait4 = thread.number == NUMBERS["wait4"]
+    is_wait4 = thread.syscall == NUMBERS["wait4"]
     if is_wait4:
         id_, status, options, usage, *_ = arguments
         pid = signed(id_)

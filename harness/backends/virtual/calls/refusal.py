@@ -8,6 +8,6 @@ from harness.backends.virtual.x86_64 import NAMES
 
 
 def refuse(thread: Thread, *_: int, detail: str = "", error: int = errno.ENOSYS) -> int:
-    name = NAMES.get(thread.number, f"system call {thread.number}")
+    name = NAMES.get(thread.syscall, f"system call {thread.syscall}")
     thread.machine.refused[f"{name} ({detail})" if detail else name] = thread.machine.non_print_calls
     return -error

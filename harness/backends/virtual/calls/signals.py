@@ -73,7 +73,9 @@ class SignalFile(Queue):
 
     def _dequeue(self, thread: Thread, address: int) -> None:
         thread.write(address, struct.pack("Q16x", self.mask))  # the set, and a timeout of zero
-        thread.inject(thread.machine.supervisor.until_stop, [("rt_sigtimedwait", address, address, address + 8, 8)])
+        thread.inject(
+            thread.machine.supervisor.runner.until_stop, [("rt_sigtimedwait", address, address, address + 8, 8)]
+        )
         number, error, code, first, second, value = _INFO.unpack(thread.read(address, _INFO.size))
         ids = (0, 0, first, second) if code == _FROM_TIMER else (first, second, 0, 0)
         rest = (signed(value), 0, 0) if number == signal.SIGCHLD else (0, signed(value), value)
@@ -100,7 +102,7 @@ def report_state(process: Process, option: int, number: int) -> None:
 
 def wake_waiting_parents(machine: Machine) -> None:
     for thread in machine.threads():
-        if thread.number in (NUMBERS["wait4"], NUMBERS["waitid"]):
+        if thread.syscall in (NUMBERS["wait4"], NUMBERS["waitid"]):
             machine.scheduler.wake(thread)
 
 
@@ -195,7 +197,7 @@ def kill_by_descriptor(thread: Thread, fd: int, number: int, *_: int) -> Result:
 @handles("pause", "rt_sigsuspend")
 def wait_for_signal(thread: Thread, mask: int, *_: int) -> Waiting:
     thread.signalled = True
-    yield from sleep_until(thread, None, mask=None if thread.number == NUMBERS["pause"] else read_mask(thread, mask))
+    yield from sleep_until(thread, None, mask=None if thread.syscall == NUMBERS["pause"] else read_mask(thread, mask))
     return None
 
 
@@ -220,7 +222,7 @@ def make_signal_file(thread: Thread, fd: int, mask: int, size: int, flags: int, 
     if not isinstance(file, SignalFile):
         return -errno.EINVAL
     file.mask = read_mask(thread, mask) or 0
-    flags = flags if thread.number == NUMBERS["signalfd4"] else 0
+    flags = flags if thread.syscall == NUMBERS["signalfd4"] else 0
     fd = file.install(thread, flags) if signed(fd) == -1 else signed(fd)
     if fd >= 0:
         file.watch(thread)

@@ -105,7 +105,7 @@ def listen(thread: Thread, fd: int, backlog: int, *_: int) -> Result:
 def accept(thread: Thread, fd: int, address: int, size_at: int, flags: int, *_: int) -> Result:
     sock = describe(thread, signed(fd))
     if isinstance(sock, TcpSocket):
-        return sock.accept(thread, fd, address, size_at, flags if thread.number == NUMBERS["accept4"] else 0)
+        return sock.accept(thread, fd, address, size_at, flags if thread.syscall == NUMBERS["accept4"] else 0)
     if not isinstance(sock, KernelSocket):
         return -errno.EOPNOTSUPP if sock.is_socket else -errno.ENOTSOCK
     with thread.process.borrowed(fd) as own_fd:
@@ -259,7 +259,7 @@ def several_messages(
     thread: Thread, fd: int, headers: int, max_count: int, flags: int, timeout: int, _: int
 ) -> Waiting:
     sock = describe(thread, signed(fd))
-    sends = thread.number == NUMBERS["sendmmsg"]
+    sends = thread.syscall == NUMBERS["sendmmsg"]
     if not isinstance(sock, _Simulated if sends else UdpSocket):
         return (yield from retry_in_kernel(thread))
     deadline = thread.machine.monotonic() + thread.read_ns(timeout) if timeout and not sends else None

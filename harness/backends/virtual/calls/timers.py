@@ -82,7 +82,7 @@ handles("settimeofday", "clock_settime")(lambda *_: -errno.EPERM)
 @handles("adjtimex", "clock_adjtime")
 def adjust_clock(thread: Thread, first: int, second: int, *_: int) -> Result:
     """Programs may only read the status, which is always "synchronized, without error"."""
-    address = first if thread.number == NUMBERS["adjtimex"] else second
+    address = first if thread.syscall == NUMBERS["adjtimex"] else second
     if thread.read_int(address):
         return -errno.EPERM
     thread.write(address, struct.pack("72x3q112x", *divmod(thread.machine.wall() // 1000, 10**6), 10_000))
@@ -184,13 +184,12 @@ def _interval_timer(thread: Thread, which: int) -> Timer:
     which = signed(which)
     if not 0 <= which <= 2:
         raise OSError(errno.EINVAL, "no such timer")
-    timer_id = -1 - which  # negative, to differ from the ids of timer_create(2)
-    if timer_id not in process.timers:
+    if which not in process.interval_timers:
         clock = time.CLOCK_MONOTONIC if which == signal.ITIMER_REAL else time.CLOCK_PROCESS_CPUTIME_ID
-        process.timers[timer_id] = Timer(
+        process.interval_timers[which] = Timer(
             thread.machine, clock, lambda _: send_signal(process, signal.SIGALRM), lambda: process.threads
         )
-    timer: Timer = process.timers[timer_id]
+    timer: Timer = process.interval_timers[which]
     return timer
 
 
@@ -210,7 +209,7 @@ def set_interval_timer(thread: Thread, which: int, new: int, old: int, *_: int) 
 @handles("timer_create")
 def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) -> Result:
     process = thread.process
-    id_ = max([-1, *process.timers]) + 1
+    id_ = max(process.timers, default=-1) + 1
     value, number, notify, tid = struct.unpack("qiii", thread.read(event, 20)) if event else (id_, signal.SIGALRM, 0, 0)
     if notify != _NOTIFY_NONE and not 0 < number <= signal.SIGRTMAX:
         return -errno.EINVAL
@@ -227,7 +226,7 @@ def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) ->
 
 @handles("timer_settime")
 def set_timer(thread: Thread, id_: int, flags: int, new: int, old: int, *_: int) -> Result:
-    timer = thread.process.timers.get(signed(id_)) if signed(id_) >= 0 else None
+    timer = thread.process.timers.get(signed(id_))
     return -errno.EINVAL if timer is None else timer.exchange(thread, new, old, flags)
 
 
@@ -238,7 +237,7 @@ def get_overrun(thread: Thread, id_: int, *_: int) -> Result:
 
 @handles("timer_delete")
 def delete_timer(thread: Thread, id_: int, *_: int) -> Result:
-    if signed(id_) >= 0 and thread.process.timers.pop(signed(id_), None):
+    if thread.process.timers.pop(signed(id_), None):
         return 0
     return -errno.EINVAL
 
