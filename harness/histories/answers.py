@@ -17,36 +17,43 @@ def apply_completion(
 ) -> str:
     """Store a completion's result in its operation. Returns an error message if the two do not match.
 
+    ``nothing``: what a read of nil means. ``note``: called with a remark for the user.
     ``completed_value``: a completion's value overrides the invocation's, as in Jepsen. ``regular``: a fast-path parser
     read the event, so a value that differs from the invocation's raises NeedsGeneralReader (it may be a status code).
     """
+    value = event.value
+    op.result = _result(op, event, nil_is_unknown=nothing == "unknown")
+    if op.f == "txn":
+        return step_mismatch(op.value, value)
+    must_echo = op.f in ECHOING_FUNCTIONS and op.f not in ("inc", "dec")  # a counter may return its value instead
+    if must_echo and value not in (None, ()) and value != op.value:
+        _apply_differing_value(op, value, completed_value, note, regular)
+    return ""
+
+
+def _result(op: Op, event: Event, *, nil_is_unknown: bool) -> Any:
+    """The result in the form that the models expect. A mere echo of the argument or the key becomes None."""
     f = op.f
     value = event.value
     if f == "read":
-        op.result = UNKNOWN if value is None and nothing == "unknown" else value
-        if op.value is not None and nothing == "unknown":
-            op.result = nil_reads_as_unknown(value)
-        return ""
+        has_steps = op.value is not None
+        return nil_reads_as_unknown(value) if nil_is_unknown and (value is None or has_steps) else value
     if f == "txn":
-        mismatch = step_mismatch(op.value, value)
-        op.result = nil_reads_as_unknown(value) if nothing == "unknown" and value is not None else value
-        return mismatch
+        return nil_reads_as_unknown(value) if nil_is_unknown and value is not None else value
+    if f == "cas":
+        swapped = event.applied is not False
+        found = None if swapped else event.seen
+        return swapped, found
+    if f in ("inc", "dec"):
+        return None if value == op.value else value
+    if f == "append" and isinstance(event.seen, int):
+        return event.seen  # the list's new length
+    if f in ECHOING_FUNCTIONS:
+        return None
     if f == "drain" and not isinstance(value, (tuple, frozenset, type(None))):
         # A keyword such as :exhausted means that each value was returned by its own dequeue.
         value = () if str(value).startswith(":") else (value,)
-    if f not in ECHOING_FUNCTIONS:
-        op.result = None if op.key is not None and value == op.key else value
-        return ""
-    if f in ("inc", "dec"):
-        op.result = None if value == op.value else value
-        return ""
-    if f == "cas":
-        op.result = (False, event.seen) if event.applied is False else (True, None)
-    else:
-        op.result = event.seen if f == "append" and isinstance(event.seen, int) else None
-    if value not in (None, ()) and value != op.value:
-        _apply_differing_value(op, value, completed_value, note, regular)
-    return ""
+    return None if value == op.key else value
 
 
 def _apply_differing_value(
@@ -88,7 +95,9 @@ def _answers_step(requested: tuple[Any, ...], returned: tuple[Any, ...]) -> bool
 
 def _normalized_step(step: tuple[Any, ...]) -> tuple[Any, ...]:
     """Normalise the function, so that ``:w`` equals ``write``."""
-    return (str(step[0]).removeprefix(":")[:1], *step[1:])
+    f, *arguments = step
+    initial = str(f).removeprefix(":")[:1]
+    return initial, *arguments
 
 
 def nil_reads_as_unknown(steps: Any) -> Any:

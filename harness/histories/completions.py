@@ -2,6 +2,7 @@
 ``[{:type :ok, :value [[:append :x 1]]} …]``."""
 
 import itertools
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -23,7 +24,9 @@ def with_invocations(blocks: Iterable[Block], task: ReadTask) -> Iterator[Block]
             yield block
             break
         events = [event for each_block in itertools.chain([block], blocks) for event in each_block.numbered_events()]
-        yield Block(_insert_invocations(events, task) if _only_completions(events) else events)
+        if _only_completions(events):
+            events = _insert_invocations(_ordered_completions(events, task))
+        yield Block(events)
     yield from blocks
 
 
@@ -31,34 +34,43 @@ def _only_completions(events: list[Event]) -> bool:
     return all(event.type != "invoke" and event.f == "txn" for event in events if event.process != NEMESIS)
 
 
-def _insert_invocations(events: list[Event], task: ReadTask) -> list[Event]:
+def _ordered_completions(events: list[Event], task: ReadTask) -> list[Event]:
+    """Sort the completions and give each a process. Records in ``task`` how little is known about their order."""
     completions = [event for event in events if event.process != NEMESIS]
-    clients = [event.process for event in completions if event.process is not None]
     if all(event.time is not None for event in completions):
         completions.sort(key=lambda event: event.time or 0)
-    elif 1 < len(list(itertools.groupby(clients))) == len(set(clients)) < len(clients):
-        task.clients_unordered = True  # the lines are grouped by client, so they may not be in time order
+    elif _are_grouped_by_client(completions):
+        task.clients_unordered = True  # the file was rearranged, so its lines may not be in time order
     task.only_completions = True
     task.clock = "place"
     task.note("the history has no invocations, so a transaction is concurrent with all since its client's previous one")
-    first: list[Event] = []
-    following: dict[int, Event] = {}
-    previous: dict[Any, int] = {}
+    # A transaction with a process of its own is concurrent with all others.
     for position, event in enumerate(completions):
         if event.process is None:
             event.process = f"of transaction {position + 1}"
         elif task.clients_unordered:
             event.process = f"{event.process}, transaction {position + 1}"
         event.time = event.index = None
-        invocation = Event("invoke", event.process, "txn", event.value, event.line)
-        if event.process in previous:
-            following[previous[event.process]] = invocation
-        else:
-            first.append(invocation)
-        previous[event.process] = position
-    interleaved = []
-    for position, event in enumerate(completions):
-        interleaved.append(event)
-        if position in following:
-            interleaved.append(following[position])
-    return first + interleaved
+    return completions
+
+
+def _are_grouped_by_client(completions: list[Event]) -> bool:
+    """True for the clients a a b b, but not for a b a b, a a a or a b c."""
+    clients = [event.process for event in completions if event.process is not None]
+    distinct = len(set(clients))
+    groups = len(list(itertools.groupby(clients)))
+    return groups == distinct and 1 < distinct < len(clients)
+
+
+def _insert_invocations(completions: list[Event]) -> list[Event]:
+    """Every process invokes its first transaction at the start, and the next one as soon as one completes."""
+    waiting: dict[Any, list[Event]] = defaultdict(list)  # each process's invocations, the next one last
+    for event in reversed(completions):
+        waiting[event.process].append(Event("invoke", event.process, "txn", event.value, event.line))
+    processes = dict.fromkeys(event.process for event in completions)
+    events = [waiting[process].pop() for process in processes]
+    for event in completions:
+        events.append(event)
+        if waiting[event.process]:
+            events.append(waiting[event.process].pop())
+    return events

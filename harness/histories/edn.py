@@ -121,29 +121,33 @@ def parse(tokens: list[str], at: int) -> tuple[Any, int]:
 
 
 def _parse_collection(tokens: list[str], at: int) -> tuple[Any, int]:
-    token = tokens[at]
-    closer = _CLOSERS[token]
+    """Like ``parse``, at an opening bracket. Atoms are handled inline, because most tokens are atoms.
+
+    A nested map is frozen into a tuple of pairs, so that its container is hashable. Only a map's values stay dicts.
+    """
+    opener = tokens[at]
+    closer = _CLOSERS[opener]
     count = len(tokens)
     items: list[Any] = []
     at += 1
-    while at < count and (inner := tokens[at]) != closer:
-        if inner in _atoms:
-            items.append(_atoms[inner])
+    while at < count and (token := tokens[at]) != closer:
+        if token in _atoms:
+            items.append(_atoms[token])
             at += 1
-        elif inner[0] not in "#^{}[]()":
-            items.append(parse_atom(inner))
+        elif token[0] not in "#^{}[]()":
+            items.append(parse_atom(token))
             at += 1
-        elif inner == "#_":
+        elif token == "#_":
             _, at = parse(tokens, at + 1)
         else:
             item, at = parse(tokens, at)
-            is_map_value = token == "{" and len(items) % 2
+            is_map_value = opener == "{" and len(items) % 2
             items.append(freeze(item) if type(item) is dict and not is_map_value else item)
     if at == count:
         raise Incomplete
-    if token == "#{":
+    if opener == "#{":
         return frozenset(items), at + 1
-    if token != "{":
+    if opener != "{":
         return tuple(items), at + 1
     if len(items) % 2:
         raise ParseError(at, "a map with an odd number of forms")
@@ -189,14 +193,12 @@ def forms(
         carry += file.read(len(BOM_UTF8)).removeprefix(BOM_UTF8)
     while True:
         data = file.read(max(CHUNK_BYTES, len(carry)))  # doubling keeps the time for one huge form linear
-        piece = carry + data
-        cut = max(piece.rfind(b"\n"), piece.rfind(b"}")) + 1 if data else len(piece)  # never within a character
-        text = decode_utf8(piece[:cut], path, line)
-        matches = list(TOKEN.finditer(text))
-        end = matches.pop().start() if matches and data else len(text)  # the last token may continue in the next chunk
-        if ";" in text:  # drop comments
-            matches = [match for match in matches if not match[0].startswith(";")]
-        counted = 0
+        buffer = carry + data
+        is_last = not data
+        cut = len(buffer) if is_last else _character_boundary(buffer)
+        text = decode_utf8(buffer[:cut], path, line)
+        matches, end = _complete_tokens(text, is_last=is_last)  # the text from ``end`` on is carried over
+        counted = 0  # ``line`` is the line of this offset in the text
         try:
             for at, form in _maps([match[0] for match in matches]):
                 start = matches[at].start()
@@ -208,11 +210,27 @@ def forms(
         except ParseError as bad:
             raise FormatError(path, line + text.count("\n", counted, matches[bad.token].start()), str(bad)) from None
         line += text.count("\n", counted, end)
-        carry = text[end:].encode() + piece[cut:]
-        if not data:
+        carry = text[end:].encode() + buffer[cut:]
+        if is_last:
             break
     if carry:
         notes.append(f"line {line}: the last operation is incomplete and was skipped")
+
+
+def _character_boundary(data: bytes) -> int:
+    """An offset near the end that is not inside a multi-byte character: just after the last newline or brace."""
+    return max(data.rfind(b"\n"), data.rfind(b"}")) + 1
+
+
+def _complete_tokens(text: str, *, is_last: bool) -> tuple[list[re.Match[str]], int]:
+    """The tokens of a chunk without its comments, and the offset at which the unread text begins."""
+    matches = list(TOKEN.finditer(text))
+    end = len(text)
+    if matches and not is_last:
+        end = matches.pop().start()  # the last token may continue in the next chunk
+    if ";" in text:
+        matches = [match for match in matches if not match[0].startswith(";")]
+    return matches, end
 
 
 def _maps(tokens: list[str]) -> Iterator[tuple[int, dict[Any, Any]]]:

@@ -32,15 +32,21 @@ _TYPES: dict[str, Any] = {
 
 
 class Layout:
-    """The separators and field names of a line. ``exchanges`` lists the text replacements as (EDN, JSON)."""
+    """The separators and field names of a line.
+
+    ``exchanges`` lists the text replacements as (EDN, JSON): one for the text before each value, and one for the end of
+    the line. For the example above, they begin::
+
+        '{:type :'   ->  '["'
+        ', :f :'     ->  '","'
+        ', :value '  ->  '",'
+
+    ``fields`` names the attribute of ``Event`` that each value belongs to.
+    """
 
     def __init__(self, exchanges: list[tuple[str, str]], fields: list[str]) -> None:
         self.replacements = exchanges
-        absent = [name for name in Event.__struct_fields__ if name not in fields]
-        defaults = {"line": 0, "seen": UNKNOWN}
-        columns: list[Any] = [(name, _TYPES.get(name, Any)) for name in fields]
-        columns += [(name, Any, defaults.get(name)) for name in absent]
-        self.decoder = msgspec.json.Decoder(msgspec.defstruct("EdnEvent", columns, array_like=True, gc=False))
+        self.decoder = msgspec.json.Decoder(_event_type(fields))
         any_value = r":?[^,\"{}]*+"
         pattern = "".join(re.escape(edn) + any_value for edn, _ in exchanges[:-1])
         self.fits = re.compile(pattern + r"\}$").match
@@ -57,13 +63,14 @@ class Layout:
         replacements: list[tuple[str, str]] = []
         fields: list[str] = []
         keywords: set[str] = set()  # the fields whose value is a keyword, and so becomes a string
-        at = 0
+        previous_end = 0
         quote = ""
         for match in _FIELD.finditer(line):
             is_first = not fields
-            gap = match.start() - at
-            between = line[at : match.start("value")]
-            if gap > 2 or (gap == 0 and not is_first) or between in dict(replacements):
+            gap = match.start() - previous_end
+            between = line[previous_end : match.start("value")]
+            follows_separator = gap <= len(", ") and (gap > 0 or is_first)
+            if not follows_separator or between in dict(replacements):
                 return None
             field = names.get(match["name"], f"other_{len(fields)}")
             separator = "[" if is_first else f"{quote},"  # also closes the previous value
@@ -72,8 +79,8 @@ class Layout:
                 keywords.add(field)
             replacements.append((between, separator + quote))
             fields.append(field)
-            at = match.end()
-        is_complete = line[at:] == "}" and {"type", "f", "process", "value"} <= set(fields)
+            previous_end = match.end()
+        is_complete = line[previous_end:] == "}" and {"type", "f", "process", "value"} <= set(fields)
         has_duplicates = len(set(fields)) < len(fields)
         if not is_complete or has_duplicates:
             return None
@@ -109,3 +116,15 @@ class Layout:
             for event in events:
                 event.f = names[event.f]
         return events
+
+
+def _event_type(fields: list[str]) -> type[msgspec.Struct]:
+    """A struct with the attributes of ``Event`` that decodes from an array of these fields.
+
+    Its instances are used as events, which saves copying each one.
+    """
+    absent = [name for name in Event.__struct_fields__ if name not in fields]
+    defaults = {"line": 0, "seen": UNKNOWN}
+    columns: list[Any] = [(name, _TYPES.get(name, Any)) for name in fields]
+    columns += [(name, Any, defaults.get(name)) for name in absent]
+    return msgspec.defstruct("EdnEvent", columns, array_like=True, gc=False)

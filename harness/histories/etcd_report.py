@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, BinaryIO, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN
-from harness.histories import native
 from harness.histories.events import Event
+from harness.histories.json_records import parse_records
 from harness.histories.pairing import Block, in_blocks
 from harness.histories.task import ReadTask
 
@@ -38,7 +38,7 @@ def matches(head: str) -> bool:
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     task.clock = "time"
-    rows = list(native.parse_records([file.read()], task))
+    rows = list(parse_records([file.read()], task))
     translator = _Translator([row for row, _ in rows])
     skipped = 0
     events: list[Event] = []
@@ -50,7 +50,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
             skipped += 1
         client = row.get("ClientId", row.get("ClientID", position))
         for number, op in enumerate(requests):
-            process = f"{client}.{number}" if number else client
+            process = f"{client}.{number}" if number else client  # a process has only one operation in flight
             type_ = "info" if indeterminate or op.may_happen else "ok"
             events.append(Event("invoke", process, op.f, op.argument, line, row["Call"], op.key))
             events.append(Event(type_, process, op.f, op.result, line, row["Return"], op.key, op.applied, op.seen))

@@ -52,7 +52,9 @@ def edn_lines(history: Iterable[Operation], *, keyed: bool = True, metadata: Met
         value = edn_value(op.value)
         shown = f"[{edn_value(op.key)} {value}]" if keyed else value
         extra = "" if keyed else f", :key {edn_value(op.key)}"
-        for name, item in (fields | (metadata if metadata and not index else {})).items():
+        if index == 0 and metadata:
+            fields |= metadata
+        for name, item in fields.items():
             extra += f", :torture/{name.replace('_', '-')} {edn_value(item)}"
         error = f", :error {edn_value(op.error)}" if op.error else ""
         yield (
@@ -79,7 +81,7 @@ def native_lines(history: Iterable[Operation], metadata: Metadata | None = None)
                 node=None if op.node < 0 else op.node,
                 applied=op.applied,
                 seen=msgspec.UNSET if op.seen is None and op.applied is not False else op.seen,
-                **(metadata if metadata and not index else {}),
+                **(metadata if metadata and index == 0 else {}),
             )
         )
 
@@ -107,13 +109,7 @@ def export_run(directory: Path, target: Path) -> None:
         for op in case.operations
         if op.f != LOCAL_READ
     ]
-    workload = note(case, "workload")
-    metadata = dict[str, Any](model=plugin_for(case.plan).history_model)
-    if metadata["model"] is None:
-        metadata = {"model": workload.get("model"), "level": workload.get("level")}
-        metadata["final_reads_ns"] = final_reads_ns(case)
-        if workload.get("init") is not None:
-            metadata["init"] = workload["init"]
+    metadata = _metadata(case)
     writer = {".edn": write_edn, ".jsonl": write_native}.get(target.suffix)
     if writer is None:
         raise UserError(f"--export {target}: the name must end in .edn (for Jepsen's tools) or .jsonl (native)")
@@ -121,3 +117,14 @@ def export_run(directory: Path, target: Path) -> None:
         writer(target, history, metadata=metadata)
     except OSError as error:
         raise UserError(f"cannot write {target}: {error.strerror}") from error
+
+
+def _metadata(case: Case) -> Metadata:
+    plugin_model = plugin_for(case.plan).history_model
+    if plugin_model is not None:
+        return {"model": plugin_model}
+    workload = note(case, "workload")
+    metadata = {"model": workload.get("model"), "level": workload.get("level"), "final_reads_ns": final_reads_ns(case)}
+    if workload.get("init") is not None:
+        metadata["init"] = workload["init"]
+    return metadata

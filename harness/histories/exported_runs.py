@@ -19,7 +19,7 @@ from harness.checkers.model import KNOWN
 from harness.checkers.recorded.linearizable import histories_of
 from harness.histories import edn
 from harness.histories.native import NativeEvent
-from harness.histories.source import Part
+from harness.histories.text_file import Part
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
 PAXOS_MODEL = "multi-paxos"
@@ -31,7 +31,7 @@ _START = re.compile(
 
 
 class _Exported(NativeEvent, forbid_unknown_fields=True):
-    pass
+    """An event that has no fields but those of an export."""
 
 
 class Export(NamedTuple):
@@ -101,7 +101,15 @@ def _rows(events: list[_Exported]) -> list[Operation]:
             seen = UNKNOWN if event.applied is False else None
         rows.append(
             Operation(
-                event.type, time_ns, process, seq[process], event.f, event.key, event.value, 0, -1, event.applied, seen
+                event.type,
+                time_ns,
+                process,
+                seq[process],
+                event.f,
+                event.key,
+                event.value,
+                applied=event.applied,
+                seen=seen,
             )
         )
     return rows

@@ -69,7 +69,8 @@ def summarize(windows: list[tuple[int, int, str]], ops: list[Op]) -> dict[str, A
     if not windows:
         return None
     done = sorted(op.ret for op in ops if not op.pending)
-    during = counted = 0
+    during = 0
+    counted = 0  # the operations before this position in ``done`` must not be counted again
     for begin, end, _ in windows:  # sorted by their start, and they may overlap
         first = max(counted, bisect_left(done, begin))
         counted = max(first, bisect_right(done, end))

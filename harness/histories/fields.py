@@ -1,22 +1,20 @@
-"""Infer the role of each field of a record: ``client``, ``op``,
-``start_ms`` and the other names that custom formats use.
+"""The *roles* that a field of a record can have, such as process, key or call time, and the usual names of each.
 
 A record is either an *event* (an invocation or a completion, distinguished by its ``type``) or a whole *operation* with
 its call and return. Names are compared without case, separators and units. A nested field is named by its path,
-``result.error`` (see ``flatten``). The user assigns any remaining roles with ``--fields``, and ``unknown_fields``
+``result.error`` (see ``flatten``). ``field_inference`` assigns the roles for one file, and ``unknown_fields``
 decides whether a field without a role may be ignored.
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Any
 
 import msgspec
 
-from harness.checkers.linearizability.history import Truth
 from harness.histories.events import strip_invisible
-from harness.histories.times import UNITS, is_time
+from harness.histories.times import UNITS
 
 _CALL = "start begin invoke invocation call request sent"
 _RETURN = "end finish complete completion stop return response received"
@@ -76,14 +74,12 @@ REPLIES = frozenset(
     {"output", "out", "response", "result", "reply", "resp", "res", "answer", "return", "ret", "outcome"}
 )
 """Names of a nested record that holds the reply."""
-_IN_REPLY = {
+ROLES_IN_REPLY = {
     "result": f"value val v data values {_RESULT_NAMES}",
     "ok": f"{ROLES['ok']} type kind",
     "ret": "time timestamp ts at",
 } | {role: ROLES[role] for role in ("error", "applied", "found", "seen", "duration")}
 """The roles that a field inside a reply can have."""
-_SHARED_ROLES = ("result", "ok", "error", "applied")
-"""Roles that several fields can share."""
 _CONTEXT = re.compile(
     r"(mod|create|raft|log|commit|cluster|member)?"
     r"(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard"
@@ -99,10 +95,22 @@ _UNIT = re.compile(rf"(?<=[a-z\d])[\s_.(\[-]+({'|'.join(UNITS)})[)\]]?$", re.IGN
 _CAMEL_UNIT = re.compile(r"(?<=[a-z\d])(Ns|Us|Ms|Nanos|Micros|Millis|Seconds|Nanoseconds|Microseconds|Milliseconds)$")
 
 
-_AMBIGUOUS_TIME_NAMES = frozenset(
+AMBIGUOUS_TIME_NAMES = frozenset(
     {"return", "ret", "returned", "received", "response", "request", "requested", "sent", "from", "done"}
 )
 """Timestamp names that may also mean an argument or a result."""
+
+
+_TYPE_SPELLINGS = {
+    "invoke": "invoke invocation invoked call called start started begin request req ask asked issue",
+    "ok": "ok return returned end ended finish finished complete completed completion response resp reply done success",
+    "fail": "fail failed failure rejected refused aborted abort",
+    "info": "info unknown timeout timedout crash crashed indeterminate maybe ambiguous error unavailable "
+    "deadlineexceeded cancelled canceled disconnected lost noresponse noanswer",
+}
+EVENT_TYPES: dict[str, str] = {name: type_ for type_, names in _TYPE_SPELLINGS.items() for name in names.split()}
+"""Maps an event type in the file to Jepsen's type.
+Errors map to ``info``, since the operation may have taken effect."""
 
 
 class Fields(msgspec.Struct):
@@ -113,6 +121,13 @@ class Fields(msgspec.Struct):
     """Nanoseconds per unit, for each time role whose field name includes a unit (such as ``start_ms``)."""
     more: dict[str, list[str]] = {}
     """For each role, any additional fields that have it. Fields that the user ignores have the role ``ignore``."""
+
+    def assign(self, role: str, name: str) -> None:
+        """The first field that gets a role becomes its main field."""
+        if role not in self.names:
+            self.names[role] = name
+        elif self.names[role] != name:
+            self.more.setdefault(role, []).append(name)
 
     def all(self, role: str) -> list[str]:
         return [self.names[role], *self.more.get(role, ())] if role in self.names else []
@@ -161,96 +176,17 @@ def without_unit(name: Any) -> tuple[str, int | None]:
 @lru_cache(maxsize=4096)
 def leaf(name: Any) -> str:
     """``args.Key`` -> ``key``"""
-    return without_unit(str(name).rpartition(".")[2])[0]
+    _, _, last_part = str(name).rpartition(".")
+    word, _ = without_unit(last_part)
+    return word
 
 
 def is_context(name: str) -> bool:
     """Whether the name alone shows that the field is metadata (a time, an id, a host), not a value or an outcome."""
     word = leaf(name)
-    measured = ROLE_BY_NAME.get(word) in (*TIMES, "process", "index", "id") and word not in _AMBIGUOUS_TIME_NAMES
+    measured = ROLE_BY_NAME.get(word) in (*TIMES, "process", "index", "id") and word not in AMBIGUOUS_TIME_NAMES
     _, unit = without_unit(name)
     return measured or unit is not None or _CONTEXT.fullmatch(word) is not None
-
-
-def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | None = None) -> Fields:
-    """The roles of the fields of these records, from their names and contents.
-
-    ``given``: role -> name, from ``--fields``. Raises ValueError for a role or a field that does not exist.
-    """
-    columns = list(dict.fromkeys(name for row in rows for name in row))
-    fields = _explicit_fields(columns, given or {})
-    names = fields.names
-    units = fields.units
-    taken = fields.assigned()
-    # A field that holds a status for writes may still hold the value for reads.
-    shared = {name for role in ("ok", "applied", "seen") for name in fields.all(role)}
-    chosen = set(names)
-    for role, column in _candidates(columns):
-        may_also_hold_value = role in ("result", "value") and column in shared and role not in names
-        if column in taken and not may_also_hold_value:
-            continue
-        is_nested = "." in str(column)
-        shareable = role in _SHARED_ROLES or (is_nested and role in ("value", "key"))
-        is_users_result = role == "result" and role in chosen
-        is_filled = is_users_result or (role in names and not shareable)
-        if is_filled or not _fits(role, column, rows):
-            continue
-        taken.add(column)
-        if names.setdefault(role, column) != column:
-            fields.more.setdefault(role, []).append(column)
-        elif role in TIMES:
-            _, unit = without_unit(column)
-            if unit is not None:
-                units[role] = unit
-    overdetermined = {"call", "ret", "duration"} <= names.keys()
-    if overdetermined and "result" not in names and normalize_name(names["ret"]) in _AMBIGUOUS_TIME_NAMES:
-        names["result"] = names.pop("ret")  # the end time follows from the start and the duration
-        units.pop("ret", None)
-    return fields
-
-
-def _explicit_fields(columns: list[str], given: Mapping[str, str]) -> Fields:
-    fields = Fields({}, {})
-    for role_name, listed in given.items():
-        role_word, role_unit = without_unit(role_name)
-        role = IGNORE if role_name == IGNORE else ROLE_BY_NAME.get(role_word)
-        if role is None:
-            raise ValueError(
-                f"--fields {role_name}={listed}: no such role; the roles are {', '.join([*ROLES, IGNORE])}"
-            )
-        wanted = [listed] if listed in columns else listed.split("+")
-        for column in wanted:
-            matches = [name for name in columns if normalize_name(name) == normalize_name(column)][:1]
-            if role == IGNORE:
-                matches += [name for name in columns if str(name).startswith(f"{column}.")]
-            if not matches:
-                available = ", ".join(map(str, columns[:40]))
-                raise ValueError(f"--fields {role_name}={column}: no such field; the fields are {available}")
-            if role == IGNORE or fields.names.setdefault(role, matches[0]) != matches[0]:
-                fields.more.setdefault(role, []).extend(matches)
-            _, column_unit = without_unit(matches[0])
-            unit = role_unit or column_unit
-            if unit is not None:
-                fields.units[role] = unit
-    return fields
-
-
-def _candidates(columns: list[str]) -> Iterator[tuple[str, str]]:
-    """(role, field) for every name that suggests a role: whole names first, then the last parts of nested ones."""
-    whole: dict[str, list[str]] = {}
-    in_reply: dict[str, list[str]] = {}
-    elsewhere: dict[str, list[str]] = {}
-    for name in columns:
-        for word in dict.fromkeys((without_unit(name)[0], normalize_name(name))):
-            whole.setdefault(word, []).append(name)
-        outer, dot, _ = str(name).partition(".")
-        if dot:
-            nested = in_reply if normalize_name(outer) in REPLIES else elsewhere
-            nested.setdefault(leaf(name), []).append(name)
-    for named, roles in ((whole, ROLES), (in_reply, _IN_REPLY), (elsewhere, ROLES)):
-        for role, spellings in roles.items():
-            for spelling in spellings.split():
-                yield from ((role, name) for name in named.get(spelling, ()))
 
 
 _NATIVE_EXTRAS = frozenset({"node", "intended_ns"})
@@ -263,48 +199,6 @@ def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callabl
     if unused:
         more = ", …" if len(unused) > 8 else ""
         note(f"not used: {', '.join(unused[:8])}{more} (use --fields to say what a field means)")
-
-
-_TYPE_SPELLINGS = {
-    "invoke": "invoke invocation invoked call called start started begin request req ask asked issue",
-    "ok": "ok return returned end ended finish finished complete completed completion response resp reply done success",
-    "fail": "fail failed failure rejected refused aborted abort",
-    "info": "info unknown timeout timedout crash crashed indeterminate maybe ambiguous error unavailable "
-    "deadlineexceeded cancelled canceled disconnected lost noresponse noanswer",
-}
-EVENT_TYPES: dict[str, str] = {name: type_ for type_, names in _TYPE_SPELLINGS.items() for name in names.split()}
-"""Maps an event type in the file to Jepsen's type.
-Errors map to ``info``, since the operation may have taken effect."""
-
-
-_FLAGS = frozenset({"ok", "success", "succeeded", "successful", "completedok"})
-
-
-def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
-    """Whether a column's content fits the role that its name suggests."""
-    values = [row[column] for row in rows if row.get(column) not in (None, "")]
-    if role == "type":
-        words = {normalize_name(value) for value in values}
-        return words <= EVENT_TYPES.keys() and any(EVENT_TYPES[word] == "invoke" for word in words)
-    if role == "f":
-        if normalize_name(column) == "call" and any(map(is_time, values[:100])):
-            return False
-        return bool(values) and all(isinstance(value, (str, int)) for value in values)
-    if role in ("call", "ret", "time"):
-        if normalize_name(column) in _AMBIGUOUS_TIME_NAMES:
-            empty = not values and normalize_name(column) not in ("return", "ret")
-            return not empty and all(is_time(value) for value in values[:100])
-        return not any(isinstance(value, (bool, Mapping, list, tuple)) for value in values)
-    if role in ("found", "seen"):
-        are_flags = all(isinstance(value, (bool, Truth)) for value in values)
-        if role == "found":
-            return are_flags
-        return not values or not are_flags
-    if role == "ok":
-        if leaf(column) not in _FLAGS and any(str(value) in ("0", "1") for value in values):
-            return False  # a status of 0 means success to some programs and failure to others
-        return not any(isinstance(value, (Mapping, list, tuple)) for value in values)
-    return True
 
 
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:

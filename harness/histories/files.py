@@ -1,4 +1,8 @@
-"""Check a history of any format. ``torture check FILE`` calls ``check_file``."""
+"""Check a history of any format. ``torture check FILE`` calls ``check_file``.
+
+There are three routes. An export of a run is checked as the run was (``exported_runs``). A long history of registers
+takes a fast path (``long_registers``). Everything else is read whole (``reader``) and goes to ``_check_history``.
+"""
 
 from __future__ import annotations
 
@@ -52,6 +56,21 @@ _WITHOUT_INITIAL_VALUE = (
 )
 
 
+class _CheckOptions(NamedTuple):
+    """The arguments of ``check_file`` that affect the check, as opposed to the reading."""
+
+    model: str
+    init: Any
+    nothing: Nothing | None
+    engine: Engine
+    steps: int
+    configurations: int
+    level: str | None
+
+    def check(self, history: History, model: Model) -> Result:
+        return check(history, model, engine=self.engine, steps=self.steps, configurations=self.configurations)
+
+
 def check_file(
     path: Path,
     *,
@@ -88,7 +107,7 @@ def check_file(
         names=dict(names or {}),
         order=order,
     )
-    options = _Options(model, init, nothing, engine, steps, configurations, level)
+    options = _CheckOptions(model, init, nothing, engine, steps, configurations, level)
     with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         stream = Stream(stored, given)
         reading_options = key_field or fails or nothing or fields or names or order != "auto"
@@ -107,7 +126,7 @@ def check_file(
     return result
 
 
-def _check_fast(stream: Stream, options: _Options) -> CheckResult | None:
+def _check_fast(stream: Stream, options: _CheckOptions) -> CheckResult | None:
     """Try the fast path for long histories of registers. None if the general path must decide."""
     outcome = check_registers(stream, options.init, guessed=options.model == "auto")
     if not isinstance(outcome, IllegalKey):
@@ -117,7 +136,7 @@ def _check_fast(stream: Stream, options: _Options) -> CheckResult | None:
     return None
 
 
-def _check_export(export: Export, stream: Stream, options: _Options) -> CheckResult:
+def _check_export(export: Export, stream: Stream, options: _CheckOptions) -> CheckResult:
     """Check an exported history as its run was checked, unless the user chooses a model or a level."""
     name = stream.stored.name
     if options.model == "auto" and export.model is not None:
@@ -127,14 +146,16 @@ def _check_export(export: Export, stream: Stream, options: _Options) -> CheckRes
         options = options._replace(model=export.model, level=options.level or export.level)
         if options.init is None:
             options = options._replace(init=export.init)
-    chosen = options.model != "auto" or options.level is not None or options.init is not None
-    if chosen and len(export.parts) > 1:
+    overridden = options.model != "auto" or options.level is not None or options.init is not None
+    if overridden and len(export.parts) > 1:
         raise ValueError(f"{name} has the operations of several models; leave out --model, --level and --init")
-    results = [_check_history(history, stream, options, None if chosen else model) for history, model in export.parts]
+    results = [
+        _check_history(history, stream, options, None if overridden else model) for history, model in export.parts
+    ]
     return max(results, key=lambda result: RANK[result.verdict])
 
 
-def _expect_same_verdict(stricter: Stream, options: _Options) -> None:
+def _expect_same_verdict(stricter: Stream, options: _CheckOptions) -> None:
     """Raise ValueError if the history fails once an unsuccessful compare-and-set is taken to have found another
     value."""
     if _check_history(stricter.history(), stricter, options).verdict is Verdict.FAIL:
@@ -146,24 +167,12 @@ def _expect_same_verdict(stricter: Stream, options: _Options) -> None:
         )
 
 
-class _Options(NamedTuple):
-    model: str
-    init: Any
-    nothing: Nothing | None
-    engine: Engine
-    steps: int
-    configurations: int
-    level: str | None
-
-    def check(self, history: History, model: Model) -> Result:
-        return check(history, model, engine=self.engine, steps=self.steps, configurations=self.configurations)
-
-
-def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _Options) -> CheckResult | None:
+def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _CheckOptions) -> CheckResult | None:
     """Check only the key that the fast path rejected.
     Returns FAIL, or None if the verdict may depend on the other keys."""
     notes = list(illegal.part.notes)
     result = _check_history(illegal.part, stream, options, whole=False)
+    # A new note or a "legal_if" hint comes from reinterpreting the history, which must hold for all keys at once.
     if result.verdict is not Verdict.FAIL or result.stats.get("notes", []) != notes:
         return None
     if any("legal_if" in violation.details for violation in result.violations):
@@ -175,46 +184,53 @@ def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _Options)
 
 
 def _check_history(
-    history: History, stream: Stream, options: _Options, known: Model | None = None, *, whole: bool = True
+    history: History, stream: Stream, options: _CheckOptions, known: Model | None = None, *, whole: bool = True
 ) -> CheckResult:
     """Check a history. ``known``: the model, if the file names it.
     ``whole``: False if this is only part of the file."""
     init = options.init
     level = options.level
-    model = known.name if known else options.model
+    requested = known.name if known else options.model
     if all(op.pending for op in history.ops):
-        return _nothing_to_check(history, model)
-    name = guess_model(history) if model == "auto" else model
-    chosen = known or make_model(name, init_of(name, init, history), level)
-    _expect_options_fit(options, name, chosen)
-    _expect_supported(history, name, chosen)
-    result = options.check(history, chosen)
-    if result.legal is False and options.nothing is None and stream.format.jepsen:
-        history, result = _retry_nil_as_unknown(history, chosen, result, options)
-    unified = unify_numbers_and_strings(history) if result.legal is False else None
-    if unified is not None:
-        history = unified
-        result = options.check(unified, chosen)
-    if model == "auto" and chosen.consistency not in WEAK:
+        return _nothing_to_check(history, requested)
+    guessed = requested == "auto"
+    name = guess_model(history) if guessed else requested
+    model = known or make_model(name, init_of(name, init, history), level)
+    _expect_options_fit(options, name, model)
+    _expect_supported(history, name, model)
+    history, result = _check_leniently(history, model, options, jepsen=stream.format.jepsen)
+    if guessed and model.consistency not in WEAK:
         result = compare_other_models(history, name, result)
     if result.legal and stream.task.only_completions and level in (None, MultiRegister.level):
         _qualify_without_real_time(result, history, stream, level)
     details: dict[str, Any] = {}
     if result.legal is False:
-        result = as_lost_write(shrink_result(history, chosen, result), history)
-        result.mistake = find_mistake(history, chosen, result)
-        if alternatives := legal_interpretations(history, chosen, result, init_given=init is not None):
+        result = as_lost_write(shrink_result(history, model, result), history)
+        result.mistake = find_mistake(history, model, result)
+        if alternatives := legal_interpretations(history, model, result, init_given=init is not None):
             details["legal_if"] = alternatives
         if whole:
-            details |= weaker_levels(history, chosen)
-    if model == "auto":
+            details |= weaker_levels(history, model)
+    if guessed:
         result.stats["model_guessed"] = True
     if during := faults.summarize(history.faults, history.ops):
         result.stats["faults"] = during
-    return to_check_result(result, history, chosen, details)
+    return to_check_result(result, history, model, details)
 
 
-def _expect_options_fit(options: _Options, name: str, model: Model) -> None:
+def _check_leniently(history: History, model: Model, options: _CheckOptions, *, jepsen: bool) -> tuple[History, Result]:
+    """Check, and retry if the notation alone may have caused a violation. Also returns the history as last checked."""
+    result = options.check(history, model)
+    if result.legal is False and options.nothing is None and jepsen:
+        history, result = _retry_nil_as_unknown(history, model, result, options)
+    unified = unify_numbers_and_strings(history) if result.legal is False else None
+    if unified is not None:
+        history = unified
+        result = options.check(unified, model)
+    return history, result
+
+
+def _expect_options_fit(options: _CheckOptions, name: str, model: Model) -> None:
     if options.init is not None and name in _WITHOUT_INITIAL_VALUE:
         raise ValueError(f"--init does not apply to the model {name}, which has no initial value")
     if options.level not in (None, MultiRegister.level, *LEVELS) and type(model) is not MultiRegister:
@@ -227,7 +243,7 @@ def _qualify_without_real_time(result: Result, history: History, stream: Stream,
     result.sentence = (
         f"{len(history.ops)} transactions are serializable{ordered}; real time is unknown without invocations"
     )
-    if level or not ordered:
+    if level or stream.task.clients_unordered:
         result.legal = None
         result.sentence += ". Record them, or pass --level serializable"
 
@@ -263,7 +279,9 @@ def _nothing_to_check(history: History, model: str) -> CheckResult:
     )
 
 
-def _retry_nil_as_unknown(history: History, model: Model, strict: Result, options: _Options) -> tuple[History, Result]:
+def _retry_nil_as_unknown(
+    history: History, model: Model, strict: Result, options: _CheckOptions
+) -> tuple[History, Result]:
     """Check an illegal register history again as Knossos does: a read of nil means that the value is unknown."""
     if type(model) not in (Register, CasRegister) or model.consistency in WEAK:
         return history, strict

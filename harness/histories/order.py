@@ -5,6 +5,7 @@ A note reports which order was used.
 """
 
 import itertools
+import math
 from collections.abc import Iterable, Iterator
 from typing import Any, Literal
 
@@ -24,7 +25,8 @@ class OrderTracker:
         """False once the range of the indices is too small for all of them to be distinct."""
         self.first_inversion = ""
         """A message that says where the order first ran backwards."""
-        self._time = self._index = -(1 << 200)  # the last ones seen; at first, below any real one
+        self._last_time: float = -math.inf
+        self._last_index: float = -math.inf
 
     def watch(self, blocks: Iterable[Block]) -> Iterator[Block]:
         for block in blocks:
@@ -32,6 +34,7 @@ class OrderTracker:
             yield block
 
     def add(self, block: Block) -> None:
+        """Take account of the next block. Events of the nemesis need neither a time nor an index."""
         events = block.events
         if not events:
             return
@@ -40,19 +43,20 @@ class OrderTracker:
             if None in times:
                 self.has_times = all(event.time is not None or event.process == NEMESIS for event in events)
             elif self.times_ascend:
-                self.times_ascend = self._ascend(times, self._time, block, "times")
-                self._time = times[-1]
+                self.times_ascend = self._check_ascending(times, self._last_time, block, "times")
+                self._last_time = times[-1]
         if self.has_indices:
             indices: list[Any] = [event.index for event in events]
             if None in indices:
                 self.has_indices = all(event.index is not None or event.process == NEMESIS for event in events)
             elif self.indices_ascend:
-                self.indices_ascend = self._ascend(indices, self._index, block, "indices")
+                self.indices_ascend = self._check_ascending(indices, self._last_index, block, "indices")
                 if indices[-1] - indices[0] < len(indices) - 1:
                     self.distinct = False
-                self._index = indices[-1]
+                self._last_index = indices[-1]
 
-    def _ascend(self, numbers: list[int], last: int, block: Block, what: str) -> bool:
+    def _check_ascending(self, numbers: list[int], last: float, block: Block, what: str) -> bool:
+        """Return whether the numbers ascend from ``last``. If not, record where, in ``first_inversion``."""
         if numbers[0] >= last and sorted(numbers) == numbers:
             return True
         descends = [later < earlier for earlier, later in itertools.pairwise([last, *numbers])]
@@ -63,6 +67,7 @@ class OrderTracker:
 
     @property
     def contradicts(self) -> bool:
+        """Whether the times or the indices contradict the order of the lines."""
         return (self.has_times and not self.times_ascend) or (self.has_indices and not self.indices_ascend)
 
     @property
@@ -82,26 +87,35 @@ def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: 
     by_index = events
     if tally.has_indices:
         by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index)
-    distinct = tally.has_indices and len({event.index for event in events}) == len(events)
     if order == "auto":
-        if not distinct:
-            order = "time" if tally.has_times and not tally.times_ascend else "lines"
-        elif tally.has_times and (tally.times_ascend or tally.indices_ascend):
-            order = "lines"
-        else:
-            order = "index"
-        agree = ""
-        if distinct and tally.has_times and (order == "lines" or _times_are_sorted(by_index, reverse=False)):
-            agreeing = "indices" if order == "lines" and not tally.times_ascend else "times"
-            agree = f", with which the {agreeing} agree"
+        order, agreeing = _majority_order(by_index, tally)
+        agree = f", with which the {agreeing} agree" if agreeing else ""
         notes.append(f"{tally.first_inversion}; the order of the {order} was used{agree} (choose another with --order)")
     if order == "index":
         return "place", by_index
     if order == "time":
         if _times_are_sorted(events, reverse=True):
-            events = events[::-1]  # newest first
+            events = events[::-1]  # the file lists the newest first, and so events with equal times are reversed too
         return "time", sorted(events, key=lambda event: event.time or 0)
     return "place", events
+
+
+def _majority_order(by_index: list[Event], tracker: OrderTracker) -> tuple[Order, str | None]:
+    """The order to use, and what confirms it: "times", "indices" or nothing."""
+    # Indices that repeat, such as a counter for each client, do not order the whole file.
+    has_unique_indices = tracker.has_indices and len({event.index for event in by_index}) == len(by_index)
+    if not has_unique_indices:
+        if tracker.has_times and not tracker.times_ascend:
+            return "time", None
+        return "lines", None
+    if tracker.has_times:
+        if tracker.times_ascend:
+            return "lines", "times"
+        if tracker.indices_ascend:
+            return "lines", "indices"
+        if _times_are_sorted(by_index, reverse=False):
+            return "index", "times"
+    return "index", None
 
 
 def _times_are_sorted(events: list[Event], *, reverse: bool) -> bool:

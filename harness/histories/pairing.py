@@ -7,7 +7,7 @@ from typing import Any, Literal, NamedTuple
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import is_map
-from harness.histories.answers import ECHOING_FUNCTIONS, apply_completion, step_mismatch
+from harness.histories.answers import apply_completion
 from harness.histories.events import KNOWN_FUNCTIONS, MAX_NOTES, NEMESIS, Event, Fails, FormatError, Nothing
 from harness.histories.faults import Faults
 
@@ -17,12 +17,15 @@ LOCKS = frozenset({"acquire", "renew", "release"})
 
 
 class Block(NamedTuple):
+    """Consecutive events of a file. Readers yield blocks, so that later steps can loop over many events at once."""
+
     events: list[Event]
     line: int = 0
     """The line number of the first event, if events are on consecutive lines;
     0 if each event stores its own line number."""
 
     def numbered_events(self) -> list[Event]:
+        """Store the line number in each event, and return the events. Call it before you filter or reorder them."""
         if self.line:
             for line, event in enumerate(self.events, self.line):
                 event.line = line
@@ -66,24 +69,29 @@ class Pairing:
 
     def __init__(self, reading: Reading) -> None:
         self.reading = reading
-        self.history = History([], [], reading.clock == "time")
+        self.history = History(ops=[], failed=[], times_are_ns=reading.clock == "time")
         self.faults = Faults()
         self._in_flight: dict[Any, Op] = {}
-        self._crashed: dict[Any, Op] = {}
-        self._rank = 0
+        """Process -> the operation that it has invoked and not completed."""
+        self._indeterminate: dict[Any, Op] = {}
+        """Process -> its last operation with an unknown outcome, which a late completion may still decide."""
+        self._events_fed = 0
         self._named_locks = False
         self._block = Block([])
+        """The block being fed, for the line numbers in messages."""
 
     def feed(self, block: Block) -> None:
-        """The hot loop. Rare cases are handled in other methods."""
+        """Add the events to the history. An invocation adds a pending operation, and its completion fills it in.
+
+        This loop runs once per event, so invocations and successful reads and writes are handled inline.
+        If values are ``[key value]``, it removes the key from the values of completions.
+        """
         self._block = block
-        in_value = self.reading.key_in_value
+        key_in_value = self.reading.key_in_value
         in_flight = self._in_flight
         ops = self.history.ops
-        pop_in_flight = in_flight.pop
-        add = ops.append
-        ranks = range(self._rank, self._rank + len(block.events))
-        for event, at, rank in zip(block.events, self._times(block.events), ranks, strict=True):
+        positions = range(self._events_fed, self._events_fed + len(block.events))
+        for event, at, position in zip(block.events, self._times(block.events), positions, strict=True):
             process = event.process
             if event.type == "invoke":
                 if process in in_flight:
@@ -91,44 +99,45 @@ class Pairing:
                 f = event.f
                 key = event.key
                 value = event.value
-                if in_value:
+                if key_in_value:
                     key, value = value if value.__class__ is tuple and len(value) == 2 else self._split(event)
                 if f == "read" and value.__class__ is not tuple:
-                    value = None
+                    value = None  # a placeholder, since a read of one key has no argument
                 elif f in LOCKS:
-                    key, value = self._lock(key, value)
-                op = in_flight[process] = Op(rank, process, f, key, value, UNKNOWN, at, NEVER)
-                add(op)
+                    key, value = self._split_lock_name(key, value)
+                op = in_flight[process] = Op(position, process, f, key, value, UNKNOWN, at, NEVER)
+                ops.append(op)
                 continue
-            invoked = pop_in_flight(process, None)
+            invoked = in_flight.pop(process, None)
             if invoked is None or event.type != "ok" or invoked.f != event.f or at < invoked.call:
-                self._finish(event, invoked, at)
+                self._handle_other_completion(event, invoked, at)
                 continue
             invoked.ret = at
             value = event.value
-            if in_value:
+            if key_in_value:
                 if value.__class__ is not tuple or len(value) != 2:
-                    self._complete_keyed(invoked, event)
+                    self._store_keyed_result(invoked, event)
                     continue
-                value = event.value = value[1]
+                _, value = value
+                event.value = value
             if invoked.f == "read" and value is not None:
                 invoked.result = value
             elif invoked.f == "write" and value == invoked.value:
                 invoked.result = None
             else:
-                self._complete(invoked, event)
-        self._rank = ranks.stop
+                self._store_result(invoked, event)
+        self._events_fed = positions.stop
 
     def _times(self, events: list[Event]) -> Iterable[int]:
         if self.reading.clock == "place":
-            return range(self._rank, self._rank + len(events))
+            return range(self._events_fed, self._events_fed + len(events))
         times = [event.time for event in events]
         if None in times:
             what = "this line has no time_ns, but earlier lines do; give it in all lines or in none"
             raise self.error(events[times.index(None)], what)
         return times  # type: ignore[return-value]
 
-    def _finish(self, event: Event, invoked: Op | None, at: int) -> None:
+    def _handle_other_completion(self, event: Event, invoked: Op | None, at: int) -> None:
         """Handle any completion other than a plain ``ok`` of the operation in flight."""
         process = event.process
         type_ = event.type
@@ -137,31 +146,39 @@ class Pairing:
                 self._in_flight[process] = invoked
             self.faults.add(event, at)
             return
-        invoked = invoked or self._late_completion(event, self._crashed.pop(process, None))
+        invoked = invoked or self._late_completion(event, self._indeterminate.pop(process, None))
         if invoked is None:
             return
         if invoked.f != event.f:
             raise self.error(event, f"client {process} completes {event.f}, but it had invoked {invoked.f}")
         if type_ == "info" or (type_ == "fail" and self.reading.fails == "unknown"):
-            self._crashed[process] = invoked
+            self._indeterminate[process] = invoked
             return
         if at < invoked.call:
             raise self.error(event, f"client {process} completes {event.f} at {at}, before it began at {invoked.call}")
-        ran = type_ != "ok" and self.reading.fails == "differed" and not event.error and event.f != "read"
-        if ran and isinstance(event.value, str) and event.value[:1] == ":" and event.value != invoked.value:
+        if type_ != "ok":
+            self._store_failure(invoked, event, at)
+            return
+        invoked.ret = at
+        if self.reading.key_in_value:
+            self._store_keyed_result(invoked, event)
+        else:
+            self._store_result(invoked, event)
+
+    def _store_failure(self, invoked: Op, event: Event, at: int) -> None:
+        """A ``fail`` means that the operation had no effect. In some formats it also means that a cas ran."""
+        ran = self.reading.fails == "differed" and not event.error and event.f != "read"
+        has_keyword = isinstance(event.value, str) and event.value.startswith(":")  # such as :timed-out
+        if ran and has_keyword and event.value != invoked.value:
             self.note(event, f"{event.f} failed with {event.value}; it counts as unknown")
             return
         invoked.ret = at
-        if type_ == "ok" and self.reading.key_in_value:
-            self._complete_keyed(invoked, event)
-        elif type_ == "ok":
-            self._complete(invoked, event)
-        elif ran and event.f == "cas":
-            invoked.result = (False, event.seen)
+        if ran and event.f == "cas":
+            invoked.result = (False, event.seen)  # (whether it swapped, the value found)
         else:
             self.history.failed.append(invoked)
 
-    def _complete(self, op: Op, event: Event) -> None:
+    def _store_result(self, op: Op, event: Event) -> None:
         reading = self.reading
         mismatch = apply_completion(
             op, event, reading.nothing, reading.completed_value, lambda text: self.note(event, text), reading.regular
@@ -169,21 +186,21 @@ class Pairing:
         if mismatch:
             raise self.error(event, f"the reply does not match the request: {mismatch}")
 
-    def _complete_keyed(self, op: Op, event: Event) -> None:
+    def _store_keyed_result(self, op: Op, event: Event) -> None:
         if event.value is not None or event.f == "read":
             if event.f == "read" and isinstance(event.value, tuple) and len(event.value) != 2:
                 self.note(event, "the reply has no key, so all of it is taken as the value read")
             else:
-                event.value = self._split(event)[1]
-        self._complete(op, event)
+                _, event.value = self._split(event)
+        self._store_result(op, event)
 
-    def _late_completion(self, event: Event, crashed: Op | None) -> Op | None:
+    def _late_completion(self, event: Event, last_info: Op | None) -> Op | None:
         """A completion whose client has nothing in flight belongs to that client's last info operation."""
-        if crashed is not None and crashed.f == event.f:
+        if last_info is not None and last_info.f == event.f:
             if event.type != "info":
                 what = f"{event.f} of client {event.process} completes after it was already recorded as info"
                 self.note(event, f"{what} (indeterminate)")
-            return crashed
+            return last_info
         if event.type == "info":
             if isinstance(event.process, int):
                 self.note(event, f"{event.f} of {event.process} completes without an invocation and was skipped")
@@ -203,7 +220,7 @@ class Pairing:
                 return value[0], value[1:]
         raise self.error(event, f"expected [key value] as the value, found {show_value(value)}")
 
-    def _lock(self, key: Any, value: Any) -> tuple[Any, Any]:
+    def _split_lock_name(self, key: Any, value: Any) -> tuple[Any, Any]:
         """Return (key, value) with the lock's name as the key.
         The name is a string value, or a map's ``lock`` or ``name``."""
         if key is not None or value is None or not self.reading.locks_by_name:
@@ -234,6 +251,7 @@ class Pairing:
             notes.append("and so on")
 
     def finished(self) -> History:
+        """Complete the history after the last block, and return it."""
         history = self.history
         history.faults = self.faults.windows()
         if self._named_locks:
@@ -246,52 +264,6 @@ class Pairing:
         if self.reading.clock != "place":
             history.ops.sort(key=lambda op: op.call)
         return history
-
-
-def _matches(invocation: Event, event: Event) -> bool:
-    """Whether a completion matches an invocation, by its function and the arguments that it repeats."""
-    if invocation.f != event.f:
-        return False
-    if event.f == "txn":
-        return bool(event.value) and not step_mismatch(invocation.value, event.value)
-    return event.f not in ECHOING_FUNCTIONS or event.value in (None, invocation.value)
-
-
-def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
-    """Find the process of a completion that names none: that of the only operation in flight,
-    or of the only matching one."""
-    fitting = in_flight
-    if len(in_flight) > 1:
-        fitting = [(process, invocation) for process, invocation in in_flight if _matches(invocation, event)]
-    if len(fitting) == 1:
-        process, invocation = fitting[0]
-        in_flight.remove((process, invocation))
-        return process
-    what = "this completion matches no operation in flight" if not in_flight else "several operations are in flight"
-    raise FormatError(path, event.line, f"{what}, and no event names its process")
-
-
-def assign_processes(events: Iterable[Event], path: Path | str, notes: list[str]) -> Iterator[Event]:
-    """Drop events without a process. If no event has one, keep them all and treat them as coming from one client.
-
-    Overlapping transactions are distinguished by their steps. Raises FormatError if a completion is ambiguous.
-    """
-    events = list(events)
-    anonymous = [event for event in events if event.process is None]
-    others = [event for event in events if event.process is not None]
-    if anonymous and all(event.process == NEMESIS for event in others):
-        notes.append("no operation names its process; all are attributed to one client")
-        in_flight: list[tuple[int, Event]] = []
-        free: list[int] = []
-        for event in anonymous:
-            if event.type == "invoke":
-                event.process = free.pop() if free else len(in_flight)
-                in_flight.append((event.process, event))
-            else:
-                event.process = _process_of(event, in_flight, path)
-                free.append(event.process)
-            yield event
-    yield from others
 
 
 def collect(

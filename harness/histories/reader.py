@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from harness.checkers.linearizability.history import History
+from harness.histories.anonymous import drop_anonymous_events
 from harness.histories.completions import with_invocations
 from harness.histories.events import (
     IGNORED,
@@ -22,10 +23,11 @@ from harness.histories.keys import first_events, values_have_keys
 from harness.histories.limits import report_exhaustion
 from harness.histories.order import Order, OrderTracker, choose_order
 from harness.histories.outcomes import BY_SPECIFICITY
-from harness.histories.pairing import Block, Clock, Reading, assign_processes, pair_blocks
+from harness.histories.pairing import Block, Clock, Reading, pair_blocks
 from harness.histories.registry import FORMATS as READERS
-from harness.histories.source import HistorySource, Part
+from harness.histories.source import HistorySource
 from harness.histories.task import ReadTask
+from harness.histories.text_file import Part
 
 Format = Literal["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]
 FORMATS = tuple(READERS)
@@ -49,9 +51,8 @@ def detect_format(part: Part) -> Format:
     for name, reader in READERS.items():
         if reader.tells(head):
             return name  # type: ignore[return-value]
-    number, line = next(
-        numbered for numbered in enumerate(head.split("\n"), 1 + part.blank_lines) if numbered[1].strip()
-    )
+    numbered_lines = enumerate(head.split("\n"), 1 + part.blank_lines)
+    number, line = next((number, line) for number, line in numbered_lines if line.strip())
     if _PAGE.match(head):
         what = (
             "this is a visualization, not a history; pass the file that it was made from (client-*/operations.json "
@@ -93,6 +94,8 @@ def read_history(
 
 
 class ReadOptions(NamedTuple):
+    """The user's options, which ``read_history`` describes."""
+
     format: Format
     key_field: str | None
     fails: Fails | None
@@ -106,7 +109,11 @@ KEYS_IN_VALUES = "every value is read as [key value], as in Jepsen's independent
 
 
 class Stream:
-    """A stored history's events, which can be read repeatedly, and the history built from them."""
+    """A stored history's events, which can be read repeatedly, and the history built from them.
+
+    The first pass assumes the common case, and pairs events as they are read. The file is read again if a fast path
+    gives up (``NeedsGeneralReader``), or if the events must be sorted. ``task`` holds what the latest pass found out.
+    """
 
     def __init__(self, stored: HistorySource, given: ReadOptions) -> None:
         if given.format == "auto":
@@ -139,6 +146,7 @@ class Stream:
         return task
 
     def blocks(self) -> Iterator[Block]:
+        """Start a new pass over the file. This replaces ``task``."""
         self.task = task = self.new_task()
         parts = (self.format.blocks(part.open(), task) for part in self.stored.parts)
         blocks: Iterator[Block] = itertools.chain.from_iterable(parts)
@@ -147,11 +155,12 @@ class Stream:
         return drop_anonymous_events(with_invocations(blocks, task), task, strict=not self.format.jepsen)
 
     def history(self) -> History:
+        """Read and pair all events. Raises FormatError."""
         try:
-            history = self._history()
+            history = self._read_and_pair()
         except NeedsGeneralReader:
             self.general_reader = True
-            history = self._history()
+            history = self._read_and_pair()
         names = self.task.names
         used = {str(name).removeprefix(":") for name in names}
         unused = [name for name, meaning in names.own.items() if name not in used and meaning not in BY_SPECIFICITY]
@@ -159,45 +168,53 @@ class Stream:
             history.notes.append(f"--names had no effect for {', '.join(unused)}: no operation has that function")
         return history
 
-    def _history(self) -> History:
+    def _read_and_pair(self) -> History:
         first, blocks = peek(self.blocks())
-        task = self.task
         given = self.given
         only_faults = all(event.process == NEMESIS for event in first)
-        if only_faults and (task.notes or given.format == "jepsen-log"):
-            raise task.error(1, f"found no operation of a client (read as {given.format})")
+        if only_faults and (self.task.notes or given.format == "jepsen-log"):
+            raise self.task.error(1, f"found no operation of a client (read as {given.format})")
         has_keys = given.key_field is None and values_have_keys(first)
         self.key_in_value = self.key_in_value or has_keys
-        clock = task.clock
-        if given.order != "auto":
-            clock, history = self.in_order(None)
+        if given.order == "auto":
+            clock, history = self._pair_or_sort(blocks)
         else:
-            tracker = OrderTracker()
-            try:
-                history = self.paired(tracker.watch(blocks) if clock == "place" else blocks, clock)
-            except FormatError as error:
-                clock, history = self.in_order(error)
-            else:
-                if clock == "place" and tracker.contradicts:
-                    if tracker.line_order_wins:
-                        self.task.note(tracker.line_order_note())
-                    else:
-                        clock, history = self.in_order(None)
+            clock, history = self.in_order(wrong=None)
         if has_keys:
             self.task.note(KEYS_IN_VALUES)
         self.expect_keys(history)
         history.notes = self.task.notes + history.notes
         history.times_are_ns = clock == "time" and self.task.in_ns
         if any(str(name).removeprefix(":").lower() == "broadcast" for name in self.task.names):
-            history.told_model = "stale-set"
+            history.told_model = "stale-set"  # Maelstrom's broadcast workload allows stale reads
         return history
 
+    def _pair_or_sort(self, blocks: Iterator[Block]) -> tuple[Clock, History]:
+        """Pair the events in the order of the lines. If that order turns out to be wrong, start again and sort."""
+        clock = self.task.clock
+        tracker = OrderTracker()
+        if clock == "place":  # otherwise the times order the operations anyway
+            blocks = tracker.watch(blocks)
+        try:
+            history = self.paired(blocks, clock)
+        except FormatError as error:  # perhaps a completion was written before its invocation
+            return self.in_order(error)
+        if tracker.contradicts:
+            if not tracker.line_order_wins:
+                return self.in_order(wrong=None)
+            self.task.note(tracker.line_order_note())
+        return clock, history
+
     def paired(self, blocks: Iterable[Block], clock: Clock) -> History:
-        jepsen = self.format.jepsen
-        given = self.given
-        fails = given.fails or self.format.fails
-        regular = given.format in ("native", "log") and not self.general_reader
-        reading = Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen, regular=regular)
+        reading = Reading(
+            self.task.path,
+            fails=self.given.fails or self.format.fails,
+            nothing=self.given.nothing,
+            clock=clock,
+            key_in_value=self.key_in_value,
+            completed_value=self.format.jepsen,
+            regular=self.given.format in ("native", "log") and not self.general_reader,
+        )
         return pair_blocks(blocks, reading)
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
@@ -240,28 +257,3 @@ def peek(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
 
 def _without_ignored(block: Block) -> Block:
     return Block([event for event in block.numbered_events() if event.f != IGNORED])
-
-
-def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bool = False) -> Iterator[Block]:
-    """Drop events that name no process, unless no event names one.
-    With ``strict``, raise FormatError unless they are info."""
-    named = False
-    held: list[Event] = []
-    for block in blocks:
-        named = named or any(event.process not in (None, NEMESIS) for event in block.events)
-        if not named:
-            held += block.numbered_events()
-        elif held or None in [event.process for event in block.events]:
-            events = held + block.numbered_events()
-            held = []
-            lone = next(
-                (candidate for candidate in events if candidate.process is None and candidate.type != "info"), None
-            )
-            if strict and lone:
-                what = f"the {lone.type} event of {lone.f} names no client, but other events do"
-                raise task.error(lone.line, f"{what}; name the client in every event")
-            yield Block([event for event in events if event.process is not None])
-        else:
-            yield block
-    if held:
-        yield Block(list(assign_processes(held, task.path, task.notes)))

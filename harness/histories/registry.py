@@ -6,6 +6,7 @@ from typing import BinaryIO, NamedTuple
 
 from harness.histories import etcd_report, jepsen_edn, jepsen_log, native, prefixed, table
 from harness.histories.events import Fails
+from harness.histories.json_records import PYTHON_LITERAL
 from harness.histories.pairing import Block
 from harness.histories.task import ReadTask
 
@@ -42,7 +43,7 @@ FORMATS: dict[str, Format] = {
     ),
     "native": Format(
         "JSON lines or arrays, with one record per event or per operation",
-        lambda head: (_JSON.match(head) or native.PYTHON_LITERAL.match(head)) is not None,
+        lambda head: (_JSON.match(head) or PYTHON_LITERAL.match(head)) is not None,
         native.blocks,
     ),
     "table": Format("CSV, TSV and spreadsheet exports", table.matches, table.blocks),

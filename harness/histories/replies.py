@@ -1,4 +1,8 @@
-"""Determine the outcome and the result of an operation from a record of a custom format."""
+"""Determine the outcome and the result of an operation from a record of a custom format.
+
+A record can state its outcome in several places: its type, its result (``"timeout"``), and fields for a status or an
+error. The most specific statement wins. ``outcomes`` defines the outcomes, and ``fields`` the roles of the fields.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -15,12 +19,25 @@ RETURN_STATUS = WRITES | {"delete", "cas"}
 """Functions that return a status and not a value."""
 
 
+_MEANING_OF_FALSE: dict[tuple[str, str], Outcome] = {
+    ("applied", "cas"): "differed",
+    ("applied", "txn"): "fail",
+    **{("applied", f): "no" for f in WRITES},
+    ("found", "cas"): "differed",
+    ("found", "read"): "missing",
+}
+"""The outcome that a false flag implies, keyed by (the flag's role, function). In other combinations it is ignored."""
+
+
 class Reply(NamedTuple):
     type: str
     """ok, fail or info."""
     answer: Any = None
+    """The result. None if the record has none, and UNKNOWN if it says that a read found no such key."""
     applied: bool | None = None
+    """Whether a compare-and-set swapped."""
     seen: Any = UNKNOWN
+    """The value that a compare-and-set found, or the length that an append returned."""
 
 
 def _are_statuses(numbers: list[int], written: set[Any]) -> bool:
@@ -44,43 +61,61 @@ class ReplyParser:
         self.written = written
         self.numbers_are_statuses = _are_statuses([result for result in write_results if type(result) is int], written)
 
-    def parse(self, row: Record, f: str, argument: Any, line: int, stated: Outcome = "ok", name: str = "") -> Reply:
+    def parse(
+        self, row: Record, f: str, argument: Any, line: int, stated: Outcome = "ok", result_field: str = ""
+    ) -> Reply:
         """Interpret one record. Raises FormatError if its outcome is ambiguous.
 
         ``stated``: the outcome according to the event's type.
-        ``name``: the field to read the result from, if not the default.
+        ``result_field``: the field to read the result from, if not the default.
         """
-        name = name or next((name for name in self.fields.all("result") if row.get(name) is not None), "")
-        result = frozen(row.get(name))
-        if isinstance(result, tuple) and len(result) == 2:  # perhaps ["ok", 5], as Erlang and Go return it
-            first, second = result
-            if tag := self.status_in(first, "read"):
-                stated = max(stated, tag, key=BY_SPECIFICITY.index)
-                result = second
-        status = self.status_in(result, f)
-        has_separate_value = f == "read" and self.fields.get(row, "value") is not None
-        if has_separate_value and is_flag(result) and result not in self.written:
-            status = "ok" if result else "no"
-        outcome = max([stated, status or "ok", *self._outcomes(row, f, line)], key=BY_SPECIFICITY.index)
+        result_fields = self.fields.all("result")
+        result_field = result_field or next((name for name in result_fields if row.get(name) is not None), "")
+        tag, result = self._split_tag(frozen(row.get(result_field)))
+        status = self._status_of_result(row, f, result)
+        outcome = max([stated, tag, status or "ok", *self._outcomes(row, f, line)], key=BY_SPECIFICITY.index)
         lacks_status = f in RETURN_STATUS and status is None
         if outcome == "ok" and lacks_status and none_if_blank(result) not in (None, (), argument):
-            self._expect_data(row, name, f, argument, result, line)
+            self._expect_data(row, result_field, f, argument, result, line)
+
         seen = self.fields.get(row, "seen")
         seen = UNKNOWN if seen is None else frozen(seen)
         if f == "cas" and outcome in ("ok", "missing", "differed"):
-            explicit = is_flag(result) or self.fields.get(row, "applied") is not None
-            applied = outcome == "ok" and (seen is UNKNOWN or explicit or seen in argument)
+            applied = outcome == "ok" and self._swapped(row, argument, result, seen)
             return Reply("ok", applied=applied, seen=seen)
         if outcome == "missing" and f in ("read", "delete"):
-            return Reply("ok", UNKNOWN if f == "read" else None)
+            return Reply("ok", answer=UNKNOWN if f == "read" else None)
         if outcome != "ok":
             return self._unsuccessful(outcome, f, seen)
-        if f == "append" and type(result) is int and result != argument and name in self.fields.all("result"):
+        if f == "append" and type(result) is int and result != argument and result_field in result_fields:
             seen = result  # the list's new length
         answer = None if status or f in RETURN_STATUS else result
         return Reply("ok", answer, seen=seen)
 
+    def _split_tag(self, result: Any) -> tuple[Outcome, Any]:
+        """Split ``["ok", 5]``, as Erlang and Go return it. Any other result gets the tag "ok"."""
+        if isinstance(result, tuple) and len(result) == 2:
+            first, second = result
+            if tag := self.status_in(first, "read"):
+                return tag, second
+        return "ok", result
+
+    def _status_of_result(self, row: Record, f: str, result: Any) -> Outcome | None:
+        """Like ``status_in``, but a read's true or false is a status too if its value is in another field."""
+        has_separate_value = f == "read" and self.fields.get(row, "value") is not None
+        if has_separate_value and is_flag(result) and result not in self.written:
+            return "ok" if result else "no"
+        return self.status_in(result, f)
+
+    def _swapped(self, row: Record, expected_and_new: Any, result: Any, seen: Any) -> bool:
+        """Whether a compare-and-set with the outcome "ok" swapped, and did not merely run."""
+        if is_flag(result) or self.fields.get(row, "applied") is not None:
+            return True  # a false flag would have given another outcome
+        # Some systems return the value before the swap, and others the value after it.
+        return seen is UNKNOWN or seen in expected_and_new
+
     def is_value(self, result: Any) -> bool:
+        """Whether the result of a read is data, and not a status."""
         if is_flag(result):
             return result in self.written
         return result is not None and not self.status_in(result, "read")
@@ -128,9 +163,17 @@ class ReplyParser:
             return meaning
         return "info"
 
+    def _outcome_of_status(self, word: Any, f: str) -> Outcome | None:
+        """None for an unknown word. An HTTP error adds a note to the task."""
+        meaning = outcome_of(word, self.task.names.own)
+        if not meaning and self.task.names[str(word)] == f:  # the reply repeats the function
+            return "ok"
+        if is_http_status(word) and meaning == "info":
+            self.task.note("an operation with an HTTP error status counts as one that may have happened")
+        return meaning
+
     def _outcomes(self, row: Record, f: str, line: int) -> Iterator[Outcome]:
         """Yield the outcome that each error or status field of the record indicates."""
-        user_names = self.task.names.own
         fields = self.fields
         error_cells = (none_if_blank(row.get(name)) for name in fields.all("error"))
         errors = [error for error in error_cells if error]
@@ -139,16 +182,12 @@ class ReplyParser:
             result_is_status = f in RETURN_STATUS and (role != "applied" or f == "cas")
             for name in fields.all(role):
                 word = none_if_blank(row.get(name))
-                shared = name in fields.all("result") or name in fields.all("value")
-                if word is None or (shared and not result_is_status):
+                also_holds_data = name in fields.all("result") or name in fields.all("value")
+                if word is None or (also_holds_data and not result_is_status):
                     continue
-                meaning = outcome_of(word, user_names)
-                if not meaning and self.task.names[str(word)] == f:  # the reply repeats the function
-                    meaning = "ok"
+                meaning = self._outcome_of_status(word, f)
                 if meaning is None and not errors:
                     raise self._unknown_word(name, word, line)
-                if is_http_status(word) and meaning == "info":
-                    self.task.note("an operation with an HTTP error status counts as one that may have happened")
                 if role == "ok" or meaning != "no":
                     yield meaning or "info"
                 elif not errors and (role, f) in _MEANING_OF_FALSE:
@@ -165,6 +204,10 @@ class ReplyParser:
         return self.task.error(line, what)
 
     def _unsuccessful(self, outcome: Outcome, f: str, seen: Any) -> Reply:
+        """In doubt the reply is ``info``, which allows either effect and so cannot cause a false alarm.
+
+        It can hide a violation, though. For a compare-and-set, ``task.unclear_cas`` therefore asks for a second check.
+        """
         fails = self.task.fails
         if outcome == "fail" or (outcome == "no" and fails == "did-not-happen"):
             return Reply("fail", seen=seen)
@@ -178,13 +221,3 @@ class ReplyParser:
                 "effect, pass --fails did-not-happen)"
             )
         return Reply("info")
-
-
-_MEANING_OF_FALSE: dict[tuple[str, str], Outcome] = {
-    ("applied", "cas"): "differed",
-    ("applied", "txn"): "fail",
-    **{("applied", f): "no" for f in WRITES},
-    ("found", "cas"): "differed",
-    ("found", "read"): "missing",
-}
-"""The outcome that a false flag implies, keyed by (the flag's role, function). In other combinations it is ignored."""

@@ -1,43 +1,26 @@
-"""Open a history from a file, a folder of Jepsen's store, or an archive. All unpacking and decoding happens here.
+"""Find the files of a history, given a file, a folder of Jepsen's store, or a zip or tar archive.
 
-The result is always UTF-8 with ``\n`` line endings and no byte-order mark. The input may be UTF-16 or UTF-32, have CR
-or CRLF line endings, and be packed with gzip, bzip2, xz, zip or tar. A code page cannot be detected, so it needs
-``encoding``.
+Each becomes a ``Part``, which decompresses and decodes it. Only etcd's reports have several, one for each client.
 """
 
-import bz2
-import codecs
-import gzip
-import io
 import itertools
 import lzma
 import re
 import tarfile
 import zipfile
 import zlib
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path, PurePosixPath
-from typing import IO, Any, BinaryIO, Self, cast
+from typing import Any, Self
 
 from harness.histories.events import FormatError
-from harness.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
+from harness.histories.limits import expect_unpacked_size
+from harness.histories.text_file import Part
 
-HEAD_BYTES = 1 << 16
-"""How many bytes are inspected to detect the encoding and the format."""
-CHUNK_BYTES = 1 << 20
 JEPSEN_BINARY = b"JEPSEN"
 """The magic number of Jepsen's binary file, test.jepsen."""
-BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
-GZIP = b"\x1f\x8b"
-DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
 UNSUPPORTED_FORMATS = {
     JEPSEN_BINARY: "this is Jepsen's binary file; pass the history.edn in the same directory",
     b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
@@ -63,134 +46,6 @@ BINARY_FILE_NAMES = ("test.jepsen", "test.fressian")
 _SUFFIXES = (".edn", ".json", ".jsonl", ".ndjson", ".csv", ".tsv", ".txt", ".log")
 _NOT_HISTORIES = frozenset({"results", "test", "plan", "env", "package", "readme", "options", "watch", "config"})
 """Stems of files that are often stored next to a history."""
-
-
-class Part:
-    """One text file, which can be opened repeatedly."""
-
-    def __init__(
-        self, name: str, opened: Callable[[], IO[bytes]], encoding: str | None, files: ExitStack, stored_bytes: int = 0
-    ) -> None:
-        self.name = name
-        self._opened = opened
-        self._files = files
-        self._stored_bytes = stored_bytes
-        with self._reporting_damage(), self._raw() as file:
-            head = file.read(HEAD_BYTES)
-        self._mark, self.encoding = detect_encoding(head, encoding)
-        self._recoded = self.encoding != "utf-8" or b"\r" in head or b"```" in head[:100]
-        self.blank_lines = 0
-        """How many blank lines precede ``head``."""
-        with self._reporting_damage(), self.open() as text:
-            self.head = text.read(HEAD_BYTES)
-            for pieces in range(MAX_LINE_BYTES // HEAD_BYTES):
-                expect_unpacked_size(name, pieces * HEAD_BYTES, stored_bytes)
-                blank = self.head.rfind(b"\n", 0, len(self.head) - len(self.head.lstrip())) + 1
-                if not blank:
-                    break
-                self.blank_lines += self.head.count(b"\n", 0, blank)
-                self.head = self.head[blank:] + text.read(blank)
-
-    def expect_limits(self, *, bracketed: bool) -> None:
-        """Raise FormatError if the text exceeds a limit. ``bracketed``: it is JSON or EDN."""
-        with self._reporting_damage(), self.open() as text:
-            expect_within_limits(text, self.name, self._stored_bytes, bracketed=bracketed)
-
-    @contextmanager
-    def _reporting_damage(self) -> Iterator[None]:
-        try:
-            yield
-        except (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile, zipfile.BadZipFile, tarfile.TarError) as error:
-            raise FormatError(self.name, 1, f"the archive is damaged or incomplete: {error}") from None
-
-    def _raw(self) -> IO[bytes]:
-        """The decompressed bytes, even if they were compressed twice."""
-        file = self._files.enter_context(self._opened())
-        for _ in range(3):
-            start = file.read(6)
-            file.seek(0)
-            decompress = next(
-                (decompress for magic, decompress in DECOMPRESSORS.items() if start.startswith(magic)), None
-            )
-            if decompress is None:
-                break
-            file = self._files.enter_context(decompress(file))
-        return file
-
-    def open(self) -> BinaryIO:
-        """The text from the start, as UTF-8 with LF line endings."""
-        file = self._raw()
-        file.seek(self._mark)
-        if not self._recoded:
-            return cast("BinaryIO", file)
-        return cast("BinaryIO", io.BufferedReader(_Recoded(file, self.encoding, self.name), CHUNK_BYTES))
-
-
-_FENCE = re.compile(rb"^```\w*$", re.MULTILINE)
-"""A Markdown code fence around pasted text."""
-
-
-class _Recoded(io.RawIOBase):
-    """Bytes of any encoding, read as UTF-8; CRLF and CR become LF."""
-
-    def __init__(self, file: IO[bytes], encoding: str, name: str) -> None:
-        self._file = file
-        self._pending = b""
-        self._pieces = filter(None, self._recode(encoding, name))
-
-    def _recode(self, encoding: str, name: str) -> Iterator[bytes]:
-        # UTF-8 passes through byte by byte, so that the format's reader reports bad bytes with their line.
-        source, target = ("latin-1", "latin-1") if encoding == "utf-8" else (encoding, "utf-8")
-        decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(source)(), translate=True)
-        line = 1
-        while True:
-            piece = self._file.read(CHUNK_BYTES)
-            try:
-                text = decoder.decode(piece, final=not piece)
-            except UnicodeDecodeError as error:
-                raise FormatError(name, line, f"the file is not valid {encoding}: {error.reason}") from None
-            line += text.count("\n")
-            yield _FENCE.sub(b"", text.encode(target, "replace"))
-            if not piece:
-                return
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: bytearray) -> int:  # type: ignore[override]
-        self._pending = self._pending or next(self._pieces, b"")
-        count = min(len(buffer), len(self._pending))
-        buffer[:count] = self._pending[:count]
-        self._pending = self._pending[count:]
-        return count
-
-    def close(self) -> None:
-        self._file.close()
-        super().close()
-
-
-def detect_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
-    """(length of the byte-order mark, encoding), from the mark or from the zero bytes between letters."""
-    for mark, name in BYTE_ORDER_MARKS:
-        if head.startswith(mark):
-            return len(mark), name
-    if encoding is not None:
-        try:
-            return 0, codecs.lookup(encoding).name
-        except LookupError:
-            raise ValueError(
-                f"--encoding {encoding}: no such encoding; common ones are cp1252, latin-1, gb18030"
-            ) from None
-    sample = head[:1000]
-    if b"\0" in sample and len(sample) > 3:
-        even = sample[0::2].count(0)
-        odd = sample[1::2].count(0)
-        half = len(sample) // 2
-        if odd > 0.6 * half and even < 0.1 * half:
-            return 0, "utf-16-le"
-        if even > 0.6 * half and odd < 0.1 * half:
-            return 0, "utf-16-be"
-    return 0, "utf-8"
 
 
 def is_history_folder(path: Path) -> bool:

@@ -9,7 +9,7 @@ import io
 import re
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, NamedTuple
 
 import msgspec
 
@@ -18,6 +18,7 @@ from harness.histories.events import decode_utf8, strip_invisible
 from harness.histories.fields import ROLES, without_unit
 from harness.histories.outcomes import NULL_WORDS
 from harness.histories.pairing import Block
+from harness.histories.record_times import Row
 from harness.histories.task import ReadTask
 from harness.histories.times import UNITS
 
@@ -93,28 +94,41 @@ def _is_filler(cells: list[str]) -> bool:
     return is_empty or all(map(_MARKDOWN_RULE.match, cells))
 
 
-def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
-    text = decode_utf8(file.read(), task.path, hint="; save it as CSV UTF-8, or name its code page: --encoding cp1252")
-    at, separator = _require_header(text, task)
-    start = sum(len(line) + 1 for line in text.split("\n")[:at])
+class _TextRow(NamedTuple):
+    cells: list[str]
+    first_line: int
+    last_line: int
+    """A quoted cell may span lines."""
+
+
+def _split_rows(text: str, title_lines: int, separator: str, task: ReadTask) -> Iterator[_TextRow]:
+    """The rows from the header on, which follows ``title_lines`` other lines."""
+    start = sum(len(line) + 1 for line in text.split("\n")[:title_lines])
     reader = csv.reader(io.StringIO(text[start:]), delimiter=separator)
-    names = [name.strip() for name in next(reader)]
-    line = at + reader.line_num
+    first_line = title_lines + 1
+    try:
+        for cells in reader:
+            last_line = title_lines + reader.line_num
+            yield _TextRow(cells, first_line, last_line)
+            first_line = last_line + 1
+    except csv.Error as error:
+        raise task.error(title_lines + reader.line_num, f"the row cannot be read: {error}") from None
+
+
+def _rows(file: BinaryIO, task: ReadTask) -> Iterator[Row]:
+    """Yield each row of data as a record, with its line number."""
+    text = decode_utf8(file.read(), task.path, hint="; save it as CSV UTF-8, or name its code page: --encoding cp1252")
+    title_lines, separator = _require_header(text, task)
+    table = _split_rows(text, title_lines, separator, task)
+    heading = next(table)
+    names = [name.strip() for name in heading.cells]
     duplicate = next((name for name, count in Counter(names).items() if name and count > 1), None)
     if duplicate is not None:
-        raise task.error(at + 1, f"two columns are called {duplicate!r}; rename one")
-    while True:
-        row_line = line + 1
-        try:
-            cells = next(reader, None)
-        except csv.Error as error:
-            raise task.error(at + reader.line_num, f"the row cannot be read: {error}") from None
-        if cells is None:
-            return
-        line = at + reader.line_num
+        raise task.error(heading.first_line, f"two columns are called {duplicate!r}; rename one")
+    for cells, first_line, last_line in table:
         if _is_filler(cells):
             continue
-        follows_header = line == at + 2
+        follows_header = last_line == heading.first_line + 1
         if follows_header and _are_units(cells):
             units = map(_unit, cells)
             names = [f"{name}_{unit}" if unit else name for name, unit in zip(names, units, strict=False)]
@@ -122,13 +136,13 @@ def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
         surplus = cells[len(names) :]
         if any(cell.strip() for cell in surplus):
             what = f"{len(cells)} cells in {len(names)} columns; a cell that contains {separator!r} must be quoted"
-            raise task.error(row_line, what)
+            raise task.error(first_line, what)
         if [cell.strip() for cell in cells] == names:
             continue  # concatenated files repeat their header
         try:
-            yield {name: cell_value(cell) for name, cell in zip(names, cells, strict=False) if name}, row_line
+            yield {name: cell_value(cell) for name, cell in zip(names, cells, strict=False) if name}, first_line
         except ValueError as error:
-            raise task.error(row_line, str(error)) from None
+            raise task.error(first_line, str(error)) from None
 
 
 def _unit(cell: str) -> str:
@@ -150,6 +164,7 @@ def cell_value(cell: str) -> Any:
     number = _DECIMAL.match(text)
     if number is not None:
         decimals, exponent = number.group(2, 3)
+        # As in 1.70001E+12: many decimals, but too few for all digits of the integer.
         if decimals and exponent and 4 <= len(decimals) < int(exponent[1:]):
             raise ValueError(f"a spreadsheet has rounded {text}; save the column as whole numbers or text")
         return float(text)

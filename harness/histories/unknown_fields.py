@@ -51,7 +51,8 @@ class Success(NamedTuple):
         if self.f == "read":
             return self.result is None
         if self.f == "cas":
-            return self.argument[0] is None
+            expected = self.argument[0]
+            return expected is None
         return self.argument is None
 
     def get(self, name: str) -> Any:
@@ -105,6 +106,7 @@ def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: boo
 
 
 def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[_Suspect]:
+    """Suspect the field of each role that no known field fills, if it is set where that role is needed."""
     filled = [op for op in successes if op.get(name) is not None]
     only_reads = all(op.f == "read" for op in filled)
     non_flags = [op for op in filled if not is_flag(op.get(name))]
@@ -120,8 +122,9 @@ def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) 
 
 
 def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iterator[_Suspect]:
-    keyed = "key" in fields.names
-    if keyed and all(op.completion.get(name) in (None, op.invocation.get(name)) for op in successes):
+    """Suspect the field if it mentions a failure, or if it divides the successful operations into groups."""
+    has_key_field = "key" in fields.names
+    if has_key_field and all(op.completion.get(name) in (None, op.invocation.get(name)) for op in successes):
         return  # the field was set before the operation ran, so it is not an outcome
     groups: dict[Any, list[Success]] = {}
     for op in successes:
@@ -131,26 +134,39 @@ def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -
         is_status = outcome_of(failure_word, {}) and None not in groups
         roles = ["ok", "error"] if is_status else ["error", "ok"]
         yield _Suspect(name, groups[failure_word][0], roles)
-    elif not is_context(name) and _forms_groups(groups, len(successes), keyed):
-        sparse = groups.pop(None, None) is not None
-        rarest = min(reversed(groups.values()), key=len)[0]
-        yield _Suspect(name, rarest, _likely_roles(name, groups, rarest.get(name), sparse=sparse, keyed=keyed))
+    elif not is_context(name) and _forms_groups(groups, len(successes), has_key_field):
+        sparse = None in groups
+        groups.pop(None, None)
+        # Failures are usually rare, so the smallest group gives the most telling example.
+        smallest_group = min(reversed(groups.values()), key=len)
+        rarest = smallest_group[0]
+        yield _Suspect(
+            name, rarest, _likely_roles(name, groups, rarest.get(name), sparse=sparse, has_key_field=has_key_field)
+        )
 
 
-def _forms_groups(groups: dict[Any, list[Success]], count: int, keyed: bool) -> bool:
+def _forms_groups(groups: dict[Any, list[Success]], count: int, has_key_field: bool) -> bool:
     """Whether a field sorts the operations into groups, as a status or a key would."""
     if len(groups) < 2:
+        # A constant is harmless, except for a false that may say that no compare-and-set swapped.
         return Truth.FALSE in groups and any(one.f == "cas" for one in groups[Truth.FALSE])
-    could_be_key = not keyed and 2 * len(groups) <= count
-    if None in groups or could_be_key:
+    could_be_key = not has_key_field and 2 * len(groups) <= count  # each value occurs twice on average
+    could_be_error = None in groups  # it is set only in some operations
+    if could_be_error or could_be_key:
         return True
     some_repeat = len(groups) < count
     are_words = all(not re.search(r"\d", str(value)) for value in groups)
     return len(groups) <= MAX_STATUS_VALUES and (some_repeat or are_words)
 
 
-def _likely_roles(name: str, groups: dict[Any, list[Success]], rarest: Any, *, sparse: bool, keyed: bool) -> list[str]:
-    """The roles to suggest. ``groups``: the operations by the field's value. ``sparse``: some lack the field."""
+def _likely_roles(
+    name: str, groups: dict[Any, list[Success]], rarest: Any, *, sparse: bool, has_key_field: bool
+) -> list[str]:
+    """The roles to suggest. This guess affects only the message, and not whether the file is refused.
+
+    ``groups``: the operations by the field's value. ``rarest``: its least frequent value. ``sparse``: some operations
+    lack the field. ``has_key_field``: another field holds the key.
+    """
     functions = {one.f for group in groups.values() for one in group}
     flags = all(map(is_flag, groups))
     if "cas" in functions and (len(functions) == 1 or (flags and len(groups) == 1)):
@@ -158,9 +174,9 @@ def _likely_roles(name: str, groups: dict[Any, list[Success]], rarest: Any, *, s
     if functions == {"read"} and sparse and not flags:
         return ["result", "error"]
     otherwise_empty_or_zero = (sparse and len(groups) == 1) or 0 in groups
-    negative = _FAILURE.search(name) or (rarest and otherwise_empty_or_zero)
-    roles = ["error", "ok"] if negative else ["ok", "error"]
-    if keyed or flags or sparse:
+    signals_failure = _FAILURE.search(name) or (rarest and otherwise_empty_or_zero)
+    roles = ["error", "ok"] if signals_failure else ["ok", "error"]
+    if has_key_field or flags or sparse:
         return roles
     like_status = len(groups) <= MAX_STATUS_VALUES and any(outcome_of(value, {}) for value in groups)
     return [*roles, "key"] if like_status else ["key", *roles]

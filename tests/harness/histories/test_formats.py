@@ -141,7 +141,7 @@ def test_edn_fast_path_agrees_with_the_full_parser(monkeypatch: pytest.MonkeyPat
     ]
     data = "\n".join(lines).encode()
     quick = list(jepsen_edn.client_events(io.BytesIO(data), "x", []))
-    monkeypatch.setattr(jepsen_edn._LineReader, "of", lambda *_: None)
+    monkeypatch.setattr(jepsen_edn.LineReader, "of", lambda *_: None)
     assert quick == list(jepsen_edn.client_events(io.BytesIO(data), "x", []))
     assert [event.line for event in quick[:4]] == [1, 2, 3, 4]
     assert [event.value for event in quick] == [None, (1, (2, None)), "a b", (1, (2, None)), frozenset({1}), -1.5, 7]

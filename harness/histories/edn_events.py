@@ -1,0 +1,119 @@
+"""Convert one parsed EDN map, such as ``{:type :ok, :f :read, :value 3, :process 0}``, into an event.
+
+A map that may hold its result in a field of its own raises NeedsGeneralReader, so that ``records`` reads the file.
+"""
+
+import re
+from typing import Any
+
+from harness.checkers.linearizability.history import Truth
+from harness.checkers.linearizability.models.fields import is_map
+from harness.checkers.linearizability.registers import is_transaction
+from harness.histories import edn
+from harness.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, NeedsGeneralReader
+from harness.histories.fields import ROLE_BY_NAME, is_context, normalize_name
+from harness.histories.task import ReadTask
+
+FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
+"""The fields that are read from each event, besides the one that holds the key."""
+_REPLY_ROLES = ("result", "ok", "applied", "found", "seen")
+_OTHER_FIELD = re.compile(
+    rb":(?!(?:type|f|value|process|time|index|key|invoke|ok|read|write|cas|txn|append|r|w)[ ,])[\w?-]+ (?:false)?"
+)
+"""Any keyword but the usual ones. A following ``false`` is included, because it may report a failure."""
+
+
+def is_event(form: dict[str, Any]) -> bool:
+    """Whether a map has the field names of a Jepsen event. The values are not validated."""
+    if ":type" not in form:
+        return ":process" in form or (":f" in form and not form.keys() & {":start", ":call", ":end", ":return"})
+    return str(form[":type"]).removeprefix(":").lower() in TYPES or ":f" in form
+
+
+def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTask) -> Event | None:
+    """The map as an event; None if it belongs to neither a client nor the nemesis.
+
+    ``place``: the map's position in the file, for messages. ``key``: the keyword of the field that holds the key.
+    """
+    process = form.get(":process")
+    time = _integer_field(form, ":time")
+    index = _integer_field(form, ":index")
+    if not isinstance(process, int):
+        if process is None and ":type" not in form:
+            raise task.error(line, f"operation {place}: a map without :type and :process")
+        process = normalize_process(process)
+        if process == NEMESIS:
+            return Event("info", NEMESIS, str(form.get(":f")), None, line, time, index=index)
+        if process is None and ":f" not in form and not is_transaction(form.get(":value")):
+            return None
+    value = edn.freeze_map(form.get(":value"))
+    f = form.get(":f") or (":txn" if is_transaction(value) else None)
+    if f is None or ":type" not in form:
+        missing = ":f" if ":type" in form else ":type"
+        raise task.error(line, f"operation {place}: the map has no {missing}")
+    type_ = str(form[":type"]).removeprefix(":").lower()
+    if type_ not in TYPES:
+        raise task.error(line, f"unknown type {form[':type']!r}; expected one of {', '.join(TYPES)}")
+    if type_ == "ok" and _has_custom_fields(form):
+        raise NeedsGeneralReader
+    error = type_ == "fail" and form.get(":error") is not None
+    if form.get(key) is None:
+        event_key, value = _split_key_and_value(value)
+    else:
+        event_key = edn.freeze_map(form[key])
+    return Event(type_, process, task.names[f], value, line, time, event_key, error=error, index=index)
+
+
+def key_keyword(task: ReadTask) -> str:
+    return f":{task.key_field or 'key'}"
+
+
+def normalize_process(value: Any) -> Any:
+    if value in NEMESIS_NAMES:
+        return NEMESIS
+    return int(value) if isinstance(value, str) and value.isdecimal() else value
+
+
+def _split_key_and_value(value: Any) -> tuple[Any, Any]:
+    """Split ``{:key x, :value 1}`` into key and value. Other values are unchanged."""
+    if not is_map(value):
+        return None, value
+    parts = {ROLE_BY_NAME.get(normalize_name(name)): inner for name, inner in value if isinstance(name, str)}
+    if len(parts) < len(value) or not parts.keys() <= {"key", "value", "expected", "new"}:
+        return None, value
+    if "key" not in parts and parts.keys() != {"value"}:
+        return None, value
+    if "expected" in parts:
+        return parts.get("key"), (parts["expected"], parts.get("new", parts.get("value")))
+    return parts.get("key"), parts.get("value", parts.get("new"))
+
+
+def _integer_field(form: dict[str, Any], name: str) -> int | None:
+    value = form.get(name)
+    return value if type(value) is int else None
+
+
+def _has_custom_fields(form: dict[Any, Any]) -> bool:
+    """Whether a successful completion has a field that Jepsen's checkers would ignore,
+    but that may hold a result or status."""
+    for name, value in form.items():
+        if name in FIELDS or name == ":key" or is_context(name):
+            continue
+        if value is Truth.FALSE or ":value" not in form or ROLE_BY_NAME.get(normalize_name(name)) in _REPLY_ROLES:
+            return True
+    return False
+
+
+def may_have_custom_fields(chunk: bytes) -> bool:
+    """Like ``_has_custom_fields`` for a chunk of text.
+    It parses one line for each keyword that is not one of Jepsen's."""
+    tried = set()
+    for keyword in _OTHER_FIELD.finditer(chunk):
+        line_start = chunk.rfind(b"\n", 0, keyword.start()) + 1
+        line_end = chunk.find(b"\n", keyword.end()) + 1 or len(chunk)
+        line = chunk[line_start:line_end]
+        if b":ok" in line and keyword[0] not in tried:
+            tried.add(keyword[0])
+            if any(map(_has_custom_fields, edn.maps_on_line(line.decode(errors="replace")) or ())):
+                return True
+    return False
