@@ -1,10 +1,12 @@
-"""The agreement view: each node's value per slot (or per key matched in its log), where nodes differ,
-and who led when."""
+"""The agreement view: a grid with a row for each node (*learner*) and a column for each slot of the Paxos log.
+
+It shows which slots a node knows, and where nodes differ. For other systems, the columns are the keys that an
+``agreement`` pattern finds in their logs.
+"""
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING, NamedTuple
@@ -13,9 +15,8 @@ import numpy as np
 import numpy.typing as npt
 
 from harness.checkers.blackbox.log_agreement import claims
-from harness.record.rows import Ballot
-from reports.model import RunModel, takes_down
-from reports.wording import ballot_name, joined, value_text
+from reports.model import RunModel
+from reports.wording import joined, value_text
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -27,8 +28,8 @@ MAX_CELLS = 272
 MAX_SLOTS = 20_000_000
 """Nothing is drawn if the slot numbers span more than this, because one of them is then probably corrupt."""
 MAX_MISMATCHES = 20
-MAX_LEADERSHIPS = 300
 STATES = ("known", "snapshot", "gap", "mismatch")
+"""What a learner can have in a slot, from best to worst."""
 
 
 @dataclass(frozen=True)
@@ -46,54 +47,25 @@ class Mismatch:
     """For each distinct value: (the learners that learned it, the value as text)."""
 
 
+class LearnerRow(NamedTuple):
+    name: str
+    cells: tuple[Cell, ...]
+    known: int
+    missing: int
+
+
 @dataclass(frozen=True)
 class Slots:
-    """A grid with slots as columns. ``learners`` has a row per learner: (name, cells, slots known, slots missing)."""
+    """The grid. Each cell stands for ``per_cell`` slots."""
 
     first: int | str
     last: int | str
     per_cell: int
-    learners: tuple[tuple[str, tuple[Cell, ...], int, int], ...]
+    learners: tuple[LearnerRow, ...]
     mismatches: tuple[Mismatch, ...]
     mismatch_total: int
     name: str = "slot"
     """What the columns are: slots, or the keys of a log pattern."""
-
-
-@dataclass(frozen=True)
-class Leadership:
-    """A leader's term: from the end of phase 1 until the agent steps down, stops or is killed,
-    or until the run ends."""
-
-    agent: str
-    ballot: Ballot
-    begin_ns: int
-    end_ns: int
-    x: float
-    width: float
-    label: str
-    duel: bool
-    """Whether another agent led at the same time."""
-
-
-@dataclass(frozen=True)
-class Attempt:
-    """The start of a phase 1, whether or not it succeeded."""
-
-    agent: str
-    x: float
-    label: str
-    time_ns: int
-
-
-@dataclass(frozen=True)
-class Leaders:
-    lanes: tuple[str, ...]
-    leaderships: tuple[Leadership, ...]
-    total: int
-    duels: int
-    attempts: tuple[Attempt, ...]
-    attempts_total: int
 
 
 def slots(model: RunModel) -> Slots | None:
@@ -115,11 +87,18 @@ def log_grids(model: RunModel) -> list[Slots]:
         ids: dict[str, int] = {}
         rows = []
         for line, key, value in found:
-            claimed = line.source if value is None else value
+            claimed = line.source if value is None else value  # without a value, a node claims the key for itself
             value_id = ids.setdefault(claimed, len(ids))
             rows.append((line.source, columns[key], value_id))
         table = pd.DataFrame(rows, columns=["agent", "slot", "value_id"])
-        grid = _grid(table, sorted(set(table["agent"])), {}, list(ids).__getitem__, name, keys.__getitem__)
+        grid = _grid(
+            table,
+            sorted(set(table["agent"])),
+            snapshots={},
+            describe=list(ids).__getitem__,
+            noun=name,
+            label=keys.__getitem__,
+        )
         if grid:
             grids.append(grid)
     return grids
@@ -133,7 +112,10 @@ def _grid(
     noun: str = "slot",
     label: Callable[[int], int | str] = int,
 ) -> Slots | None:
-    """``table``: rows of (agent, slot, value_id) in time order. ``describe`` formats a value id, ``label`` a slot."""
+    """``table``: rows of (agent, slot, value_id) in time order. ``describe`` formats a value id, ``label`` a slot.
+
+    ``snapshots``: the highest slot that each agent's snapshot covers. ``noun``: what a column is called.
+    """
     if table.empty:
         return None
     slot = table["slot"].to_numpy(np.int64)
@@ -143,9 +125,10 @@ def _grid(
     if size > MAX_SLOTS:
         return None
     value = table["value_id"].to_numpy(np.int64)
-    known_value = np.full(size, -1, dtype=np.int64)
-    known_value[slot[::-1] - first] = value[::-1]  # reversed, so that the earliest value of each slot wins
-    bad_slots = np.unique(slot[value != known_value[slot - first]])
+    # This array and ``state`` have one item per column; column 0 is the slot ``first``.
+    earliest_value = np.zeros(size, dtype=np.int64)
+    earliest_value[slot[::-1] - first] = value[::-1]  # reversed, so that the earliest value of each slot wins
+    bad_slots = np.unique(slot[value != earliest_value[slot - first]])
     names = [name for name in agents if name in set(table["agent"])]
     per_cell = (size + MAX_CELLS - 1) // MAX_CELLS
     learners = []
@@ -153,11 +136,12 @@ def _grid(
         state = np.full(size, STATES.index("gap"), dtype=np.int8)
         covered = snapshots.get(name, first - 1)
         state[: max(0, covered - first + 1)] = STATES.index("snapshot")
-        mine = slot[(table["agent"] == name).to_numpy()] - first
-        state[mine] = STATES.index("known")
+        learned_columns = slot[(table["agent"] == name).to_numpy()] - first
+        state[learned_columns] = STATES.index("known")
         gaps = int((state == STATES.index("gap")).sum())
-        state[np.intersect1d(bad_slots - first, mine)] = STATES.index("mismatch")
-        learners.append((name, _cells(state, per_cell, first, noun, label), len(np.unique(mine)), gaps))
+        state[np.intersect1d(bad_slots - first, learned_columns)] = STATES.index("mismatch")
+        cells = _cells(state, per_cell, first, noun, label)
+        learners.append(LearnerRow(name, cells, known=len(np.unique(learned_columns)), missing=gaps))
     mismatches = (
         Mismatch(label(bad), _values_in_slot(table, bad, describe)) for bad in bad_slots[:MAX_MISMATCHES].tolist()
     )
@@ -185,59 +169,3 @@ def _cells(
 def _values_in_slot(table: pd.DataFrame, slot: int, describe: Callable[[int], str]) -> tuple[tuple[str, str], ...]:
     groups = table[table["slot"] == slot].groupby("value_id", sort=False)["agent"]
     return tuple((joined(agents.unique().tolist()), describe(int(str(value_id)))) for value_id, agents in groups)
-
-
-class _Term(NamedTuple):
-    agent: str
-    ballot: Ballot
-    begin_ns: int
-    end_ns: int
-
-
-def leaders(model: RunModel) -> Leaders:
-    """Find the leaderships in the trace. Those that overlap on different agents are *duels*."""
-    terms = sorted(_terms(model), key=lambda term: term.begin_ns)
-    duelling: set[int] = set()
-    duels = 0
-    for index, term in enumerate(terms):
-        first_later = bisect_left(terms, term.end_ns, key=lambda other: other.begin_ns)
-        rivals = [other for other in range(index + 1, first_later) if terms[other].agent != term.agent]
-        if rivals:
-            duels += len(rivals)
-            duelling.update([index, *rivals])
-    scale = (WIDTH - GUTTER) / model.duration_ns
-    leaderships = []
-    for index, (name, ballot, begin, end) in enumerate(terms[:MAX_LEADERSHIPS]):
-        x = GUTTER + begin * scale
-        width = max(2.0, (end - begin) * scale)
-        leaderships.append(
-            Leadership(name, ballot, begin, end, x, width, label=ballot_name(ballot), duel=index in duelling)
-        )
-    began = [item for item in model.protocol if item.event.kind == "prepare"]
-    attempts = tuple(
-        Attempt(item.agent, GUTTER + item.time_ns * scale, ballot_name(item.event.ballot), item.time_ns)
-        for item in began[:MAX_LEADERSHIPS]
-    )
-    active = {term.agent for term in terms} | {item.agent for item in began}
-    lanes = tuple(name for name in model.agents if name in active)
-    return Leaders(
-        lanes, tuple(leaderships), total=len(terms), duels=duels, attempts=attempts, attempts_total=len(began)
-    )
-
-
-def _terms(model: RunModel) -> Iterator[_Term]:
-    # Every edge ends the agent's term, and one with a ballot begins the next.
-    edges = [
-        (item.time_ns, item.agent, item.event.ballot if item.event.kind == "leader" else None)
-        for item in model.protocol
-        if item.event.kind in ("leader", "step_down", "started", "stopped")
-    ]
-    for fault, begin_ns, _ in model.fault_spans(0, model.duration_ns):
-        edges += [(begin_ns, name, None) for name in fault.targets if takes_down(fault.kind)]
-    leading: dict[str, _Term] = {}
-    for time_ns, name, ballot in sorted(edges, key=lambda edge: edge[0]):
-        if name in leading:
-            yield leading.pop(name)._replace(end_ns=time_ns)
-        if ballot is not None:
-            leading[name] = _Term(name, ballot, time_ns, model.duration_ns)
-    yield from leading.values()

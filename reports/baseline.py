@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from reports.agreement import leaders
+from reports.leaders import leaders
 from reports.model import RunModel
 from reports.statistics import censored_quantile
 from reports.wording import count, share, span

@@ -15,8 +15,8 @@ from nemesis.faults.verify import VERIFY
 from nemesis.strategies.names import descriptive
 from reports import line_coverage
 from reports.findings import explanation, write_summaries
-from reports.page import render, write_page
 from reports.sites import reached
+from reports.templating import render, write_page
 from reports.wording import joined
 
 MAX_CLUSTERS = 200
@@ -45,6 +45,8 @@ class Cluster(msgspec.Struct, frozen=True):
 
 
 class Campaign(msgspec.Struct, frozen=True):
+    """The part of campaign.json that the reports show."""
+
     runs: int
     events: int
     commands: int
@@ -55,7 +57,9 @@ class Campaign(msgspec.Struct, frozen=True):
     clusters: tuple[Cluster, ...]
     strategies: dict[str, int]
     cells: dict[str, int] = {}
+    """Maps "KIND TARGET" to the number of such faults."""
     situations: dict[str, int] = {}
+    """Maps each coverage point to the number of runs that reached it."""
     trouble: str = ""
     """The error that ended the campaign early."""
     backend: str = "simulator"

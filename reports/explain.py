@@ -11,10 +11,13 @@ The rules (Lamport, "Paxos Made Simple", 2001, sections 2.2 and 2.5)
 * replicas execute the slots in order with equal results, and each command once (state machine replication).
 
 This module only explains. The verdict comes from the checkers, which see the whole run.
+An *agent* is a node. ``EVENT_KINDS`` in ``harness.record.rows`` describes the fields of each kind of step.
 """
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from string import ascii_uppercase
+from typing import NamedTuple
 
 import msgspec
 
@@ -27,6 +30,24 @@ FAULT = "fault"
 Its ``extra`` has kind, word (begins or ends) and fault (a description)."""
 VERDICT = "verdict"
 """The kind of the step at which a checker saw the violation. Its ``extra`` is the violation's sentence."""
+
+
+EXPLAINED = frozenset(
+    {"prepare", "promised", "leader", "propose", "accepted", "chosen", "applied", FAULT, VERDICT}
+    | {"recovered", "started", "stopped", "step_down"}
+)
+"""The kinds of event that ``Reader`` explains, each in the method of that name."""
+NO_SLOT = 0
+"""Slots count from 1."""
+_HUES = 4
+
+
+class Commitment(NamedTuple):
+    """An acceptor's vote or, without a slot, its promise."""
+
+    agent: str
+    ballot: Ballot
+    slot: int = NO_SLOT
 
 
 class Remark(msgspec.Struct, frozen=True):
@@ -45,46 +66,63 @@ class Letters:
         """(letter, what the value is)"""
 
     def of(self, value: tuple[Command, ...] | None) -> str:
-        """The letter of a value; empty for a step that has none."""
+        """The letter of a value, which is assigned on first use; empty for a step that has no value."""
         if value is None:
             return ""
         key = msgspec.msgpack.encode(value)
         if key not in self._letters:
             index = len(self.legend)
-            self._letters[key] = chr(ord("A") + index) if index < 26 else f"V{index}"
+            self._letters[key] = ascii_uppercase[index] if index < len(ascii_uppercase) else f"V{index}"
             self.legend.append((self._letters[key], value_text(value)))
         return self._letters[key]
 
     def hue(self, value: tuple[Command, ...] | None) -> int:
         """The index of the value's colour, 0 to 3; 0 for a step that has none."""
         letter = self.of(value)
-        return next((index % 4 for index, (name, _) in enumerate(self.legend) if name == letter), 0)
+        return next((index % _HUES for index, (name, _) in enumerate(self.legend) if name == letter), 0)
+
+
+class _Vote(NamedTuple):
+    ballot: Ballot
+    letter: str
+
+
+class _Learning(NamedTuple):
+    agent: str
+    ballot: Ballot | None
+
+
+class _Execution(NamedTuple):
+    agent: str
+    digest: object
+    """A hash of the commands' results."""
 
 
 @dataclass
 class _Slot:
+    """What the steps so far have shown about one slot. Values are represented by their letters."""
+
     proposed: dict[Ballot, str] = field(default_factory=dict)
-    votes: dict[tuple[Ballot, str], set[str]] = field(default_factory=dict)
-    learned: dict[str, tuple[str, Ballot | None]] = field(default_factory=dict)
-    """A value's letter -> (the agent that learned the value first, the ballot)."""
-    outcome: tuple[str, object] | None = None
-    """(the agent that executed this slot first, the digest of its results)"""
+    voters: dict[_Vote, set[str]] = field(default_factory=dict)
+    first_learned: dict[str, _Learning] = field(default_factory=dict)
+    first_execution: _Execution | None = None
 
 
 class Reader:
     """Reads steps in the order of time. ``read`` only remembers a step; ``remark`` also says what it means.
 
-    ``told``: (agent, ballot, slot) of every promise (slot 0) and vote that the trace shows to have been sent.
+    ``told``: every promise and vote that the trace shows to have been sent.
     None if the trace has no messages.
     """
 
-    def __init__(self, acceptors: int, told: Collection[tuple[str, Ballot, int]] | None = None) -> None:
+    def __init__(self, acceptors: int, told: Collection[Commitment] | None = None) -> None:
         self.letters = Letters()
         self._majority = acceptors // 2 + 1
         self._sent = told
         self._promised: dict[str, Ballot] = {}
         self._slots: dict[int, _Slot] = {}
-        self._voted: dict[tuple[str, int], tuple[Ballot, str]] = {}
+        self._voted: dict[tuple[str, int], _Vote] = {}
+        """(agent, slot) -> its latest vote there"""
         self._executed: dict[tuple[str, int, int], int] = {}
         """(agent, process, seq) -> the slot in which it executed that command"""
 
@@ -95,6 +133,7 @@ class Reader:
             self._promised[item.agent] = max(self._promised.get(item.agent, ballot), ballot)
 
     def remark(self, item: ProtocolEvent) -> Remark:
+        """Remember and explain a step of a kind in ``EXPLAINED``, with the method that is named after the kind."""
         remark: Remark = getattr(self, item.event.kind)(item)
         return remark
 
@@ -139,7 +178,7 @@ class Reader:
             return Remark(
                 f"{text}, but {before} was proposed there. A ballot has one value for each slot.", conflict=True
             )
-        for (earlier, other), voters in sorted(slot.votes.items()):
+        for (earlier, other), voters in sorted(slot.voters.items()):
             if earlier < ballot and other != letter and len(voters) >= self._majority:
                 return Remark(
                     f"{text}, although a majority had voted for {other} at ballot {ballot_name(earlier)}. This breaks "
@@ -157,15 +196,15 @@ class Reader:
             return Remark(f"{text} (phase 2b).")
         promise = self._promised.get(item.agent)
         self.read(item)
-        self._voted[item.agent, item.event.slot] = (ballot, letter)
-        voters = slot.votes.setdefault((ballot, letter), set())
+        self._voted[item.agent, item.event.slot] = _Vote(ballot, letter)
+        voters = slot.voters.setdefault(_Vote(ballot, letter), set())
         voters.add(item.agent)
         if promise is not None and ballot < promise:
             return Remark(
                 f"{text}, although it had promised {ballot_name(promise)}. This breaks the promise (phase 2b).",
                 conflict=True,
             )
-        rivals = [other for at, other in slot.votes if at == ballot and other != letter]
+        rivals = [other for at, other in slot.voters if at == ballot and other != letter]
         if rivals:
             return Remark(
                 f"{text}, where {rivals[0]} has votes at the same ballot. A ballot has one value for each slot.",
@@ -181,10 +220,10 @@ class Reader:
         letter = self.letters.of(item.event.value)
         how = "by catching up" if ballot is None else f"at ballot {ballot_name(ballot)}"
         text = f"{item.agent} learns {how} that {_value(letter)} is chosen in slot {item.event.slot}"
-        others = [(other, *first) for other, first in slot.learned.items() if other != letter]
-        slot.learned.setdefault(letter, (item.agent, ballot))
-        if others:
-            other, who, at = others[0]
+        other = next((other for other in slot.first_learned if other != letter), None)
+        slot.first_learned.setdefault(letter, _Learning(item.agent, ballot))
+        if other is not None:
+            who, at = slot.first_learned[other]
             when = "" if at is None else f" at ballot {ballot_name(at)}"
             return Remark(
                 f"{text}, but {who} had learned {_value(other)} there{when}. This breaks agreement: a slot has one "
@@ -197,21 +236,21 @@ class Reader:
     def recovered(self, item: ProtocolEvent) -> Remark:
         ballot = item.event.ballot
         before = self._promised.get(item.agent)
-        promise = f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"
-        text = f"{item.agent} recovers from its log with {promise}"
+        text = f"{item.agent} recovers from its log with {promise_text(ballot)}"
         if before is not None and (ballot is None or ballot < before):
             del self._promised[item.agent]
-            if self._was_sent(item.agent, before, 0):
+            if self._promise_was_sent(item.agent, before):
                 return Remark(
                     f"{text}, though it had promised {ballot_name(before)} before. A promise must survive a crash "
                     "(phase 1b).",
                     conflict=True,
                 )
         kept = votes_recovered(item)
+        compacted_until = item.event.slot
         for (agent, slot), (at, letter) in self._voted.items():
-            if agent != item.agent or slot in kept or slot <= item.event.slot:
+            if agent != item.agent or slot in kept or slot <= compacted_until:
                 continue
-            if self._sent is not None and (agent, at, slot) in self._sent:
+            if self._sent is not None and Commitment(agent, at, slot) in self._sent:
                 return Remark(
                     f"{text} and without the vote for {letter} in slot {slot} at ballot {ballot_name(at)}, which it "
                     "had reported. A vote must survive a crash (phase 2b).",
@@ -219,11 +258,11 @@ class Reader:
                 )
         return Remark(f"{text}: every promise and vote that it reported must be there (phases 1b and 2b).")
 
-    def _was_sent(self, agent: str, ballot: Ballot, slot: int) -> bool:
-        """Whether the promise or vote was sent. This is assumed if the record shows no sent promise at all."""
-        if self._sent is None or not any(sent_slot == 0 for _, _, sent_slot in self._sent):
+    def _promise_was_sent(self, agent: str, ballot: Ballot) -> bool:
+        """Only then is it wrong to forget it. This is assumed if the record shows no sent promise at all."""
+        if self._sent is None or all(slot != NO_SLOT for _, _, slot in self._sent):
             return True
-        return (agent, ballot, slot) in self._sent
+        return Commitment(agent, ballot) in self._sent
 
     def applied(self, item: ProtocolEvent) -> Remark:
         slot = self._slot(item)
@@ -242,12 +281,13 @@ class Reader:
                     "chosen twice is executed once.",
                     conflict=True,
                 )
-        first = slot.outcome
-        slot.outcome = slot.outcome or (item.agent, digest)
-        if first is not None and first[1] != digest:
+        first = slot.first_execution
+        if first is None:
+            slot.first_execution = _Execution(item.agent, digest)
+        elif first.digest != digest:
             return Remark(
-                f"{text} with a different outcome than {first[0]}. Replicas that execute the same slots in order are "
-                "in the same state.",
+                f"{text} with a different outcome than {first.agent}. Replicas that execute the same slots in order "
+                "are in the same state.",
                 conflict=True,
             )
         return Remark(f"{text}: replicas execute slot by slot, in the same order (state machine replication).")
@@ -263,13 +303,24 @@ class Reader:
         return Remark(f"{item.agent} gives up ballot {ballot_name(item.event.ballot)}{reason}.")
 
     def fault(self, item: ProtocolEvent) -> Remark:
-        name, _, what = item.event.extra["fault"].partition(": ")
-        if not what or not name.startswith("#"):
-            return Remark(f"The fault {item.event.extra['word']}: {shown(item.event.extra['fault'], 120)}.")
-        return Remark(f"Fault {shown(name.split()[0], 8)} {item.event.extra['word']}: {shown(what, 120)}.")
+        description = item.event.extra["fault"]  # for a planned fault: "#NUMBER WHEN: WHAT"
+        verb = item.event.extra["word"]
+        heading, _, what = description.partition(": ")
+        if not what or not heading.startswith("#"):
+            return Remark(f"The fault {verb}: {shown(description, 120)}.")
+        number, *_ = heading.split()
+        return Remark(f"Fault {shown(number, 8)} {verb}: {shown(what, 120)}.")
 
     def verdict(self, item: ProtocolEvent) -> Remark:
         return Remark(f"The violation appears here: {shown(item.event.extra, 400)}.", conflict=True)
+
+
+def promise_text(ballot: Ballot | None) -> str:
+    """Describe a recovered promise. An acceptor that has promised nothing reports a negative round."""
+    if ballot is None:
+        return "no promise"
+    round_, _ = ballot
+    return f"promise {ballot_name(ballot)}" if round_ >= 0 else "no promise"
 
 
 def _value(letter: str) -> str:
@@ -291,11 +342,5 @@ def _outcome(item: ProtocolEvent) -> tuple[object, set[int]]:
     extra = item.event.extra
     if not isinstance(extra, list | tuple) or len(extra) != 2:
         return None, set()
-    return extra[0], {pair[0] for pair in extra[1] or ()}
-
-
-EXPLAINED = frozenset(
-    {"prepare", "promised", "leader", "propose", "accepted", "chosen", "applied", FAULT, VERDICT}
-    | {"recovered", "started", "stopped", "step_down"}
-)
-"""The kinds of event that ``Reader`` explains, each in the method of that name."""
+    digest, skipped = extra
+    return digest, {index for index, _reason in skipped or ()}

@@ -8,8 +8,8 @@ import msgspec
 
 from harness.record.results import RANK, Verdict
 from reports.campaign import read_campaign
-from reports.page import render, write_page
 from reports.palette import VERDICT_WORDS
+from reports.templating import render, write_page
 
 MAX_RUNS = 2_000
 """Only the newest runs are listed. The page says how many there are."""

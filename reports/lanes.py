@@ -22,6 +22,7 @@ class Bar(msgspec.Struct, frozen=True):
     fault: int
     kind: str
     device: str
+    """Selects the colour: a fault category such as process or disk, or else leader, event or alarm."""
     targets: tuple[str, ...]
     begin_ns: int
     end_ns: int
@@ -98,11 +99,12 @@ def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
     bars = [bar for lane in lanes for bar in lane.bars if bar.landed]
     for bar in sorted(bars, key=lambda bar: bar.begin_ns):
         spans = periods.setdefault(bar.device, [])
-        if spans and bar.begin_ns <= spans[-1][1]:
-            begin_ns, end_ns = spans[-1]
-            spans[-1] = (begin_ns, max(end_ns, bar.end_ns))
-        else:
-            spans.append((bar.begin_ns, bar.end_ns))
+        if spans:
+            last_begin_ns, last_end_ns = spans[-1]
+            if bar.begin_ns <= last_end_ns:
+                spans[-1] = (last_begin_ns, max(last_end_ns, bar.end_ns))
+                continue
+        spans.append((bar.begin_ns, bar.end_ns))
     return periods
 
 

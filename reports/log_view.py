@@ -63,8 +63,8 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
 
     nearest = sorted(range(len(lines)), key=lambda index: (weights[index] != "evidence", distance(index)))
     kept = [index for index in nearest if weights[index] != "routine"][:MAX_NOTABLE]
-    first = set(kept)
-    kept += [index for index in nearest if index not in first][: MAX_LINES - len(kept)]
+    notable = set(kept)
+    kept += [index for index in nearest if index not in notable][: MAX_LINES - len(kept)]
     entries = [Entry(lines[at].time_ns, lines[at].source, lines[at].text, "log", weights[at]) for at in sorted(kept)]
     entries += [
         Entry(event["time_ns"], event["node"], event["text"], event["kind"], "evidence")

@@ -3,20 +3,34 @@ The page draws only those near the selected message."""
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.checkers.case import Case
 from harness.files import write_atomically
 from harness.record.results import Results
-from harness.record.rows import RecordedRun
+from harness.record.rows import NO_NODE, RecordedRun
 from nemesis.plan import load_plan, members
-from reports.page import asset, json_for_page
+from reports.templating import asset, json_for_page
 from reports.wording import shown
 
 HERE = Path(__file__).parent
 MAX_MESSAGES = 20_000
 """The most messages on the page. If there are more, those around the violation are kept, or else the first."""
 CLIENTS = "clients"
+_CLIENT_LANE = 0
+_FIRST_NODE_LANE = 1
+
+
+class _Message(NamedTuple):
+    """The page's script gets these fields as an array. Times count from the start of the run."""
+
+    sent_us: int
+    arrived_us: int
+    source_lane: int
+    target_lane: int
+    label: str
+    lost: int = 0
+    """1 if it was lost."""
 
 
 def write_messages_page(directory: Path, results: Results) -> Path:
@@ -30,20 +44,19 @@ def write_messages_page(directory: Path, results: Results) -> Path:
 
 
 def page_data(case: Case, broken_us: int | None) -> dict[str, Any]:
-    """The page's data. A message is [sent, arrived, from lane, to lane, label, lost];
-    times are µs since the run began."""
+    """The page's data. ``broken_us``: the time of the first violation, if there is one."""
     lanes = [CLIENTS, *(name for name, _ in members(case.plan.cluster))]
     messages = sorted([*_between_nodes(case, lanes), *_client_messages(case)])
     first = 0
     if broken_us is not None:
-        before = sum(message[0] < broken_us for message in messages)
+        before = sum(message.sent_us < broken_us for message in messages)
         first = max(0, min(before - MAX_MESSAGES // 2, len(messages) - MAX_MESSAGES))
-    kept = messages[first : first + MAX_MESSAGES]
+    kept = [list(message) for message in messages[first : first + MAX_MESSAGES]]
     edges = {"begin": "begins", "end": "ends"}
     faults = [
         [_elapsed_us(case, row.time_ns), f"{row.kind} {edges[row.edge]}"]
         for row in case.faults
-        if row.fault >= 0 and row.edge in edges
+        if row.is_planned and row.edge in edges
     ]
     left_out = len(messages) - len(kept)
     return {"lanes": lanes, "messages": kept, "faults": faults, "broken_us": broken_us, "left_out": left_out}
@@ -53,23 +66,30 @@ def _elapsed_us(case: Case, time_ns: int) -> int:
     return (time_ns - case.started_ns) // 1000
 
 
-def _between_nodes(case: Case, lanes: list[str]) -> Iterator[list[Any]]:
+def _between_nodes(case: Case, lanes: list[str]) -> Iterator[_Message]:
     lane_of = {name: lane for lane, name in enumerate(lanes)}
     for rows in case.run.agent_events("trace").values():
         for row in rows:
             if row.kind == "message" and isinstance(row.extra, dict):
                 message = row.extra
-                ends = [_elapsed_us(case, message["sent_ns"]), _elapsed_us(case, row.time_ns)]
-                lost = int(message["fate"] == "lost")
-                yield [*ends, lane_of[message["source"]], lane_of[message["target"]], shown(message["name"]), lost]
+                yield _Message(
+                    sent_us=_elapsed_us(case, message["sent_ns"]),
+                    arrived_us=_elapsed_us(case, row.time_ns),
+                    source_lane=lane_of[message["source"]],
+                    target_lane=lane_of[message["target"]],
+                    label=shown(message["name"]),
+                    lost=int(message["fate"] == "lost"),
+                )
 
 
-def _client_messages(case: Case) -> Iterator[list[Any]]:
+def _client_messages(case: Case) -> Iterator[_Message]:
     """Requests and their answers. The server is known only for requests that succeeded."""
     for call in case.calls:
-        if call.type == "ok" and call.ret_ns is not None and call.node >= 0:
+        if call.type == "ok" and call.ret_ns is not None and call.node != NO_NODE:
             asked = _elapsed_us(case, call.call_ns)
             answered = _elapsed_us(case, call.ret_ns)
             value = "" if call.value is None else f" {shown(call.value)}"
-            yield [asked, asked, 0, call.node + 1, f"{call.f}{value}"[:60], 0]
-            yield [answered, answered, call.node + 1, 0, f"{call.f}_ok", 0]
+            node_lane = _FIRST_NODE_LANE + call.node
+            # Only the client's times are recorded, so these messages are drawn without a delay.
+            yield _Message(asked, asked, _CLIENT_LANE, node_lane, label=f"{call.f}{value}"[:60])
+            yield _Message(answered, answered, node_lane, _CLIENT_LANE, label=f"{call.f}_ok")

@@ -1,44 +1,36 @@
-"""The data of a report, read from the run directory alone.
+"""The data that all reports of a run share. ``loading`` reads it from the run directory.
 
-Rules
------
 * All times are nanoseconds since the run began (recorded timestamps minus ``started_ns`` of the results).
-* A missing or damaged file never stops a report: it is skipped, with an entry in ``warnings``.
 * Nothing is checked here. The verdict comes from ``results.json``; without that file there is none.
+* An *agent* is a node of the built-in Paxos. A fault has *landed* if there is evidence that it took effect.
 """
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
+from harness.record.availability import Availability, availability, by_kind, window_width_ns
 from harness.record.log_lines import LogLine, Logs
-from harness.record.results import SHRINK_FACTS, CheckResult, FaultResult, Results, ShrinkFacts, Verdict, read_results
+from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
 from harness.record.rows import (
+    NO_NODE,
     AgentEvent,
     Command,
     FaultEvent,
-    Operation,
-    joint_evidence,
-    last_tries,
-    read_rows,
-    with_final_restart,
 )
 from harness.systems.declared import NOTE, Declared
-from nemesis.evidence import took_effect
 from nemesis.faults import KINDS
 from reports.palette import DEVICE_COLOURS
 from reports.statistics import Floats, windowed_counts
-from reports.wording import joined, shown
+from reports.wording import joined
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and the report of a campaign does not need it
@@ -50,10 +42,6 @@ OUTCOME_MEANING = {
     "fail": "definitely did not happen",
     "info": "may have happened: no answer in time, or none before the record ends",
 }
-READ_ERRORS = (OSError, msgspec.MsgspecError, ValueError)
-"""The errors that reading a damaged file raises."""
-
-Part = TypeVar("Part")
 
 
 @dataclass(frozen=True)
@@ -64,6 +52,13 @@ class ProtocolEvent:
     agent: str
     incarnation: int
     event: AgentEvent
+
+
+class FaultSpan(NamedTuple):
+    fault: FaultResult
+    begin_ns: int
+    end_ns: int
+    """The end of the run, if the fault was never healed."""
 
 
 @dataclass(frozen=True)
@@ -78,12 +73,12 @@ class RunModel:
     duration_ns: int
     operations: pd.DataFrame
     """One row per operation, ordered by intended_ns. The columns are process, seq, f, key, value, seen, node, error,
-    intended_ns (its scheduled start), invoke_ns, end_ns, latency_ns (end minus intended), outcome (ok, fail or info)
-    and answered. An unanswered operation ends with the run, as info."""
+    intended_ns (its scheduled start), invoke_ns, end_ns, latency_ns (end minus intended), outcome (ok, fail or info),
+    reads (whether it is a read) and answered. An unanswered operation ends with the run, as info."""
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
-    """Unplanned faults that the harness injects after the workload, such as a power cut (index -1,
-    kind ``final power``)."""
+    """Unplanned faults that the harness injects after the workload, such as a power cut (kind
+    ``final power``)."""
     learned: pd.DataFrame
     """One row each time a learner learned a slot: time_ns, agent, incarnation, slot, value_id, ballot."""
     values: tuple[tuple[Command, ...], ...]
@@ -147,12 +142,13 @@ class RunModel:
 
     def node_name(self, number: int) -> str:
         """The name of the black-box node with this number; empty if there is none."""
+        if not self.is_black_box or number == NO_NODE:
+            return ""
         cluster = self.plan.get("cluster") or {}
-        if self.is_black_box and number >= 0:
-            return f"n{number + (cluster.get('deployment') != 'maelstrom')}"
-        return ""
+        first_number = 0 if cluster.get("deployment") == "maelstrom" else 1
+        return f"n{first_number + number}"
 
-    def fault_spans(self, begin_ns: int, end_ns: int) -> list[tuple[FaultResult, int, int]]:
+    def fault_spans(self, begin_ns: int, end_ns: int) -> list[FaultSpan]:
         """The faults that were active at some point in this interval, each with its start and end time."""
         spans = []
         for fault in sorted(self.all_faults, key=lambda fault: fault.begin_ns or 0):
@@ -160,7 +156,7 @@ class RunModel:
                 continue
             fault_end_ns = self.duration_ns if fault.end_ns is None else fault.end_ns
             if fault.begin_ns <= end_ns and fault_end_ns >= begin_ns:
-                spans.append((fault, fault.begin_ns, fault_end_ns))
+                spans.append(FaultSpan(fault, fault.begin_ns, fault_end_ns))
         return spans
 
     @property
@@ -203,252 +199,6 @@ class RunModel:
         if self.results:
             return self.results.name
         return str(self.plan.get("name", self.directory.name))
-
-
-def load(directory: Path) -> RunModel:
-    """Read a run directory. Raises NotADirectoryError if there is none; other problems become warnings."""
-    if not directory.is_dir():
-        raise NotADirectoryError(
-            f"{directory} is not a run directory; give one that `torture run` wrote, such as store/latest"
-        )
-    warnings: list[str] = []
-    results = _read_or_warn(lambda: read_results(directory), None, "results.json", warnings)
-    nothing: dict[str, Any] = {}
-    plan = _read_or_warn(lambda: _read_json_object(directory / "plan.json"), nothing, "plan.json", warnings)
-    environment = _read_or_warn(lambda: _read_json_object(directory / "env.json"), nothing, "env.json", warnings)
-    history = _rows(directory, "history", Operation, warnings)
-    recorded_faults = with_final_restart(list(_rows(directory, "faults", FaultEvent, warnings)))
-    faults = last_tries(sorted(recorded_faults, key=lambda row: row.time_ns))
-    events = [*_agent_events(directory, "decided", warnings), *_agent_events(directory, "trace", warnings)]
-    if not history:
-        warnings.append("history/ has no operations, so latency and availability are unknown")
-    started = results.started_ns if results else _first_time(history, faults, events)
-    protocol = tuple(
-        ProtocolEvent(row.time_ns - started, agent, incarnation, row)
-        for row, agent, incarnation in sorted(events, key=lambda item: item[0].time_ns)
-    )
-    edges = [msgspec.structs.replace(row, time_ns=row.time_ns - started) for row in faults]
-    times = [row.time_ns - started for row in history] + [row.time_ns for row in edges]
-    if results:
-        times.append(results.duration_ns)
-    if protocol:
-        times.append(protocol[-1].time_ns)
-    duration = max([1_000_000, *times])
-    operations = _operations_table(history, started, duration, warnings)
-    learned, values = _learned_table(protocol)
-    snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
-    names = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
-    shrink = None
-    path = directory / SHRINK_FACTS
-    if path.is_file():
-        shrink = _read_or_warn(
-            lambda: msgspec.json.decode(path.read_bytes(), type=ShrinkFacts), None, SHRINK_FACTS, warnings
-        )
-    return RunModel(
-        directory=directory,
-        results=results,
-        plan=plan,
-        environment=(results.environment if results and results.environment else environment),
-        started_ns=started,
-        duration_ns=duration,
-        operations=operations,
-        faults=results.faults if results else _faults_from_record([row for row in edges if row.fault >= 0], operations),
-        final_faults=_final_faults(edges, operations),
-        learned=learned,
-        values=values,
-        covered=dict(snapshots),
-        protocol=protocol,
-        agents=_agents(protocol, faults),
-        warnings=tuple(warnings),
-        shrink=shrink,
-        fault_rows=tuple(faults),
-        commands={name: row for row, name in enumerate(names)},
-    )
-
-
-def _read_or_warn(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]) -> Part:
-    try:
-        return read()
-    except FileNotFoundError:
-        warnings.append(f"{name} is missing, so the report omits its data")
-    except READ_ERRORS as error:
-        warnings.append(f"{name} cannot be read ({shown(str(error), 200)}), so the report omits its data")
-    return missing
-
-
-def _read_json_object(path: Path) -> dict[str, Any]:
-    found = json.loads(path.read_bytes())
-    if not isinstance(found, dict):
-        raise ValueError("it is not a JSON object")
-    return found
-
-
-Row = TypeVar("Row", Operation, FaultEvent, AgentEvent)
-
-
-def _rows(directory: Path, folder: str, row: type[Row], warnings: list[str]) -> list[Row]:
-    return [one for path in sorted((directory / folder).glob("*.rows")) for one in _file_rows(path, row, warnings)]
-
-
-def _file_rows(path: Path, row: type[Row], warnings: list[str]) -> list[Row]:
-    name = f"{path.parent.name}/{path.name}"
-    try:
-        rows, torn = read_rows(path, row)
-    except READ_ERRORS as error:
-        warnings.append(f"{name} cannot be read ({shown(str(error), 200)}): its rows are left out")
-        return []
-    if torn is not None:
-        warnings.append(f"{name} is truncated: the last {torn.lost_bytes:,} bytes were skipped")
-    return rows
-
-
-def _agent_events(directory: Path, folder: str, warnings: list[str]) -> Iterable[tuple[AgentEvent, str, int]]:
-    for path in sorted((directory / folder).glob("*.rows")):
-        agent, _, incarnation = path.stem.rpartition(".")
-        if not agent or not incarnation.isdecimal():
-            warnings.append(f"{folder}/{path.name} is not named <agent>.<incarnation>.rows: it is left out")
-            continue
-        for row in _file_rows(path, AgentEvent, warnings):
-            yield row, agent, int(incarnation)
-
-
-def _first_time(history: list[Operation], faults: list[FaultEvent], events: list[tuple[AgentEvent, str, int]]) -> int:
-    for fault in faults:
-        if fault.kind == "load" and fault.edge == "note":
-            return int(fault.evidence["began_ns"])
-    times = [row.time_ns for row in history] + [row.intended_ns for row in history if row.intended_ns]
-    times += [row.time_ns for row in faults] + [row.time_ns for row, _, _ in events]
-    return min(times, default=0)
-
-
-def _operations_table(history: list[Operation], started: int, duration: int, warnings: list[str]) -> pd.DataFrame:
-    import pandas as pd
-
-    begun: dict[tuple[int, int], Operation] = {}
-    ended: dict[tuple[int, int], Operation] = {}
-    for row in history:
-        side = begun if row.type == "invoke" else ended
-        side[row.process, row.seq] = row
-    twice = len(history) - len(begun) - len(ended)
-    orphans = len(ended.keys() - begun.keys())
-    begun |= {name: row for name, row in ended.items() if name not in begun}
-    if twice:
-        warnings.append(f"history/: {twice:,} events repeat an operation's (process, seq); the last of each is shown")
-    if orphans:
-        warnings.append(f"history/: {orphans:,} completions have no invocation; they are shown without a duration")
-    rows = list(begun.values())
-    ends = [ended.get(name) for name in begun]
-    invoke = np.array([row.time_ns for row in rows], dtype=np.int64) - started
-    intended = np.array([row.intended_ns or row.time_ns for row in rows], dtype=np.int64) - started
-    end = np.array([duration + started if row is None else row.time_ns for row in ends], dtype=np.int64) - started
-    values = [_shown_value(row.value, end) for row, end in zip(rows, ends, strict=True)]
-    frame = pd.DataFrame(
-        {
-            "process": np.array([row.process for row in rows], dtype=np.int64),
-            "seq": np.array([row.seq for row in rows], dtype=np.int64),
-            "f": pd.Series([row.f for row in rows], dtype=object),
-            "key": pd.Series([row.key for row in rows], dtype=object),
-            "value": pd.Series(values, dtype=object),
-            "seen": pd.Series([None if row is None else row.seen for row in ends], dtype=object),
-            "node": np.array([-1 if row is None else row.node for row in ends], dtype=np.int64),
-            "error": pd.Series([None if row is None else row.error for row in ends], dtype=object),
-            "reads": np.array([kind_of(row.f, row.value) in READS for row in rows], dtype=np.bool_),
-            "intended_ns": intended,
-            "invoke_ns": invoke,
-            "end_ns": end,
-            "latency_ns": np.maximum(end - intended, 0),
-            "outcome": pd.Categorical(["info" if row is None else row.type for row in ends], categories=list(OUTCOMES)),
-            "answered": np.array([row is not None for row in ends], dtype=np.bool_),
-        }
-    )
-    return frame.sort_values("intended_ns", kind="stable", ignore_index=True)
-
-
-def _shown_value(asked: Any, end: Operation | None) -> Any:
-    """The value that was read, or else the operation's argument."""
-    if end is not None and end.type == "ok" and end.f == "read":
-        return end.value
-    return asked
-
-
-def _final_faults(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
-    """The faults injected after the workload, one for each kind that began."""
-    final_edges = [row for row in edges if row.fault < 0]
-    kinds = dict.fromkeys(row.kind for row in final_edges if row.edge == "begin")
-    found = []
-    for kind in kinds:
-        faults = _faults_from_record([row for row in final_edges if row.kind == kind], operations)
-        found += [
-            msgspec.structs.replace(one, kind=f"final {kind}", describe=f"final {one.describe}") for one in faults
-        ]
-    return tuple(found)
-
-
-def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
-    """Build fault results from the nemesis's events. Used for unchecked runs, and for the faults after the workload."""
-    begins = {row.fault: row for row in edges if row.edge == "begin"}
-    ends = {row.fault: row for row in edges if row.edge == "end"}
-    done = np.sort(operations.loc[operations["outcome"] == "ok", "end_ns"].to_numpy())
-    unknown = operations.loc[operations["outcome"] == "info", "end_ns"].to_numpy()
-    found = []
-    for index in sorted(begins.keys() | ends.keys()):
-        edge = begins.get(index) or ends[index]
-        begin = begins[index].time_ns if index in begins else None
-        end = ends[index].time_ns if index in ends else None
-        evidence = joint_evidence(row for row in (begins.get(index), ends.get(index)) if row is not None)
-        low = begin or 0
-        high = end if end is not None else np.iinfo(np.int64).max
-        result = FaultResult(
-            index=index,
-            kind=edge.kind,
-            targets=edge.targets,
-            describe=f"{edge.kind} of {joined(edge.targets) or 'nobody'}",
-            begin_ns=begin,
-            end_ns=end,
-            evidence=evidence,
-            landed=begin is not None and took_effect(edge.kind, edge.targets, evidence),
-            operations_ok_inside=int(((done >= low) & (done <= high)).sum()),
-            operations_unknown_inside=int(((unknown >= low) & (unknown <= high)).sum()),
-            first_ok_after_begin_ns=_time_to_next(done, begin),
-            first_ok_after_heal_ns=_time_to_next(done, end),
-        )
-        found.append(result)
-    return tuple(found)
-
-
-def _time_to_next(times: Any, since: int | None) -> int | None:
-    position = len(times) if since is None else int(np.searchsorted(times, since))
-    return None if since is None or position == len(times) else int(times[position]) - since
-
-
-def _learned_table(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:
-    import pandas as pd
-
-    ids: dict[bytes, int] = {}
-    values: list[tuple[Command, ...]] = []
-    encode = msgspec.msgpack.Encoder().encode
-    rows = []
-    for item in protocol:
-        if item.event.kind == "chosen" and item.event.value is not None:
-            value_id = ids.setdefault(encode(item.event.value), len(ids))
-            if value_id == len(values):
-                values.append(item.event.value)
-            rows.append((item.time_ns, item.agent, item.incarnation, item.event.slot, value_id, item.event.ballot))
-    columns = ["time_ns", "agent", "incarnation", "slot", "value_id", "ballot"]
-    return pd.DataFrame(rows, columns=columns), tuple(values)
-
-
-def _agents(protocol: tuple[ProtocolEvent, ...], faults: list[FaultEvent]) -> tuple[str, ...]:
-    names = {item.agent for item in protocol if item.event.kind != "message"}
-    names.update(name for row in faults for name in row.targets)
-    return tuple(sorted(names, key=_lane_order))
-
-
-def _lane_order(name: str) -> tuple[int, str, int, str]:
-    """Proposers, acceptors, learners, then replicas and anything else; numbers sort numerically."""
-    letters = name.rstrip("0123456789")
-    digits = name[len(letters) :]
-    return ("pal".find(letters) if letters in ("p", "a", "l") else 3, letters, int(digits or 0), name)
 
 
 def fault_name(fault: FaultResult) -> str:

@@ -61,7 +61,7 @@ def _event_text(row: FaultEvent) -> str:
         return ""
     if row.kind == "heal":
         return "all faults are healed"
-    name = f"final {row.kind}" if row.fault < 0 else row.kind
+    name = row.kind if row.is_planned else f"final {row.kind}"
     if who:
         name += f" of {who}"
     return f"{name} begins" if row.edge == "begin" else f"{name} ends"

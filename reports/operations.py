@@ -2,13 +2,13 @@
 Each has its own row, so labels never overlap."""
 
 import math
-from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 
 from harness.record.results import Violation
 from harness.record.rows import client_name
 from reports.lanes import leader_lane
-from reports.model import RunModel, device, fault_name
+from reports.model import FaultSpan, RunModel, device, fault_name
 from reports.wording import joined, shown
 
 WIDTH = 900
@@ -58,12 +58,24 @@ class OperationDiagram:
     width: float
     height: float
     lanes: tuple[tuple[str, float], ...]
+    """(name, y)"""
     bars: tuple[OperationBar, ...]
     ticks: tuple[tuple[float, str], ...]
+    """(x, label)"""
     left_out: int
     """How many other operations on the key fall in the diagram's interval but are not drawn."""
     context: tuple[ContextBar, ...] = ()
     faults_left_out: int = 0
+
+
+@dataclass(frozen=True)
+class _TimeAxis:
+    begin_ns: int
+    end_ns: int
+
+    def x(self, time_ns: int) -> float:
+        clamped_ns = min(max(time_ns, self.begin_ns), self.end_ns)
+        return GUTTER + (WIDTH - GUTTER) * (clamped_ns - self.begin_ns) / (self.end_ns - self.begin_ns)
 
 
 def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram | None:
@@ -71,60 +83,38 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
     numbers = operation_rows(model, violation)
     if not numbers:
         return None
-    table = model.operations
-    invoke: list[int] = table["invoke_ns"].tolist()
-    ended: list[int] = table["end_ns"].tolist()
-    outcome = table["outcome"].tolist()
-    begin = min(invoke[row] for row in numbers)
-    end = max(invoke[row] if outcome[row] == "info" else ended[row] for row in numbers)
-    margin = max(1_000, (end - begin) // 12)
-    begin = max(0, begin - margin)
-    end += margin
-    keys = set(table["key"][list(numbers)])
-    same_keys = [row for row, key in enumerate(table["key"].tolist()) if key in keys and row not in numbers]
-    others = [row for row in same_keys if ended[row] >= begin and invoke[row] <= end]
-
-    def distance_ns(row: int) -> int:
-        return min(abs(invoke[row] - invoke[named]) for named in numbers)
-
-    others.sort(key=lambda row: (outcome[row] != "ok", distance_ns(row)))  # successful and near ones first
-    drawn = sorted([*numbers, *others[:MAX_CONTEXT]], key=lambda row: invoke[row])
-
-    def x(time_ns: int) -> float:
-        clamped_ns = min(max(time_ns, begin), end)
-        return GUTTER + (WIDTH - GUTTER) * (clamped_ns - begin) / (end - begin)
-
-    lanes, context = _context(model, violation, begin, end, x)
+    axis = _axis_around(model, list(numbers))
+    lanes: list[str] = []
+    context = _leader_bars(model, axis)
+    if context:
+        lanes.append("leader")
+    faults = model.fault_spans(axis.begin_ns, axis.end_ns)
+    for span in _likeliest_causes(faults, violation):
+        context.append(_fault_bar(span, axis, _y(len(lanes))))
+        lanes.append("fault")
+    others = _other_operations(model, list(numbers), axis)
     bars = []
-    for row in drawn:
-        op = table.iloc[row]
-        y = _y(len(lanes))
-        text = operation_text(op["f"], op["key"], op["value"], answered=outcome[row] == "ok")
+    for row in sorted([*numbers, *others[:MAX_CONTEXT]], key=lambda row: model.operations["invoke_ns"][row]):
+        op = model.operations.iloc[row]
         client = f"client {client_name(int(op['process']))}"
         node = model.node_name(int(op["node"]))
-        lanes.append((f"{client} → {shown(node, 6)}" if node else client, y))
-        right = float(WIDTH) if outcome[row] == "info" else x(ended[row])
-        label = shown(text, 60)
-        when = f"{invoke[row] / 1e9:.6f} s to {ended[row] / 1e9:.6f} s"
-        title = f"{client}, operation {op['seq']}: {text}; {outcome[row]}; {when}"
-        left = x(invoke[row])
-        width = max(4.0, right - left)
-        label_x = _label_x(left, f"1. {label}")
-        bars.append(OperationBar(left, y, width, label, title, outcome[row], numbers.get(row, 0), label_x))
+        bars.append(_operation_bar(op, client, axis, _y(len(lanes)), number=numbers.get(row, 0)))
+        lanes.append(f"{client} → {shown(node, 6)}" if node else client)
+    ticks = [(axis.x(time_ns), label) for time_ns, label in time_ticks(axis.begin_ns, axis.end_ns)]
     return OperationDiagram(
         width=WIDTH,
         height=_y(len(lanes)) + 6,
-        lanes=tuple(lanes),
+        lanes=tuple((name, _y(lane)) for lane, name in enumerate(lanes)),
         bars=tuple(bars),
-        ticks=tuple((x(time), label) for time, label in time_ticks(begin, end) if x(time) <= WIDTH - TICK_ROOM),
+        ticks=tuple((x, label) for x, label in ticks if x <= WIDTH - TICK_ROOM),
         left_out=max(0, len(others) - MAX_CONTEXT),
         context=tuple(context),
-        faults_left_out=max(0, len(model.fault_spans(begin, end)) - MAX_FAULTS),
+        faults_left_out=max(0, len(faults) - MAX_FAULTS),
     )
 
 
-def _y(row: int) -> float:
-    return TOP + 6 + ROW * row
+def _y(lane: int) -> float:
+    return TOP + 6 + ROW * lane
 
 
 def _label_x(x: float, label: str) -> float:
@@ -132,45 +122,76 @@ def _label_x(x: float, label: str) -> float:
     return max(GUTTER, min(x, WIDTH - LETTER_WIDTH * len(label)))
 
 
-def _context(
-    model: RunModel, violation: Violation, begin: int, end: int, x: Callable[[int], float]
-) -> tuple[list[tuple[str, float]], list[ContextBar]]:
-    """A row for the leader, if the system names one, and one per fault in the interval (preferring likely causes)."""
-    lanes: list[tuple[str, float]] = []
-    bars: list[ContextBar] = []
-    terms = [bar for bar in leader_lane(model).bars if bar.begin_ns < end and bar.end_ns > begin]
-    for bar in terms:
-        left = x(bar.begin_ns)
-        width = x(bar.end_ns) - x(bar.begin_ns)
-        name = shown(joined(bar.targets), 24)
+def _axis_around(model: RunModel, rows: list[int]) -> _TimeAxis:
+    """An axis that contains these rows of ``model.operations``. An unknown outcome has no end to contain."""
+    ops = [model.operations.iloc[row] for row in rows]
+    begin_ns = int(min(op["invoke_ns"] for op in ops))
+    end_ns = int(max(op["invoke_ns"] if op["outcome"] == "info" else op["end_ns"] for op in ops))
+    margin_ns = max(1_000, (end_ns - begin_ns) // 12)
+    return _TimeAxis(max(0, begin_ns - margin_ns), end_ns + margin_ns)
+
+
+def _other_operations(model: RunModel, named: list[int], axis: _TimeAxis) -> list[int]:
+    """The other rows within the axis that have a key of the ``named`` ones. Successful and near ones come first."""
+    table = model.operations
+    invoke_ns: list[int] = table["invoke_ns"].tolist()
+    end_ns: list[int] = table["end_ns"].tolist()
+    outcome = table["outcome"].tolist()
+    keys = set(table["key"][named])
+    same_keys = [row for row, key in enumerate(table["key"].tolist()) if key in keys]
+    visible = [row for row in same_keys if end_ns[row] >= axis.begin_ns and invoke_ns[row] <= axis.end_ns]
+    others = [row for row in visible if row not in named]
+
+    def distance_ns(row: int) -> int:
+        return min(abs(invoke_ns[row] - invoke_ns[other]) for other in named)
+
+    return sorted(others, key=lambda row: (outcome[row] != "ok", distance_ns(row)))
+
+
+def _operation_bar(op: Any, client: str, axis: _TimeAxis, y: float, number: int) -> OperationBar:
+    """``op`` is a row of ``RunModel.operations``."""
+    outcome = op["outcome"]
+    invoke_ns = int(op["invoke_ns"])
+    end_ns = int(op["end_ns"])
+    text = operation_text(op["f"], op["key"], op["value"], answered=outcome == "ok")
+    label = shown(text, 60)
+    when = f"{invoke_ns / 1e9:.6f} s to {end_ns / 1e9:.6f} s"
+    title = f"{client}, operation {op['seq']}: {text}; {outcome}; {when}"
+    left = axis.x(invoke_ns)
+    right = float(WIDTH) if outcome == "info" else axis.x(end_ns)
+    label_x = _label_x(left, f"1. {label}")  # leave room for the number
+    return OperationBar(left, y, max(4.0, right - left), label, title, outcome, forcing=number, label_x=label_x)
+
+
+def _leader_bars(model: RunModel, axis: _TimeAxis) -> list[ContextBar]:
+    """The bars of the top lane; none if the system names no leader."""
+    bars = []
+    for term in leader_lane(model).bars:
+        if term.begin_ns >= axis.end_ns or term.end_ns <= axis.begin_ns:
+            continue
+        left = axis.x(term.begin_ns)
+        width = axis.x(term.end_ns) - left
+        name = shown(joined(term.targets), 24)
         label = name if width > LETTER_WIDTH * (len(name) + 1) else ""
-        bars.append(
-            ContextBar(
-                left,
-                _y(0),
-                width=max(2.0, width - 1),
-                label=label,
-                label_x=left,
-                title=f"{name} is the leader",
-                device="leader",
-            )
-        )
-    if terms:
-        lanes.append(("leader", _y(0)))
-    named = {event["fault"]: event.get("suspect", False) for event in violation.events if event["kind"] == "fault"}
-    # Suspects come first, then the other faults that the violation names, then the rest.
-    spans = sorted(model.fault_spans(begin, end), key=lambda span: -named.get(span[0].index, -1))
-    for fault, start, until in sorted(spans[:MAX_FAULTS], key=lambda span: span[1]):
-        y = _y(len(lanes))
-        label = shown(fault_name(fault), 60)
-        title = shown(fault.describe, 200)
-        left = x(start)
-        width = max(3.0, x(until) - left)
-        lanes.append(("fault", y))
-        bars.append(
-            ContextBar(left, y, width, label, label_x=_label_x(left, label), title=title, device=device(fault.kind))
-        )
-    return lanes, bars
+        title = f"{name} is the leader"
+        bars.append(ContextBar(left, _y(0), max(2.0, width - 1), label, label_x=left, title=title, device="leader"))
+    return bars
+
+
+def _likeliest_causes(spans: list[FaultSpan], violation: Violation) -> list[FaultSpan]:
+    """Up to ``MAX_FAULTS`` in time order. Prefers the violation's suspects, and then the other faults that it names."""
+    named = {event["fault"]: event for event in violation.events if event["kind"] == "fault"}
+    suspects = {index for index, event in named.items() if event.get("suspect")}
+    ranked = sorted(spans, key=lambda span: (span.fault.index not in suspects, span.fault.index not in named))
+    return sorted(ranked[:MAX_FAULTS], key=lambda span: span.begin_ns)
+
+
+def _fault_bar(span: FaultSpan, axis: _TimeAxis, y: float) -> ContextBar:
+    label = shown(fault_name(span.fault), 60)
+    title = shown(span.fault.describe, 200)
+    left = axis.x(span.begin_ns)
+    width = max(3.0, axis.x(span.end_ns) - left)
+    return ContextBar(left, y, width, label, _label_x(left, label), title, device(span.fault.kind))
 
 
 def time_ticks(begin_ns: int, end_ns: int) -> list[tuple[int, str]]:

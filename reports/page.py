@@ -1,47 +1,39 @@
-"""report.html: one offline file for developers, engineers and students.
+"""report.html: collects the sections of the page of a run. ``templating`` renders it.
 
 Rules
 -----
-* Nothing is fetched: the content-security policy allows only this page's own script and style, by their hashes.
-* If a server forbids inline content (Jenkins does), the style and the pictures are loaded from files next to the page.
-* Untrusted text is escaped by the templates, after ``wording.shown`` has made it one harmless line.
 * Without JavaScript, static pictures replace the interactive timeline.
 * A section that cannot be built becomes a warning on the page. The verdict stays what ``results.json`` says.
 """
 
 import base64
-import hashlib
-import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
-from urllib.parse import quote
+from typing import Any, NamedTuple, TypeVar
 
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
-from markupsafe import Markup, escape
-
-from harness.files import cache_directory, write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
-from reports.agreement import leaders, log_grids, slots
+from reports.agreement import log_grids, slots
 from reports.baseline import compare_runs
+from reports.counterexample import run_time
+from reports.leaders import leaders
+from reports.loading import load
 from reports.log_view import LogView, log_view
-from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, RunModel, fault_name, load
+from reports.model import RunModel, fault_name
 from reports.nodes import moments
 from reports.operations import OperationDiagram, operation_diagram
-from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
-from reports.spacetime import Diagram, diagram, run_time
+from reports.spacetime import diagram
+from reports.spacetime_layout import Diagram
 from reports.statistics import censored_quantile
-from reports.tables import PAGE_STYLE, coverage, environment_rows, fault_rows, file_rows
-from reports.template_cache import TemplateCache
+from reports.tables import coverage, environment_rows, fault_rows, file_rows
+from reports.templating import render
 from reports.timeline import sample, timeline_data
 from reports.wire import wire_diagram
 
-HERE = Path(__file__).parent
 MAX_RULES = 10
 MAX_OTHERS = 8
 MAX_DIAGRAMS = 3
@@ -50,6 +42,8 @@ Part = TypeVar("Part")
 
 @dataclass(frozen=True)
 class Finding:
+    """The section about one violated rule: its first violation, and the faults active ``during`` it."""
+
     check: str
     violation: Violation
     when: str
@@ -73,7 +67,8 @@ def report_html(
     ``baseline``: a run to compare."""
     all_warnings = [*model.warnings, *warnings]
 
-    def part(name: str, make: Callable[[], Part]) -> Part | None:
+    def try_build(name: str, make: Callable[[], Part]) -> Part | None:
+        """Call ``make``. If it fails, add a warning and return None."""
         try:
             return make()
         except Exception as error:
@@ -81,11 +76,13 @@ def report_html(
             all_warnings.append(f"The part “{name}” could not be built ({cause}).")
             return None
 
-    chosen = part("timeline", lambda: sample(model))
-    data = part("timeline", lambda: None if chosen is None else timeline_data(model, chosen))
-    findings, more = _findings(model, part)
-    shrunk = part("shrunk plan", lambda: _shrunk_run(model))
-    shrunk_findings = _findings(shrunk, part, rules=1)[0] if shrunk else []
+    chosen = try_build("timeline", lambda: sample(model))
+    data = try_build("timeline", lambda: None if chosen is None else timeline_data(model, chosen))
+    findings, findings_left_out = _findings(model, try_build)
+    shrunk = try_build("shrunk plan", lambda: _shrunk_run(model))
+    shrunk_findings: list[Finding] = []
+    if shrunk:
+        shrunk_findings, _ = _findings(shrunk, try_build, rules=1)
     context = {
         "model": model,
         "results": model.results,
@@ -93,109 +90,29 @@ def report_html(
         "findings": findings,
         "shrunk": shrunk,
         "shrunk_findings": shrunk_findings,
-        "findings_left_out": more,
-        "headline": part("key figures", lambda: headline(model)) or [],
+        "findings_left_out": findings_left_out,
+        "headline": try_build("key figures", lambda: headline(model)) or [],
         "sample": chosen,
         "timeline": bool(data) and not model.operations.empty,
         "outcome_counts": Counter(model.operations["outcome"]),
         "pictures": [(path.stem, _data_uri(path)) for path in pictures if path.name != "spacetime.png"],
-        "faults": part("faults", lambda: fault_rows(model)) or [],
+        "faults": try_build("faults", lambda: fault_rows(model)) or [],
         "black_box": model.is_black_box,
-        "logged": part("agreement", lambda: log_grids(model)) or [],
+        "logged": try_build("agreement", lambda: log_grids(model)) or [],
         "digests": [row.evidence for row in model.notes("digests")][-1:],
-        "moments": part("nodes", lambda: moments(model)) or (),
-        "slots": part("agreement", lambda: slots(model)),
-        "leaders": part("leaders", lambda: leaders(model)),
-        "coverage": part("coverage", lambda: coverage(model)),
-        "reached": part("the search's sites", lambda: sites.reached(model.directory)),
-        "line_coverage": part("line coverage", lambda: line_coverage.section(model.directory)),
-        "comparison": part("baseline", lambda: None if baseline is None else compare_runs(model, baseline)),
+        "moments": try_build("nodes", lambda: moments(model)) or (),
+        "slots": try_build("agreement", lambda: slots(model)),
+        "leaders": try_build("leaders", lambda: leaders(model)),
+        "coverage": try_build("coverage", lambda: coverage(model)),
+        "reached": try_build("the search's sites", lambda: sites.reached(model.directory)),
+        "line_coverage": try_build("line coverage", lambda: line_coverage.section(model.directory)),
+        "comparison": try_build("baseline", lambda: None if baseline is None else compare_runs(model, baseline)),
         "environment": environment_rows(model),
         "files": file_rows(model),
         "reproduce": reproduce(model),
         "warnings": all_warnings,
     }
     return render("report.html.j2", context, scripts=("uPlot.iife.min.js", "report.js"), data=data)
-
-
-def render(template: str, context: dict[str, Any], *, scripts: Sequence[str], data: Any = None) -> str:
-    """Render a template with its style, scripts and data inlined,
-    and a content-security policy that allows nothing else."""
-    style = stylesheet()
-    script = "\n".join(asset(name) for name in scripts)
-    policy = (
-        f"default-src 'none'; img-src data: 'self'; object-src data:; style-src 'self' '{_digest(style)}'; "
-        f"script-src '{_digest(script)}'; base-uri 'none'; form-action 'none'"
-    )
-    licence = asset("uPlot.LICENSE") if "uPlot.iife.min.js" in scripts else ""
-    inlined = {"style": style, "script": script, "data": None if data is None else json_for_page(data)}
-    return _environment().get_template(template).render(context | inlined, policy=policy, licence=licence)
-
-
-def json_for_page(data: Any) -> str:
-    """JSON that cannot end the HTML element around it."""
-    text = json.dumps(data, separators=(",", ":"), ensure_ascii=True)
-    return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
-
-
-def write_page(path: Path, html: str) -> None:
-    """Write the page and its style sheet. If the disk is full, raises OSError and leaves the old page."""
-    write_atomically(path.with_name(PAGE_STYLE), stylesheet().encode())
-    write_atomically(path, html.encode())
-
-
-def stylesheet() -> str:
-    return "\n".join(asset(name) for name in ("uPlot.min.css", "report.css"))
-
-
-@cache
-def asset(name: str) -> str:
-    return (HERE / "assets" / name).read_text(encoding="utf-8")
-
-
-@cache
-def _environment() -> Environment:
-    made = Environment(
-        loader=FileSystemLoader(HERE / "templates"),
-        bytecode_cache=TemplateCache(cache_directory("templates"), settings=Path(__file__).read_text(encoding="utf-8")),
-        autoescape=True,
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
-    made.filters.update(
-        shown=wording.shown,
-        span=wording.span,
-        instant=wording.instant,
-        count=wording.count,
-        share=wording.share,
-        joined=wording.joined,
-        href=quote,
-        backend=wording.backend_name,
-        with_code=with_code,
-    )
-    made.globals.update(
-        verdict_signs=VERDICT_SIGNS,
-        verdict_words=VERDICT_WORDS,
-        outcome_words=OUTCOME_WORDS,
-        outcome_meaning=OUTCOME_MEANING,
-        outcomes=OUTCOMES,
-    )
-    return made
-
-
-def with_code(text: str) -> Markup:
-    """Escape the text, and format what is between backticks as code."""
-    parts = text.split("`")
-    if len(parts) % 2 == 0:
-        return escape(text)
-    for index in range(1, len(parts), 2):
-        parts[index] = Markup("<code>{}</code>").format(parts[index])
-    return Markup().join(parts)
-
-
-def _digest(text: str) -> str:
-    return "sha256-" + base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()
 
 
 def _data_uri(png: Path) -> str:
@@ -215,57 +132,68 @@ def _shrunk_run(model: RunModel) -> RunModel | None:
     return found if found.shrink and found.results else None
 
 
-def _findings(
-    model: RunModel, part: Callable[[str, Callable[[], Any]], Any], rules: int = MAX_RULES
-) -> tuple[list[Finding], int]:
-    """Returns one finding per violated rule, and the number of rules left out.
-    The rule that shrinking preserved is first."""
+class _ViolatedRule(NamedTuple):
+    check: str
+    rule: str
+    violations: list[Violation]
+
+
+def _violations_by_rule(model: RunModel) -> list[_ViolatedRule]:
+    """The rule that shrinking preserved comes first, or else that of the leading violation."""
     groups: dict[tuple[str, str], list[Violation]] = {}
     if model.results:
         for check, violation in violations(model.results):
             groups.setdefault((check, violation.rule), []).append(violation)
-    made = []
     leading = leading_violation(model.checks)
-    wanted = leading.rule if leading else ""
+    first_rule = leading.rule if leading else ""
     if model.shrink:
-        wanted = model.shrink.rule
-    ordered = sorted(groups, key=lambda check_and_rule: check_and_rule[1] != wanted)
+        first_rule = model.shrink.rule
+    violated = [_ViolatedRule(check, rule, group) for (check, rule), group in groups.items()]
+    return sorted(violated, key=lambda group: group.rule != first_rule)
+
+
+def _findings(
+    model: RunModel, try_build: Callable[[str, Callable[[], Any]], Any], rules: int = MAX_RULES
+) -> tuple[list[Finding], int]:
+    """Returns a finding for each of the first ``rules`` violated rules, and the number left out."""
+    groups = _violations_by_rule(model)
+    findings = []
     drawn_slots: dict[int, str] = {}
-    for index, (check, rule) in enumerate(ordered[:rules]):
-        violation, *others = groups[check, rule]
+    for index, group in enumerate(groups[:rules]):
+        violation, *others = group.violations
         drawn = index < MAX_DIAGRAMS
         same_slot = "" if violation.slot is None else drawn_slots.get(violation.slot, "")
         draw = wire_diagram if model.is_black_box else diagram
-        picture = part("space-time diagram", partial(draw, model, violation)) if drawn and not same_slot else None
+        picture = try_build("space-time diagram", partial(draw, model, violation)) if drawn and not same_slot else None
         if picture is not None and violation.slot is not None:
             drawn_slots[violation.slot] = violation.rule
         when = run_time(model, violation.time_ns)
         during = tuple(map(fault_name, active_faults(model, when))) if violation.time_ns else ()
         finding = Finding(
-            check=check,
+            check=group.check,
             violation=violation,
             when=wording.instant(when) if violation.time_ns else "",
             during=during,
             before=_fault_before(model, when) if violation.time_ns and not during else "",
             diagram=picture,
-            operations=part("operations", partial(operation_diagram, model, violation)) if drawn else None,
+            operations=try_build("operations", partial(operation_diagram, model, violation)) if drawn else None,
             others=tuple(others[:MAX_OTHERS]),
             others_left_out=max(0, len(others) - MAX_OTHERS),
             same_slot=same_slot,
-            logs=part("log lines", partial(log_view, model, violation)) if drawn else None,
+            logs=try_build("log lines", partial(log_view, model, violation)) if drawn else None,
         )
-        made.append(finding)
-    return made, len(groups) - len(made)
+        findings.append(finding)
+    return findings, len(groups) - len(findings)
 
 
 def _fault_before(model: RunModel, time_ns: int) -> str:
     """``kill of r0, over for 158 ms``: the last fault that ended before ``time_ns``, when none is active;
     "" if none did."""
-    over = [(fault, end_ns) for fault, _, end_ns in model.fault_spans(0, time_ns) if fault.end_ns is not None]
-    if not over:
+    healed = [span for span in model.fault_spans(0, time_ns) if span.fault.end_ns is not None]
+    if not healed:
         return ""
-    fault, end_ns = max(over, key=lambda pair: pair[1])
-    return f"{fault_name(fault)}, over for {wording.span(time_ns - end_ns)}"
+    last = max(healed, key=lambda span: span.end_ns)
+    return f"{fault_name(last.fault)}, over for {wording.span(time_ns - last.end_ns)}"
 
 
 def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:

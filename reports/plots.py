@@ -26,6 +26,7 @@ from matplotlib.ticker import FuncFormatter, MaxNLocator
 from PIL import Image
 
 from harness.record.results import FaultResult
+from harness.record.rows import UNPLANNED
 from reports.lanes import Lane, event_lanes, fault_lanes, shaded
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
 from reports.palette import (
@@ -82,14 +83,15 @@ def timeline_png(model: RunModel) -> bytes:
         events = event_lanes(model)
         lane_height = 0.5 + 0.24 * max(1, len(lanes) + len(events))
         figure, panels = figure_with_header(model, (lane_height, 2.9, 1.5, 0.7), shared=True)
-        _draw_lanes(panels[0], lanes, events)
-        _draw_events(panels[0], events, len(lanes), model.duration_ns)
-        _draw_scatter(panels[1], model)
-        _draw_throughput(panels[2], model)
-        _draw_availability_strip(panels[3], model)
-        for panel in panels[1:3]:
+        faults, latency, throughput, availability = panels
+        _draw_lanes(faults, lanes, events)
+        _draw_events(faults, events, len(lanes), model.duration_ns)
+        _draw_scatter(latency, model)
+        _draw_throughput(throughput, model)
+        _draw_availability_strip(availability, model)
+        for panel in (latency, throughput):
             _shade(panel, lanes)
-        _time_axis(panels[-1], model)
+        _time_axis(availability, model)
         return png_bytes(figure)
 
 
@@ -97,11 +99,11 @@ def latency_png(model: RunModel) -> bytes:
     """Latency quantiles of successful operations over time, and their distribution over the whole run."""
     lanes = fault_lanes(model.all_faults, model.duration_ns)
     with matplotlib.style.context(["default", STYLE]):
-        figure, panels = figure_with_header(model, (2.6, 2.4), shared=False)
-        _draw_quantiles(panels[0], model)
-        _shade(panels[0], lanes)
-        _time_axis(panels[0], model)
-        _draw_distribution(panels[1], model)
+        figure, (over_time, distribution) = figure_with_header(model, (2.6, 2.4), shared=False)
+        _draw_quantiles(over_time, model)
+        _shade(over_time, lanes)
+        _time_axis(over_time, model)
+        _draw_distribution(distribution, model)
         return png_bytes(figure)
 
 
@@ -112,13 +114,15 @@ def availability_png(model: RunModel) -> bytes:
     rows = min(len(begun), MAX_RECOVERY_ROWS)
     kinds = list(model.availability_by_kind) or ["operations"]
     with matplotlib.style.context(["default", STYLE]):
-        figure, panels = figure_with_header(model, (*(1.3 for _ in kinds), 0.55 + 0.34 * max(1, rows)), shared=False)
-        for panel, kind in zip(panels, kinds, strict=False):
+        share_heights = [1.3] * len(kinds)
+        recovery_height = 0.55 + 0.34 * max(1, rows)
+        figure, (*shares, recovery) = figure_with_header(model, (*share_heights, recovery_height), shared=False)
+        for panel, kind in zip(shares, kinds, strict=True):
             _draw_success_share(panel, model, kind)
             _shade(panel, lanes)
             _time_axis(panel, model)
             panel.xaxis.label.set_visible(kind == kinds[-1])
-        _draw_recovery(panels[-1], begun)
+        _draw_recovery(recovery, begun)
         return png_bytes(figure)
 
 
@@ -192,7 +196,8 @@ def _draw_events(panel: Axes, events: list[Lane], first_row: int, duration_ns: i
             length_ns = bar.end_ns - bar.begin_ns
             name = ascii_shown(" ".join(bar.targets), 12)
             panel.barh(row, length_ns / 1e9, left=bar.begin_ns / 1e9, height=0.62, color="#cfe5f3", edgecolor="white")
-            if length_ns / duration_ns > 0.01 * (len(name) + 0.5):
+            name_fits = length_ns / duration_ns > 0.01 * (len(name) + 0.5)  # a letter takes 1 % of the axis
+            if name_fits:
                 panel.text((bar.begin_ns + length_ns / 2) / 1e9, row, name, ha="center", **_BAR_LABEL)
 
 
@@ -219,7 +224,7 @@ def _draw_lanes(panel: Axes, lanes: list[Lane], events: list[Lane]) -> None:
     missed = sum(not bar.landed for lane in lanes for bar in lane.bars)
     if missed:
         handles.append(Patch(facecolor="white", edgecolor=QUIET, hatch="////", label=f"no effect ({missed})"))
-    total = sum(bar.fault >= 0 for lane in lanes for bar in lane.bars)
+    total = sum(bar.fault != UNPLANNED for lane in lanes for bar in lane.bars)
     _legend(panel, handles, f"{count(total, 'fault')}")
 
 
@@ -444,7 +449,8 @@ def _label_decades(axis: Axis, label: Callable[[float, object], str]) -> None:
     def between(value: float, index: object) -> str:
         low, high = sorted(axis.get_view_interval())
         wanted = (2, 5) if high > 3 * low else range(2, 10)
-        shown = high < 100 * low and round(value / 10 ** math.floor(math.log10(value * 1.001))) in wanted
+        decade = 10 ** math.floor(math.log10(value * 1.001))  # the factor absorbs rounding errors
+        shown = high < 100 * low and round(value / decade) in wanted
         return label(value, index) if shown else ""
 
     axis.set_major_formatter(FuncFormatter(label))

@@ -6,7 +6,9 @@ from pkgutil import resolve_name
 
 from harness.files import write_atomically
 from reports import junit, page, summary
-from reports.model import RunModel, load
+from reports.loading import load
+from reports.model import RunModel
+from reports.templating import write_page
 
 Draw = Callable[[RunModel], bytes | None]
 
@@ -47,7 +49,7 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
         "junit.xml": lambda path: write_atomically(path, junit.junit_xml(model).encode()),
         "summary.md": lambda path: write_atomically(path, summary.markdown(model).encode()),
         "annotations.txt": lambda path: write_atomically(path, summary.github_annotations(model).encode()),
-        "report.html": lambda path: page.write_page(path, page.report_html(model, drawn, warnings, compared)),
+        "report.html": lambda path: write_page(path, page.report_html(model, drawn, warnings, compared)),
     }
     for name, write in writers.items():
         try:

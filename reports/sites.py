@@ -1,4 +1,8 @@
-"""The report's section on the search: the faults injected at each site (*strikes*), risky disk states, and progress."""
+"""The report's section on the search: the faults injected at each site (*strikes*), risky disk states, and progress.
+
+A *site* is a point in the tested program at which a fault can be aimed, such as a file operation or a source line.
+An *episode* is one fault scenario within a run, and is composed of *parts*. ``nemesis.storm`` has the details.
+"""
 
 from collections import Counter
 from dataclasses import dataclass

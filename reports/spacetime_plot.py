@@ -12,7 +12,8 @@ from harness.record.results import leading_violation
 from reports.model import RunModel
 from reports.palette import DEVICE_COLOURS, GRID, INK, LETTER_COLOURS, OUTAGE, QUIET
 from reports.plots import DPI, STYLE, WIDTH_INCHES, figure_with_header, png_bytes
-from reports.spacetime import Diagram, Step, first_diagram
+from reports.spacetime import first_diagram
+from reports.spacetime_layout import Diagram, Step
 from reports.wire import wire_diagram
 from reports.wording import ascii_shown, instant
 
@@ -54,31 +55,31 @@ def spacetime_png(model: RunModel) -> bytes | None:
         return png_bytes(figure)
 
 
-def _draw(panel: Axes, found: Diagram) -> None:
-    for step in found.steps:
+def _draw(panel: Axes, diagram: Diagram) -> None:
+    for step in diagram.steps:
         if step.conflict:
-            panel.add_patch(Rectangle((0, step.y - 16), found.width, 32, facecolor="#fdeee7", edgecolor="none"))
-    for band in found.bands:
+            panel.add_patch(Rectangle((0, step.y - 16), diagram.width, 32, facecolor="#fdeee7", edgecolor="none"))
+    for band in diagram.bands:
         colour = DEVICE_COLOURS[band.device]
-        area = (band.x, band.y), found.lane_width - 8, band.height
+        area = (band.x, band.y), diagram.lane_width - 8, band.height
         panel.add_patch(Rectangle(*area, facecolor=colour, alpha=0.1, edgecolor="none"))
         panel.add_patch(Rectangle(*area, fill=False, edgecolor=colour, linewidth=0.6, alpha=0.35, hatch="//"))
         if band.label:
             panel.text(band.x + 2, band.y - 3, ascii_shown(band.label, 14), color=colour, fontsize=8, fontweight="bold")
-    for name, x in found.lanes:
-        panel.plot([x, x], [34, found.height], color=GRID, linewidth=1.5, zorder=0.5)
+    for name, x in diagram.lanes:
+        panel.plot([x, x], [34, diagram.height], color=GRID, linewidth=1.5, zorder=0.5)
         panel.text(x, 22, ascii_shown(name, 14), ha="center", fontweight="bold")
-    for arrow in found.arrows:
+    for arrow in diagram.arrows:
         line = "--" if arrow.lost else "-"
         style = {"arrowstyle": "-" if arrow.lost else "->", "linestyle": line, "color": QUIET, "linewidth": 0.9}
         panel.annotate("", (arrow.x2, arrow.y2), (arrow.x1, arrow.y1), arrowprops=style)
         if arrow.lost:
             panel.plot([arrow.x2], [arrow.y2], marker="x", color=OUTAGE, markersize=6)
-    for item in found.durable:
+    for item in diagram.durable:
         panel.text(item.x - 15, item.y, ascii_shown(item.text, 24), ha="right", va="center", fontsize=7.5, color=QUIET,
                    bbox={"facecolor": "#f1f3f5", "edgecolor": GRID, "pad": 1.5, "linewidth": 0.6})  # fmt: skip
-    for step in found.steps:
-        _draw_step(panel, step, found.width)
+    for step in diagram.steps:
+        _draw_step(panel, step, diagram.width)
 
 
 def _draw_step(panel: Axes, step: Step, width: float) -> None:
@@ -105,14 +106,16 @@ def _draw_step(panel: Axes, step: Step, width: float) -> None:
     )
 
 
-def _caption(found: Diagram) -> list[str]:
+def _caption(diagram: Diagram) -> list[str]:
     """The meaning of the letters, how much is drawn, and the steps that break a rule."""
-    drawn = f"{len(found.steps)} of {found.total}" if len(found.steps) < found.total else f"{found.total}"
-    lines = [f"{drawn} steps from {instant(found.begins_ns)}, one lane per process, time runs downwards, not to scale"]
-    if found.durable:
+    drawn = f"{len(diagram.steps)} of {diagram.total}" if len(diagram.steps) < diagram.total else f"{diagram.total}"
+    lines = [
+        f"{drawn} steps from {instant(diagram.begins_ns)}, one lane per process, time runs downwards, not to scale"
+    ]
+    if diagram.durable:
         lines.append("disk = must be durable from here on, because the node has sent a message that reports it")
-    lines += [ascii_shown(f"{letter} = {text}", 130) for letter, text in found.letters[:4]]
-    conflicts = [step for step in found.steps if step.conflict]
+    lines += [ascii_shown(f"{letter} = {text}", 130) for letter, text in diagram.letters[:4]]
+    conflicts = [step for step in diagram.steps if step.conflict]
     for step in conflicts[:MAX_CONFLICTS]:
         lines += textwrap.wrap(ascii_shown(f"! {step.when}: {step.sentence}", 400), 130, subsequent_indent="   ")
     return lines

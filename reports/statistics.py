@@ -21,9 +21,13 @@ Ints = npt.NDArray[np.int64]
 Floats = npt.NDArray[np.float64]
 
 
+def _window_count(duration_ns: int, width_ns: int) -> int:
+    return max(1, (duration_ns + width_ns - 1) // width_ns)
+
+
 def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_ns: int, at: Sequence[float]) -> Floats:
     """Quantiles of ``values`` in each window of time: shape (len(at), windows); NaN where a window has none."""
-    windows = max(1, -(-duration_ns // width_ns))
+    windows = _window_count(duration_ns, width_ns)
     table = np.full((len(at), windows), np.nan)
     window_of = np.clip(times_ns // width_ns, 0, windows - 1)
     order = np.argsort(window_of, kind="stable")
@@ -34,7 +38,7 @@ def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_n
 
 
 def windowed_counts(times_ns: Ints, duration_ns: int, width_ns: int) -> Ints:
-    windows = max(1, -(-duration_ns // width_ns))
+    windows = _window_count(duration_ns, width_ns)
     return np.bincount(np.clip(times_ns // width_ns, 0, windows - 1), minlength=windows).astype(np.int64)
 
 
@@ -82,8 +86,8 @@ def paired_ratio(
     bound are each one-sided at ``confidence``. Raises ValueError for unequal or fewer than 5 pairs, and values <= 0.
     """
     logs = _log_ratios(base, head)
-    middles = _median_of_rows(np.sort(logs[_resampled(len(logs), resamples, seed)], axis=1))
-    return _interval(float(_median_of_rows(np.sort(logs)[None, :])[0]), middles, floor, confidence, len(logs))
+    resampled = logs[_resampled_indexes(len(logs), resamples, seed)]
+    return _interval(float(_median(logs)), _median(resampled), floor, confidence, pairs=len(logs))
 
 
 def paired_mean_ratio(
@@ -118,17 +122,18 @@ def pooled_ratio(
     _check_pairs(base, head)
     before = np.array(base, dtype=np.float64)
     after = np.array(head, dtype=np.float64)
-    if not before[:, 1].sum() > 0 or not after[:, 1].sum() > 0:
+    if not all(sum(total for _, total in side) > 0 for side in (base, head)):
         raise ValueError("pooled_ratio: the total of one side is zero")
     weights = _weights(len(before), resamples, seed)
     with np.errstate(divide="ignore", invalid="ignore"):
         logs = _log_share(weights @ after) - _log_share(weights @ before)
-    estimate = _log_share(after.sum(axis=0)[None, :]) - _log_share(before.sum(axis=0)[None, :])
-    return _interval(float(estimate[0]), np.where(np.isnan(logs), 0.0, logs), floor, confidence, len(before))
+    estimate = _log_share(after.sum(axis=0)) - _log_share(before.sum(axis=0))
+    return _interval(float(estimate), np.where(np.isnan(logs), 0.0, logs), floor, confidence, len(before))
 
 
 def _log_share(sums: Floats) -> Floats:
-    return np.asarray(np.log(sums[:, 0] + 0.5) - np.log(sums[:, 1]), dtype=np.float64)
+    counts, totals = sums.T
+    return np.asarray(np.log(counts + 0.5) - np.log(totals), dtype=np.float64)
 
 
 def _check_pairs(base: Sequence[object], head: Sequence[object]) -> None:
@@ -138,22 +143,23 @@ def _check_pairs(base: Sequence[object], head: Sequence[object]) -> None:
         raise ValueError(f"{len(base)} pairs are too few for a confidence interval; give at least {PAIRS_AT_LEAST}")
 
 
-def _resampled(pairs: int, resamples: int, seed: int) -> Ints:
+def _resampled_indexes(pairs: int, resamples: int, seed: int) -> Ints:
     return np.random.Generator(np.random.PCG64(seed)).integers(0, pairs, size=(resamples, pairs))
 
 
 @functools.lru_cache(maxsize=8)
 def _weights(pairs: int, resamples: int, seed: int) -> Floats:
     """How often each pair is drawn in each resample: shape (resamples, pairs)."""
-    places = _resampled(pairs, resamples, seed) + pairs * np.arange(resamples)[:, None]
+    # Give each resample its own range of bins, so that one bincount counts them all.
+    places = _resampled_indexes(pairs, resamples, seed) + pairs * np.arange(resamples)[:, None]
     return np.bincount(places.ravel(), minlength=pairs * resamples).reshape(resamples, pairs).astype(np.float64)
 
 
 def _interval(estimate: float, logs: Floats, floor: float, confidence: float, pairs: int) -> RatioInterval:
     """Build the interval from the logarithms of the ratio and of its resamples."""
     low, high = np.quantile(logs, [1.0 - confidence, confidence], method="nearest")
-    beyond = int((logs <= math.log1p(floor)).sum())
-    p_value = (beyond + 1) / (len(logs) + 1)
+    within_floor = int((logs <= math.log1p(floor)).sum())
+    p_value = (within_floor + 1) / (len(logs) + 1)
     return RatioInterval(
         ratio=math.exp(estimate), low=math.exp(low), high=math.exp(high), floor=floor, p_value=p_value, pairs=pairs
     )
@@ -183,11 +189,12 @@ def _log_ratio(old: float | None, new: float | None) -> float:
     return math.log(ratio) if ratio else -math.inf
 
 
-def _median_of_rows(rows: Floats) -> Floats:
-    """The median of each sorted row. It may be infinite; if the two middle values are -inf and +inf, it is 0."""
-    size = rows.shape[1]
-    lower = rows[:, (size - 1) // 2]
-    upper = rows[:, size // 2]
+def _median(values: Floats) -> Floats:
+    """The median along the last axis. Unlike numpy's, it is 0 if the two middle values are -inf and +inf."""
+    ordered = np.sort(values)
+    size = ordered.shape[-1]
+    lower = ordered[..., (size - 1) // 2]
+    upper = ordered[..., size // 2]
     with np.errstate(invalid="ignore"):
         middle = (lower + upper) / 2
     return np.where(np.isnan(middle), 0.0, middle)

@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 
 from harness.record.results import CheckResult, FaultResult
+from harness.record.rows import UNPLANNED
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 from reports.model import OUTCOMES, RunModel
@@ -46,6 +47,24 @@ FOLDERS = {
 }
 
 
+PAGE_STYLE = "report.css"
+"""The page's style sheet. It is not listed, because it does not exist yet when the page is first rendered."""
+OWN_OUTPUT = frozenset({"report.html", "index.html"})
+"""These are written after the table is made, so their sizes would make a second rendering differ from the first."""
+_IN_THE_TABLE = ("by_type", "by_f", "operations")
+"""Counts that are omitted because the table of operations already shows them."""
+_COUNT_WORDS = {
+    "clients": "clients",
+    "slots": "slots decided",
+    "commands": "commands chosen",
+    "no_ops": "no-ops chosen",
+    "executed": "commands executed",
+    "leaders": "leaderships won",
+    "torn_files": "truncated record files",
+    "shed": "operations shed",
+}
+
+
 @dataclass(frozen=True)
 class FaultRow:
     fault: FaultResult
@@ -60,7 +79,7 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
     """One row per fault, in plan order. Beyond ``MAX_FAULTS``, faults without effect or recovery are kept first."""
     faults = sorted(model.faults, key=lambda one: (one.landed and one.first_ok_after_heal_ns is not None, one.index))
     done = np.sort(model.completions_ns("ok"))
-    edges = np.concatenate(([0], done, [model.duration_ns]))
+    successes_ns = np.concatenate(([0], done, [model.duration_ns]))
     rows = []
     for fault in sorted(faults[:MAX_FAULTS], key=lambda fault: fault.index):
         if fault.end_ns is None:
@@ -69,7 +88,7 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
             recovered = "never"
         else:
             recovered = "yes"
-        outage = _longest_outage(edges, fault, model.duration_ns)
+        outage = _longest_outage(successes_ns, fault, model.duration_ns)
         rows.append(FaultRow(fault, evidence_text(fault.evidence), outage, recovered))
     return rows
 
@@ -92,25 +111,28 @@ def evidence_text(evidence: dict[str, Any], limit: int = 400) -> str:
     return shown(", ".join(parts), limit) if parts else "none"
 
 
-def _longest_outage(edges: Any, fault: FaultResult, duration_ns: int) -> str:
-    """Longest gap between successes that overlaps the fault."""
+def _longest_outage(successes_ns: Any, fault: FaultResult, duration_ns: int) -> str:
+    """The longest gap that overlaps the fault. ``successes_ns`` is sorted, and includes the run's start and end."""
     if fault.begin_ns is None:
         return "—"
     end = duration_ns if fault.end_ns is None else fault.end_ns
-    low = max(0, int(np.searchsorted(edges, fault.begin_ns, side="right")) - 1)
-    high = min(len(edges) - 1, int(np.searchsorted(edges, end, side="left")))
-    gaps = np.diff(edges[low : high + 1])
+    low = max(0, int(np.searchsorted(successes_ns, fault.begin_ns, side="right")) - 1)
+    high = min(len(successes_ns) - 1, int(np.searchsorted(successes_ns, end, side="left")))
+    gaps = np.diff(successes_ns[low : high + 1])
     return span(int(gaps.max())) if len(gaps) else "—"
 
 
 @dataclass(frozen=True)
 class Coverage:
+    """What a run exercised: operations, faults, nodes (``agents``) and checks."""
+
     functions: tuple[tuple[str, tuple[int, ...]], ...]
     """(function, operations by outcome in the order of OUTCOMES)"""
     inside: int
     """Operations that succeeded while a fault was active."""
     planned: int
     landed: int
+    """How many of the ``planned`` faults took effect."""
     agents: tuple[str, ...]
     cells: tuple[tuple[str, tuple[int, ...]], ...]
     """(kind of fault, how often it took effect on each agent)"""
@@ -121,9 +143,11 @@ class Coverage:
     checks: tuple[CheckResult, ...]
     """(name, verdict, summary, what it verifies)"""
     counts: tuple[tuple[str, str], ...]
+    """(what was counted, the number as text)"""
     situations: tuple[str, ...]
     """The coverage points that the run reached, as far as the record shows."""
     not_tested: tuple[tuple[str, str], ...] = ()
+    """(fault kinds, why they were unavailable)"""
 
 
 def _outcomes_by_function(model: RunModel) -> tuple[tuple[str, tuple[int, ...]], ...]:
@@ -139,7 +163,7 @@ def _successes_during_faults(model: RunModel) -> int:
     done = model.completions_ns("ok")
     inside = np.zeros(len(done), dtype=np.bool_)
     for fault, begin_ns, end_ns in model.fault_spans(0, model.duration_ns):
-        if fault.index >= 0:  # not the final faults
+        if fault.index != UNPLANNED:
             inside |= (done >= begin_ns) & (done <= end_ns)
     return int(inside.sum())
 
@@ -189,20 +213,6 @@ def _by_reason(missing: dict[str, str]) -> tuple[tuple[str, str], ...]:
     return tuple((shown(", ".join(kinds), 200), shown(why, 400)) for why, kinds in kinds_by_reason.items())
 
 
-_IN_THE_TABLE = ("by_type", "by_f", "operations")
-"""Counts that are omitted because the table of operations already shows them."""
-_COUNT_WORDS = {
-    "clients": "clients",
-    "slots": "slots decided",
-    "commands": "commands chosen",
-    "no_ops": "no-ops chosen",
-    "executed": "commands executed",
-    "leaders": "leaderships won",
-    "torn_files": "truncated record files",
-    "shed": "operations shed",
-}
-
-
 def _counts(counts: dict[str, Any]) -> list[tuple[str, str]]:
     rows = _flat({name: value for name, value in counts.items() if name not in _IN_THE_TABLE and value != {}})
     return [(_COUNT_WORDS.get(name, name.replace(".", ": ").replace("_", " ")), value) for name, value in rows]
@@ -246,12 +256,6 @@ def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
     if not (model.directory / "report.html").exists():
         rows.append(("report.html", "", purposes["report.html"]))
     return rows[:MAX_FILES]
-
-
-PAGE_STYLE = "report.css"
-"""The page's style sheet. It is not listed, because it does not exist yet when the page is first rendered."""
-OWN_OUTPUT = frozenset({"report.html", "index.html"})
-"""These are written after the table is made, so their sizes would make a second rendering differ from the first."""
 
 
 def _size(number: int) -> str:

@@ -20,7 +20,17 @@ from harness.record.results import Violation
 from reports.log_view import classify_lines, value_pattern
 from reports.model import RunModel
 from reports.operations import operation_rows
-from reports.spacetime import LETTER_WIDTH, MARK_RADIUS, MAX_STEPS, ROW, Arrow, Diagram, Layout, Step
+from reports.spacetime_layout import (
+    LETTER_WIDTH,
+    LOST_ARROW_SHARE,
+    MARK_RADIUS,
+    MAX_STEPS,
+    ROW,
+    Arrow,
+    Diagram,
+    Layout,
+    Step,
+)
 from reports.wording import count, shown, span
 
 FILE = "trace/wire.jsonl"
@@ -56,7 +66,9 @@ class _Item:
     label: str
     sentence: str
     notable: bool = False
+    """Whether it is evidence of the violation, or mentions one of its values."""
     conflict: bool = False
+    """Whether it is highlighted as the step at which the violation shows."""
     target: str = ""
     arrives_ns: int | None = None
 
@@ -76,27 +88,30 @@ class _Focus:
         """Sort key: prefer items that mention the violation's values, then those during this event,
         then those on its node."""
         gap = max(0, self.begin_ns - item.time_ns, item.time_ns - self.end_ns)
-        return not item.notable, gap > 0, self.node not in (item.lane, item.target), gap or self.end_ns - item.time_ns
+        is_outside = gap > 0
+        is_elsewhere = self.node not in (item.lane, item.target)
+        distance_ns = gap if is_outside else self.end_ns - item.time_ns
+        return not item.notable, is_outside, is_elsewhere, distance_ns
 
 
 def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     """None if the run recorded no traffic, or the violation has no time."""
     if not violation.time_ns or not (model.directory / FILE).is_file():
         return None
-    own, foci = _violation_rows(model, violation)
+    required, foci = _violation_rows(model, violation)
 
     def near(time_ns: int) -> bool:
         return any(focus.is_near(time_ns) for focus in foci)
 
-    own += _log_events(model, min(item.time_ns for item in own), violation.time_ns, near)
-    others = [*_traffic(model, near, value_pattern(model, violation)), *_log_lines(model, violation, near)]
-    share = max(2, (MAX_STEPS - len(own)) // len(foci))
-    chosen: dict[int, _Item] = {}
+    required += _log_events(model, min(item.time_ns for item in required), violation.time_ns, near)
+    optional = [*_traffic(model, near, value_pattern(model, violation)), *_log_lines(model, violation, near)]
+    rows_per_focus = max(2, (MAX_STEPS - len(required)) // len(foci))
+    chosen: dict[int, _Item] = {}  # by identity, because an item can be near several events
     for focus in foci:
-        around = [item for item in others if focus.is_near(item.time_ns)]
-        chosen |= {id(item): item for item in sorted(around, key=focus.rank)[:share]}
-    items = sorted([*chosen.values(), *own], key=lambda item: item.time_ns)
-    return _build_diagram(model, items, len(own) + len(others))
+        around = [item for item in optional if focus.is_near(item.time_ns)]
+        chosen |= {id(item): item for item in sorted(around, key=focus.rank)[:rows_per_focus]}
+    items = sorted([*chosen.values(), *required], key=lambda item: item.time_ns)
+    return _build_diagram(model, items, len(required) + len(optional))
 
 
 def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item], list[_Focus]]:
@@ -212,44 +227,13 @@ def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int
 
 
 def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
-    items = [replace(item, lane=item.lane.partition(".")[0], target=item.target.partition(".")[0]) for item in items]
+    items = [replace(item, lane=_node_of(item.lane), target=_node_of(item.target)) for item in items]
     names = {name for item in items for name in (item.lane, item.target) if name}
     lanes = sorted(names, key=lambda name: (name != CLIENTS, len(name), name))
     layout = Layout(lanes, [item.time_ns for item in items], RIGHT_MARGIN)
     width = layout.xs[lanes[-1]] + RIGHT_MARGIN
-    steps = []
-    arrows = []
-    for row, item in enumerate(items):
-        x, y = layout.xs[item.lane], layout.ys[row]
-        room = int((width - x - 24) / LETTER_WIDTH)
-        label = shown(item.label.replace('"', "").replace("`", ""), 400)  # JSON is shorter without its quotes
-        label = label if len(label) <= room else f"{label[: room - 1]}…"
-        when = f"{item.time_ns / 1e9:.6f}"
-        pause = layout.pauses[row]
-        sentence = shown(item.sentence, 300)
-        steps.append(
-            Step(
-                number=row + 1,
-                lane=item.lane,
-                x=x,
-                y=y,
-                mark=item.mark,
-                letter="",
-                hue=0,
-                label=label,
-                when=when,
-                sentence=sentence,
-                conflict=item.conflict,
-                pause=pause,
-            )
-        )
-        if item.target and item.target != item.lane:
-            lost = item.arrives_ns is None
-            to_x = layout.xs[item.target]
-            direction = 1 if to_x > x else -1
-            stop = x + 0.8 * (to_x - x) if lost else to_x - MARK_RADIUS / 3 * direction
-            to_y = y + ROW / 2 if item.arrives_ns is None else max(y + ROW / 2, layout.y_at(item.arrives_ns))
-            arrows.append(Arrow(x, y, stop, to_y, lost, sentence))
+    steps = [_step(item, row, layout, width) for row, item in enumerate(items)]
+    arrows = [_arrow(item, steps[row], layout) for row, item in enumerate(items) if item.target not in ("", item.lane)]
     bands = tuple(replace(band, label="") for band in layout.fault_bands(model))
     return Diagram(
         width=width,
@@ -264,3 +248,43 @@ def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
         begins_ns=layout.begin_ns,
         messages_recorded=True,
     )
+
+
+def _node_of(process: str) -> str:
+    """The processes of a node, named ``NODE.PROCESS``, share its lane."""
+    node, _, _ = process.partition(".")
+    return node
+
+
+def _step(item: _Item, row: int, layout: Layout, width: float) -> Step:
+    x = layout.xs[item.lane]
+    max_letters = int((width - x - 24) / LETTER_WIDTH)
+    label = shown(item.label.replace('"', "").replace("`", ""), 400)  # JSON is shorter without its quotes
+    if len(label) > max_letters:
+        label = f"{label[: max_letters - 1]}…"
+    return Step(
+        number=row + 1,
+        lane=item.lane,
+        x=x,
+        y=layout.ys[row],
+        mark=item.mark,
+        letter="",
+        hue=0,
+        label=label,
+        when=f"{item.time_ns / 1e9:.6f}",
+        sentence=shown(item.sentence, 300),
+        conflict=item.conflict,
+        pause=layout.pauses[row],
+    )
+
+
+def _arrow(message: _Item, sent: Step, layout: Layout) -> Arrow:
+    target_x = layout.xs[message.target]
+    end_y = sent.y + ROW / 2  # every arrow slopes downwards
+    if message.arrives_ns is None:
+        end_x = sent.x + LOST_ARROW_SHARE * (target_x - sent.x)
+    else:
+        direction = 1 if target_x > sent.x else -1
+        end_x = target_x - MARK_RADIUS / 3 * direction
+        end_y = max(end_y, layout.y_at(message.arrives_ns))
+    return Arrow(sent.x, sent.y, end_x, end_y, lost=message.arrives_ns is None, title=sent.sentence)

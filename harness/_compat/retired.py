@@ -152,7 +152,7 @@ def planted_bugs_page() -> str:
 
 def write_kill_matrix_page(matrix: Any, path: Path) -> Path:
     from harness.devtools.kill_matrix.page import kill_matrix_html
-    from reports.page import write_page
+    from reports.templating import write_page
 
     write_page(path, kill_matrix_html(matrix))
     return path

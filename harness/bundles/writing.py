@@ -42,28 +42,36 @@ class Bundle(msgspec.Struct, frozen=True):
 
 
 class BundleWriter:
-    """Raises UserError. ``added``: more files and directories to include."""
+    """Collects a run's plans, results and the user's files, and writes them as a ZIP file without secrets.
+
+    ``added``: more files and directories to include. Raises UserError.
+    """
 
     def __init__(self, run: Path, added: Sequence[Path]) -> None:
         self._run = run
         self._plans = {name: load_plan(run / name) for name in PLANS if (run / name).is_file()}
-        self._smallest = plan = next(iter(self._plans.values()))
-        self._used = used = plan.system or SystemUsed("")
-        self._facts = read_environment(run)
+        plan = next(iter(self._plans.values()))  # PLANS lists the shrunk plan first
+        system = plan.system or SystemUsed("")  # the built-in Paxos has no system file
+        self._smallest_plan = plan
+        self._system = system
+        self._environment = read_environment(run)
         self._mask = Mask(secrets_of(plan))
-        self._usage = variables_used(used)
+        self._variable_usage = variables_used(system)
         paths = set(map(absolute, added))
         if plan.system:
-            self._facts["installed"] = installed_version(load(used))
-            paths |= referenced_files(plan, used, self._facts.get("programs", ()))
-        system_file = own_file(used.name, used)
-        self._contents = Contents(sorted(path for path in paths if path != system_file), self._usage, self._mask)
+            self._environment["installed"] = installed_version(load(system))
+            paths |= referenced_files(plan, system, self._environment.get("programs", ()))
+        system_file = own_file(system.name, system)
+        self._contents = Contents(
+            sorted(path for path in paths if path != system_file), self._variable_usage, self._mask
+        )
         if system_file is not None:
-            self._contents.texts[system_file] = used.text or ""
+            self._contents.texts[system_file] = system.text or ""
         folders = [path.parent for path in self._contents.paths()]
-        if used.directory or not folders:
-            folders.append(Path(used.directory).absolute())
+        if system.directory or not folders:
+            folders.append(Path(system.directory).absolute())
         self._root = Path(os.path.commonpath(folders))
+        """Paths in the bundle are relative to this directory."""
 
     def write(self, out: Path, with_images: bool) -> Bundle:
         results = read_results(self._run)
@@ -73,7 +81,9 @@ class BundleWriter:
                 self._add_record(archive)
                 self._add_files(archive)
                 manifest = self._manifest(self._add_images(archive, Path(scratch)) if with_images else {})
-                description = describe(out.name, self._portable(self._smallest), results, self._facts, manifest)
+                description = describe(
+                    out.name, self._portable(self._smallest_plan), results, self._environment, manifest
+                )
                 description = self._mask.text(description)
                 archive.writestr(MANIFEST, msgspec.json.format(msgspec.json.encode(manifest)))
                 archive.writestr("README.md", description)
@@ -91,8 +101,10 @@ class BundleWriter:
                 archive.writestr(name, msgspec.json.format(msgspec.json.encode(document)))
 
     def _refuse_secrets(self, name: str, plan: Plan) -> None:
-        used = plan.system or self._used
-        code = f"{used.text} {used.arguments} {used.settings}".encode() + base64.b64decode(used.pickled)
+        """Raise UserError if the code or the arguments in a plan contain a secret."""
+        system = plan.system or self._system
+        code = f"{system.text} {system.arguments} {system.settings}".encode() + base64.b64decode(system.pickled)
+        # Masking turns a secret into a placeholder. With the existing ones removed, any new one reveals a secret.
         text = PLACEHOLDER.sub("", code.decode(errors="replace"))
         secret = PLACEHOLDER.search(self._mask.text(text))
         if secret:
@@ -103,22 +115,24 @@ class BundleWriter:
 
     def _add_files(self, archive: ZipFile) -> None:
         archive.mkdir(os.path.normpath(f"{FILES}/{self._working_directory()}"))
-        for path in sorted(self._contents.copied - {Path(self._used.directory)}):
+        for path in sorted(self._contents.copied - {Path(self._system.directory)}):
             archive.write(path, f"{FILES}/{self._relative(path)}")
         for path, text in self._contents.texts.items():
             archive.writestr(f"{FILES}/{self._relative(path)}", text)
 
     def _add_images(self, archive: ZipFile, scratch: Path) -> dict[str, str]:
         added = {}
-        for number, (name, digest) in enumerate(self._used.images.items(), 1):
-            file, tag = image_archive(name, digest, folder_of(load(self._used)), scratch)
+        for number, (name, digest) in enumerate(self._system.images.items(), 1):
+            file, tag = image_archive(name, digest, folder_of(load(self._system)), scratch)
             entry = f"images/{number}.tar"
             archive.write(file, entry, compresslevel=1)
             added[name] = f"{entry}:{tag}" if tag else entry
         return added
 
     def _manifest(self, images: dict[str, str]) -> Manifest:
-        variables = {name for name, _ in self._usage.values} | set(PLACEHOLDER.findall(" ".join(self._used.arguments)))
+        variables = {name for name, _ in self._variable_usage.values} | set(
+            PLACEHOLDER.findall(" ".join(self._system.arguments))
+        )
         left_out = {self._relative(path): reason for path, reason in self._contents.left_out.items()}
         return Manifest(VERSION, sorted(variables), left_out, images)
 
@@ -128,18 +142,18 @@ class BundleWriter:
             return plan
         name = self._portable_name(plan.system.name)
         workload = self._portable_name(plan.system.workload)
-        used = replace(plan.system, name=name, workload=workload, directory=self._working_directory())
-        return replace(plan, system=used)
+        system = replace(plan.system, name=name, workload=workload, directory=self._working_directory())
+        return replace(plan, system=system)
 
     def _portable_name(self, name: str) -> str:
-        file = own_file(name, self._used)
+        file = own_file(name, self._system)
         if file is None:
             return name
         class_and_options = name.rpartition(".py")[2]
         return self._relative(file) + class_and_options
 
     def _working_directory(self) -> str:
-        return self._relative(Path(self._used.directory)) if self._used.directory else "."
+        return self._relative(Path(self._system.directory)) if self._system.directory else "."
 
     def _relative(self, path: Path) -> str:
         return str(path.relative_to(self._root)) if path.is_relative_to(self._root) else path.name

@@ -8,7 +8,7 @@ import msgspec
 
 from harness.commands.output import emit_result, print_headline
 from harness.errors import UserError, writing_to
-from harness.regression.decision import GateResult
+from harness.regression.result import GateResult
 
 
 def finish(result: GateResult, directory: Path, as_json: bool, option: str = "--store") -> int:

@@ -31,6 +31,8 @@ BLOCK = 4
 RESAMPLES = 2000
 """Enough to resolve the smallest p-value that the Holm correction requires for five metrics."""
 Slowdown = Callable[[Figures], Figures]
+_Runs = Sequence[Sequence[Figures]]
+"""The figures of each run, by plan and then by salt."""
 
 
 class Rate(msgspec.Struct, frozen=True):
@@ -66,11 +68,15 @@ class Calibration(msgspec.Struct, frozen=True):
     interrupted: bool = False
 
 
-def _slower(metric: str, factor: float) -> Slowdown:
-    if metric == LOST:
-        return lambda plan: replace(plan, succeeded=plan.wanted - round((plan.wanted - plan.succeeded) * factor))
-    name = {RECOVERY: "recovery_ns", P99: "p99_ns", MESSAGES: "messages"}[metric]
-    return lambda plan: replace(plan, **{name: round(getattr(plan, name) * factor)})
+def _worsened(figures: Figures, metric: str, factor: float) -> Figures:
+    if metric == RECOVERY:
+        return replace(figures, recovery_ns=round(figures.recovery_ns * factor))
+    if metric == P99:
+        return replace(figures, p99_ns=round(figures.p99_ns * factor))
+    if metric == MESSAGES:
+        return replace(figures, messages=round(figures.messages * factor))
+    lost = figures.wanted - figures.succeeded
+    return replace(figures, succeeded=figures.wanted - round(lost * factor))
 
 
 def with_election_timeout(plan: Plan, factor: float) -> Plan:
@@ -95,7 +101,7 @@ def calibrate_virtual(
         longer = [with_election_timeout(plan, factor) for plan in plans]
         measured = measure_all(longer, salts, jobs=jobs, progress=progress)
         if measured.interrupted:
-            nothing = Rate("interrupted", 0, 0)
+            nothing = Rate("interrupted", times=0, of=0)
             return Calibration(
                 kind="virtual time",
                 of_what="interrupted",
@@ -105,36 +111,44 @@ def calibrate_virtual(
                 interrupted=True,
             )
         all_figures.append([[run.figures for run in runs_of_plan] for runs_of_plan in measured.runs])
-    same, *slow = all_figures
+    unchanged, *slowed = all_figures
+    return _compare_samples(unchanged, slowed, pool_salts, comparisons)
+
+
+def _compare_samples(unchanged: _Runs, slowed: Sequence[_Runs], pool_salts: int, comparisons: int) -> Calibration:
+    """Count the gate's decisions on random samples of the runs. ``slowed`` corresponds to ``REAL_SLOWDOWNS``."""
+    plans = range(len(unchanged))
     draw = Random(0).random
     alarms = undecided = 0
-    seen: Counter[str] = Counter()
+    detections: Counter[str] = Counter()
     for _ in range(comparisons):
         unused = list(range(pool_salts))
-        chosen = [unused.pop(below(draw, len(unused))) for _ in range(2 * SALTS)]
-        sample = [choice(draw, range(len(plans))) for _ in plans]
-        base = _pooled_figures(same, sample, chosen[:SALTS])
-        head = _pooled_figures(same, sample, chosen[SALTS:])
+        salts = [unused.pop(below(draw, len(unused))) for _ in range(2 * SALTS)]
+        sample = [choice(draw, plans) for _ in plans]
+        base = _pooled_figures(unchanged, sample, salts[:SALTS])
+        head = _pooled_figures(unchanged, sample, salts[SALTS:])
         comparison = compare_virtual(base, head, resamples=RESAMPLES)
         alarms += bool(comparison.having("worse"))
         undecided += bool(comparison.having("unknown"))
         for metric in (RECOVERY, P99, MESSAGES, LOST):
-            slower = [_slower(metric, 1.0 + MUST_DETECT)(run) for run in head]
+            slower = [_worsened(run, metric, 1.0 + MUST_DETECT) for run in head]
             worse = compare_virtual(base, slower, resamples=RESAMPLES).having("worse")
-            seen[f"{metric} + {MUST_DETECT:.0%}"] += metric in worse
-        for (name, _), figures in zip(REAL_SLOWDOWNS, slow, strict=True):
+            detections[f"{metric} + {MUST_DETECT:.0%}"] += metric in worse
+        for (name, _), figures in zip(REAL_SLOWDOWNS, slowed, strict=True):
             slower = _pooled_figures(figures, sample, range(SALTS))
-            seen[name] += bool(compare_virtual(base, slower, resamples=RESAMPLES).having("worse"))
+            detections[name] += bool(compare_virtual(base, slower, resamples=RESAMPLES).having("worse"))
     what = f"{len(plans)} plans, {pool_salts} salts each, {comparisons} comparisons of {SALTS} salts against {SALTS}"
-    return _calibration("virtual time", what, alarms, undecided, seen, comparisons)
+    return _calibration("virtual time", what, alarms, undecided, detections, comparisons)
 
 
-def _calibration(kind: str, what: str, alarms: int, undecided: int, seen: Counter[str], total: int) -> Calibration:
-    power = tuple(Rate(name, times, total) for name, times in seen.items())
+def _calibration(
+    kind: str, what: str, alarms: int, undecided: int, detections: Counter[str], total: int
+) -> Calibration:
+    power = tuple(Rate(name, times, total) for name, times in detections.items())
     return Calibration(kind, what, Rate("no change", alarms, total), Rate("no change", undecided, total), power)
 
 
-def _pooled_figures(figures: Sequence[Sequence[Figures]], plans: Sequence[int], salts: Sequence[int]) -> list[Figures]:
+def _pooled_figures(figures: _Runs, plans: Sequence[int], salts: Sequence[int]) -> list[Figures]:
     return [pooled([figures[plan][salt] for salt in salts]) for plan in plans]
 
 
@@ -145,7 +159,7 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
     draw = Random(0).random
     factor = 1.0 + MUST_DETECT
     alarms = undecided = 0
-    seen: Counter[str] = Counter()
+    detections: Counter[str] = Counter()
     for _ in range(comparisons):
         base, head = _sample_pairs(runs, pairs, draw)
         comparison = compare_wall(base, head, resamples=RESAMPLES)
@@ -156,11 +170,11 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
         worse = slower.having("worse")
         size = f"+ {MUST_DETECT:.0%}"
         for finding in slower.findings:
-            seen[f"{finding.metric} {size}"] += finding.metric in worse
-        seen[f"any metric, all {size}"] += bool(worse)
-        seen[f"cannot tell, all {size}"] += bool(slower.having("unknown")) and not worse
+            detections[f"{finding.metric} {size}"] += finding.metric in worse
+        detections[f"any metric, all {size}"] += bool(worse)
+        detections[f"cannot tell, all {size}"] += bool(slower.having("unknown")) and not worse
     what = f"{len(runs)} real runs, {comparisons} comparisons of {pairs} pairs, in blocks of {BLOCK} consecutive runs"
-    return _calibration("wall clock", what, alarms, undecided, seen, comparisons)
+    return _calibration("wall clock", what, alarms, undecided, detections, comparisons)
 
 
 def _sample_pairs(runs: Sequence[WallFigures], pairs: int, draw: Draw) -> tuple[list[WallFigures], list[WallFigures]]:

@@ -22,8 +22,9 @@ from harness.errors import HarnessFault, UserError
 from harness.record import state_file
 from harness.record.figures import WallFigures
 from harness.record.results import Results, read_results
-from harness.regression.decision import Broken, GateResult, compare_virtual, compare_wall
+from harness.regression.decision import compare_virtual, compare_wall
 from harness.regression.gate import PLANS, SALTS, Baseline, read_baseline, read_plans
+from harness.regression.result import Broken, Comparison, GateResult
 from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 
@@ -88,11 +89,21 @@ class _Comparer:
         self._head = head
         self._scratch = scratch
         self._say = say
-        self.result = GateResult(f"{base.name} ({base.commit})", f"{head.name} ({head.commit})", 0, (), ())
+        self._virtual_runs = 0
+        self._comparisons: list[Comparison] = []
+        self._broken: list[Broken] = []
+        self._unknown: list[str] = []
 
-    def _add(self, field: str, *items: object) -> None:
-        """Append to one of the result's tuples."""
-        self.result = replace(self.result, **{field: (*getattr(self.result, field), *items)})
+    @property
+    def result(self) -> GateResult:
+        return GateResult(
+            base=f"{self._base.name} ({self._base.commit})",
+            head=f"{self._head.name} ({self._head.commit})",
+            schedules=self._virtual_runs,
+            broken=tuple(self._broken),
+            comparisons=tuple(self._comparisons),
+            unknown=tuple(self._unknown),
+        )
 
     def in_virtual_time(self, plans: Path, salts: int, jobs: int) -> None:
         measured: list[Baseline] = []
@@ -105,13 +116,13 @@ class _Comparer:
             if answer.exit_code == 0:
                 measured.append(read_baseline(target))
             elif answer.exit_code == 1 and revision is self._head:
-                self._add("broken", *msgspec.convert(answer.told["broken"], tuple[Broken, ...]))
+                self._broken.extend(msgspec.convert(answer.told["broken"], tuple[Broken, ...]))
             else:
-                self._add("unknown", f"{revision.name} could not measure the plans: {_error_of(answer)}")
+                self._unknown.append(f"{revision.name} could not measure the plans: {_error_of(answer)}")
         if len(measured) == 2:
             base, head = measured
-            self._add("comparisons", compare_virtual(base.figures, head.figures))
-        self.result = replace(self.result, schedules=len(read_plans(plans)) * salts)
+            self._comparisons.append(compare_virtual(base.figures, head.figures))
+        self._virtual_runs = len(read_plans(plans)) * salts
 
     def in_real_time(self, pairs: int, duration_ns: int, hard: bool) -> None:
         base = self._base
@@ -127,10 +138,12 @@ class _Comparer:
                 if isinstance(outcome, WallFigures):
                     figures[revision].append(outcome)
                 elif revision is head and isinstance(outcome, Broken):
-                    return self._add("broken", outcome)
+                    self._broken.append(outcome)
+                    return
                 else:
-                    return self._add("unknown", f"a real run of {revision.name} failed: {_describe(outcome)}")
-        return self._add("comparisons", compare_wall(figures[base], figures[head], hard=hard))
+                    self._unknown.append(f"a real run of {revision.name} failed: {_describe(outcome)}")
+                    return
+        self._comparisons.append(compare_wall(figures[base], figures[head], hard=hard))
 
 
 def real_run(revision: Revision, plan: Path, store: Path) -> WallFigures | Broken | str:
@@ -189,7 +202,9 @@ def compare_recorded(
                 f"{base_name} and {head_name} were measured with different plans; measure both with the same plans"
             )
         schedules = len(head.figures) * head.salts
-        return GateResult(base_name, head_name, schedules, (), (compare_virtual(base.figures, head.figures),))
+        return GateResult(
+            base_name, head_name, schedules, broken=(), comparisons=(compare_virtual(base.figures, head.figures),)
+        )
     if isinstance(base, Baseline) or isinstance(head, Baseline):
         raise UserError("a baseline cannot be compared with runs; give two baselines or two sets of runs")
     broken = tuple(
@@ -208,7 +223,9 @@ def compare_recorded(
     ]
     if len(before) != len(after):
         notes.append(f"base has {len(before)} runs and head has {len(after)}: only the first {both} of each are paired")
-    return GateResult(base_name, head_name, 0, broken, (replace(compared, notes=tuple(notes)),))
+    return GateResult(
+        base_name, head_name, schedules=0, broken=broken, comparisons=(replace(compared, notes=tuple(notes)),)
+    )
 
 
 def _wall_figures(name: str, runs: Sequence[Results]) -> list[WallFigures]:

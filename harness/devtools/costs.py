@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import msgspec
 import numpy as np
@@ -26,13 +27,13 @@ from harness.ipc.children import die_with_parent
 from harness.ipc.frames import encode_frames
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real.agent_process import run_agent
-from harness.record.rows import AgentEvent, read_rows
+from harness.record.rows import CLIENT_SERIAL_BITS, AgentEvent, read_rows
 from nemesis.plan import Cluster, Costs, Limits, Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NOT_LEADER, AnyMessage, Command, LocalRead, Reply, Request
 from paxos_impl.process.mailbox import decode_frame, is_control
 from paxos_impl.process.panel import PANEL_BYTES
 
-CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
+CLIENT = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1
 IN_FLIGHT = 32
 TIMEOUT_S = 30.0
 SMALL_BYTES = 16
@@ -77,16 +78,19 @@ class _Node:
         self.seq = 0
         self.messages = 0
         self.bytes = 0
+        self.session = self._open_session()
+
+    def _open_session(self) -> Any:
+        """Retry until the node has elected itself."""
         deadline = time.monotonic() + TIMEOUT_S
         while True:
-            (reply,) = self.request([Request(Command(CLIENT, 0, 0, "open", ""))])
+            (reply,) = self.request([Request(Command(CLIENT, seq=0, session=0, f="open", key=""))])
             assert isinstance(reply, Reply)
             if reply.status != NOT_LEADER:
-                break
+                return reply.result
             if time.monotonic() > deadline:
                 raise HarnessFault(f"the measured node did not become leader within {TIMEOUT_S:g} s")
             time.sleep(0.02)
-        self.session = reply.result
 
     def request(self, requests: list[AnyMessage], max_in_flight: int = IN_FLIGHT) -> list[AnyMessage]:
         """Send each request in its own frame, and return the answers."""
@@ -95,9 +99,9 @@ class _Node:
         in_flight = 0
         while len(answers) < len(requests):
             while in_flight < max_in_flight and (request := next(waiting, None)) is not None:
-                (frame,) = encode_frames(FIRST_CLIENT_ADDRESS, 1, (0,), (request,))
+                (frame,) = encode_frames(FIRST_CLIENT_ADDRESS, incarnation=1, targets=(0,), messages=(request,))
                 self.queue.put(frame, timeout=TIMEOUT_S)
-                self._count(frame, 1)
+                self._count(frame, messages=1)
                 in_flight += 1
             frame = self.queue.get(timeout=TIMEOUT_S)
             if is_control(frame[_FRAME_HEADER_BYTES:]):
@@ -147,7 +151,7 @@ def _start_node(snapshot_every: int) -> Iterator[_Node]:
         def serve() -> None:
             die_with_parent(parent)
             near.close()
-            sys.exit(run_agent(plan, directory, directory / "data", far, memory, 0, 1))
+            sys.exit(run_agent(plan, directory, directory / "data", far, memory, agent=0, incarnation=1))
 
         child = multiprocessing.get_context("fork").Process(target=serve)
         child.start()
@@ -184,12 +188,12 @@ def _measure_load(node: _Node, name: str, requests: list[AnyMessage], in_flight:
 
 
 def _reads(count: int) -> list[AnyMessage]:
-    return [LocalRead(CLIENT, seq, "key1", 0) for seq in range(1, count + 1)]
+    return [LocalRead(CLIENT, seq, "key1", at_least=0) for seq in range(1, count + 1)]
 
 
 def measure_loads() -> list[Load]:
     loads = []
-    with _start_node(0) as node:
+    with _start_node(snapshot_every=0) as node:
         node.request(node.writes(KEYS, SMALL_BYTES))
         loads.append(_measure_load(node, "small reads", _reads(3000)))
         loads.append(_measure_load(node, "small writes", node.writes(3000, SMALL_BYTES)))
@@ -197,12 +201,16 @@ def measure_loads() -> list[Load]:
         loads.append(_measure_load(node, "large reads", _reads(1500)))
     with _start_node(SNAPSHOT_SLOTS) as node:
         node.request(node.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
-        loads.append(_measure_load(node, "snapshots", node.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), 1))
+        loads.append(_measure_load(node, "snapshots", node.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), in_flight=1))
     return loads
 
 
 def fit(loads: Sequence[Load]) -> dict[str, int]:
-    """The non-negative unit costs that best fit the loads, by relative error."""
+    """The non-negative unit costs that best fit the loads, by relative error.
+
+    Each load is an equation, units · prices / time = 1. While least squares gives a negative price, the lowest is
+    fixed at zero and the others are fitted again.
+    """
     scaled = np.array([np.divide(load.units, load.cpu_ns) for load in loads])
     used = list(range(len(COST_FIELDS)))
     while True:

@@ -13,7 +13,7 @@ from harness.checkers.model import LOCAL_READ
 from harness.errors import UserError
 from harness.histories.native import NativeEvent
 from harness.plugins.registry import plugin_for
-from harness.record.rows import Operation, RecordedRun
+from harness.record.rows import NO_NODE, Operation, RecordedRun
 from nemesis.plan import load_plan
 
 Metadata = dict[str, Any]
@@ -78,7 +78,7 @@ def native_lines(history: Iterable[Operation], metadata: Metadata | None = None)
                 time_ns=op.time_ns,
                 intended_ns=op.intended_ns or None,
                 error=op.error,
-                node=None if op.node < 0 else op.node,
+                node=None if op.node == NO_NODE else op.node,
                 applied=op.applied,
                 seen=msgspec.UNSET if op.seen is None and op.applied is not False else op.seen,
                 **(metadata if metadata and index == 0 else {}),

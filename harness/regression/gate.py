@@ -14,13 +14,15 @@ from functools import partial
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
 from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
-from harness.regression.decision import Broken, GateResult, compare_virtual
+from harness.regression.decision import compare_virtual
 from harness.regression.measure import Measured, measure
+from harness.regression.result import Broken, GateResult
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions
@@ -101,17 +103,18 @@ def hash_of_plans(path: Path) -> str:
 
 
 def salted(plan: Plan, salt: int) -> Plan:
-    return msgspec.structs.replace(plan, seed=plan.seed + salt * SALT_SEED_STEP)
+    return replace(plan, seed=plan.seed + salt * SALT_SEED_STEP)
 
 
 # -- baseline ---------------------------------------------------------------------------------------------------------
 
 
 def write_baseline(path: Path, plans_hash: str, salts: int, figures: Sequence[Figures]) -> None:
+    """Write a ``Baseline`` as JSON with one line per plan, so that a diff shows which plans changed."""
     head = msgspec.json.encode({"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts})
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(head[:-1] + b',"figures":[\n' + rows + b"\n]}\n")
+    path.write_bytes(head.removesuffix(b"}") + b',"figures":[\n' + rows + b"\n]}\n")
 
 
 def read_baseline(path: Path) -> Baseline:
@@ -185,9 +188,10 @@ def broken_runs(plans: Sequence[Plan], measured: Measurement, store: Path | None
     return tuple(broken)
 
 
-def _keep(plan: Plan, one: Measured, store: Path) -> Path:
+def _keep(plan: Plan, run: Measured, store: Path) -> Path:
+    """Repeat the run into a directory of the store. If the harness itself failed, store only the plan."""
     directory = new_run_directory(store, "gate", plan.seed)
-    if one.rule.startswith("harness/"):
+    if run.rule.startswith("harness/"):
         write_plan(directory, plan)
     else:
         execute(plan, store, backend=deterministic_backend(plan), directory=directory, report=False)
@@ -198,7 +202,7 @@ def planted(plans: Sequence[Plan], mutant: Plant | None) -> list[Plan]:
     """The plans with a bug planted, for testing the gate itself."""
     if mutant is None:
         return list(plans)
-    return [msgspec.structs.replace(plan, mutant=mutant) for plan in plans]
+    return [replace(plan, mutant=mutant) for plan in plans]
 
 
 def gate(
@@ -216,10 +220,12 @@ def gate(
     baseline = read_baseline(baseline_path)
     measured = measure_all(plans, range(baseline.salts), jobs=jobs, progress=progress)
     broken = broken_runs(plans, measured, store)
-    result = partial(GateResult, "the baseline", "this code", sum(map(len, measured.runs)), broken)
+    result = GateResult(
+        "the baseline", "this code", schedules=sum(map(len, measured.runs)), broken=broken, comparisons=()
+    )
     if measured.interrupted:
-        return result((), interrupted=True)
+        return replace(result, interrupted=True)
     if baseline.plans_hash != hash_of_plans(plans_path) or len(baseline.figures) != len(plans):
         why = f"{baseline_path} was measured with other plans than those in {plans_path}"
-        return result((), unknown=(f"{why}; renew it with --write-baseline",))
-    return result((compare_virtual(baseline.figures, measured.figures),))
+        return replace(result, unknown=(f"{why}; renew it with --write-baseline",))
+    return replace(result, comparisons=(compare_virtual(baseline.figures, measured.figures),))

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from harness.errors import HarnessFault
 from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
-from harness.record.results import Verdict, Violation
+from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, Operation, RecordedRun
 from harness.runs.execute import execute
 from harness.search.backend_choice import deterministic_backend
@@ -41,6 +41,7 @@ def measure(plan: Plan) -> Measured:
 
 
 def measure_recorded(plan: Plan) -> Measured:
+    """How a plug-in without a simulator implements ``measure``: record a whole run, and read the figures from it."""
     with tempfile.TemporaryDirectory(prefix="torture-gate-") as store:
         done = execute(plan, Path(store), backend=deterministic_backend(plan), report=False)
         record = RecordedRun(done.directory)
@@ -56,7 +57,9 @@ def measure_recorded(plan: Plan) -> Measured:
     if results.verdict is Verdict.ERROR:
         raise HarnessFault(f"seed {plan.seed}: {results.sentence}")
     figures = figures_of(plan, history, faults, results.healed_ns or plan.duration_ns)
-    first = next(iter(results.violations), Violation("", ""))
+    if not results.violations:
+        return Measured(figures)
+    first = results.violations[0]
     return Measured(figures, first.rule, first.sentence)
 
 
@@ -97,7 +100,7 @@ def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, in
     begun: dict[int, int] = {}
     ended: dict[int, int] = {}
     for row in faults:
-        if row.fault < 0 or not row.targets:
+        if not row.is_planned or not row.targets:
             continue
         if row.edge == "begin" and row.time_ns > 0:
             begun[row.fault] = row.time_ns
@@ -116,6 +119,7 @@ def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until
         if after == len(successes) or successes[after] > until_ns:
             never += 1
             continue
-        times = [successes[first - 1] if first else 0, *successes[first : after + 1]]
+        last_before_ns = successes[first - 1] if first else 0
+        times = [last_before_ns, *successes[first : after + 1]]
         recoveries.append(max(later - earlier for earlier, later in pairwise(times)))
     return recoveries, never

@@ -13,7 +13,7 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 from matplotlib.ticker import FixedLocator, FuncFormatter, NullLocator
 
-from harness.regression.decision import DECISION_WORDS, Comparison, Finding, GateResult
+from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
 from harness.regression.text import title
 from reports.palette import GRID, INK, QUIET, VERDICT_COLOURS, VERDICT_WORDS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from xml.etree import ElementTree as ET
 
-from harness.regression.decision import DECISION_WORDS, Comparison, Finding, GateResult
+from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
 from reports.palette import VERDICT_SIGNS
 from reports.summary import code, table, text
 from reports.wording import count, shown

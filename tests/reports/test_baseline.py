@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from reports.baseline import compare_runs
-from reports.model import load
+from reports.loading import load
 from reports.render import render_run
 
 MakeRun = Callable[..., Path]

@@ -10,8 +10,9 @@ from harness.commands import events
 from harness.record.results import Violation
 from reports.agreement import log_grids
 from reports.lanes import event_lanes
+from reports.loading import load
 from reports.log_view import MAX_LINES, log_view
-from reports.model import RunModel, load
+from reports.model import RunModel
 from reports.operations import time_ticks
 from reports.wire import FILE, wire_diagram
 from tests.reports import failures

@@ -12,7 +12,7 @@ import pytest
 
 from harness.record.results import Verdict, read_results, write_results
 from reports.junit import junit_xml
-from reports.model import load
+from reports.loading import load
 from reports.schema import TARGET, results_schema
 from reports.summary import MAX_BYTES, code, github_annotations, markdown, text
 

@@ -12,7 +12,8 @@ import pytest
 from harness.record.results import Verdict
 from harness.record.rows import Operation, RowWriter
 from nemesis.faults import KINDS
-from reports.model import device, load
+from reports.loading import load
+from reports.model import device
 from reports.palette import DEVICE_COLOURS
 
 MakeRun = Callable[..., Path]

@@ -4,7 +4,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.record.rows import FaultEvent, RowWriter
-from reports.model import load
+from reports.loading import load
 from reports.nodes import moments
 
 SECOND = 10**9

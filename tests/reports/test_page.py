@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 
 from reports import page
-from reports.model import load
-from reports.page import asset, json_for_page, report_html
+from reports.loading import load
+from reports.page import report_html
 from reports.render import render_run
+from reports.templating import asset, json_for_page
 
 MakeRun = Callable[..., Path]
 WORDS = {

@@ -15,7 +15,7 @@ from matplotlib.figure import Figure
 from PIL import Image
 
 from harness.runs.checking import render
-from reports.model import load
+from reports.loading import load
 from reports.palette import OUTCOME_COLOURS
 from reports.plots import _label_decades, _lane_names, _plain_number
 from reports.render import PICTURES, draw_all

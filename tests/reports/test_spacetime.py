@@ -9,11 +9,13 @@ import pytest
 
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, Ballot, Command
+from reports.counterexample import run_time
 from reports.explain import Reader, Remark
-from reports.model import ProtocolEvent, RunModel, load
+from reports.loading import load
+from reports.model import ProtocolEvent, RunModel
 from reports.operations import operation_diagram, operation_text
 from reports.page import violations
-from reports.spacetime import MAX_STEPS, Arrow, Durable, _clear_of_notes, diagram, run_time
+from reports.spacetime import MAX_STEPS, Arrow, Durable, _clear_of_notes, diagram
 
 MakeRun = Callable[..., Path]
 A = (Command(0, 0, 0, "write", "k", "a"),)

@@ -13,9 +13,10 @@ import pytest
 from harness.record.results import FaultResult
 from harness.record.rows import FaultEvent, RowWriter
 from reports import timeline
-from reports.agreement import leaders, slots
+from reports.agreement import slots
 from reports.lanes import MAX_LANES, fault_lanes, shaded
-from reports.model import load
+from reports.leaders import leaders
+from reports.loading import load
 from reports.timeline import sample, timeline_data
 
 MakeRun = Callable[..., Path]

@@ -1,4 +1,7 @@
-"""The kill matrix as an HTML page: which planted bugs are found, how fast, and by which rule."""
+"""The kill matrix as an HTML page: which planted bugs are found, how fast, and by which rule.
+
+A *trial* is one search for a planted bug (*mutant*), a *schedule* one simulated run, and a *kill* a detection.
+"""
 
 import math
 from collections import Counter, defaultdict
@@ -13,7 +16,7 @@ from harness.paxos.mutation.summary import MatrixRow
 from harness.paxos.mutation.trial import is_equivalent
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import Mutant, MutantError, find
-from reports import page
+from reports import templating
 
 ALWAYS = "always"
 SOMETIMES = "sometimes"
@@ -123,7 +126,6 @@ def _bug_row(row: MatrixRow) -> BugRow:
     else:
         family = bug.family
     about_pair = next((pair.why for pair in PAIRS if pair.ids == row.mutant), "")
-    copied = ("trials", "killed", "schedules_median", "schedules_p95", "events_median", "events_p95", "rules")
     return BugRow(
         id=bare(row.mutant),
         about=bug.about if bug else about_pair,
@@ -131,7 +133,13 @@ def _bug_row(row: MatrixRow) -> BugRow:
         survived=sentence(row.calls),
         seen_by_clients=row.seen_by_clients,
         unfinished=row.unfinished,
-        **{name: getattr(row, name) for name in copied},
+        trials=row.trials,
+        killed=row.killed,
+        schedules_median=row.schedules_median,
+        schedules_p95=row.schedules_p95,
+        events_median=row.events_median,
+        events_p95=row.events_p95,
+        rules=row.rules,
     )
 
 
@@ -147,7 +155,7 @@ def _strategy_row(name: str, rows: Sequence[MatrixRow]) -> StrategyRow:
 
 
 def write_page(rows: Sequence[MatrixRow], path: Path) -> Path:
-    page.write_page(path, kill_matrix_html(kill_matrix(rows)))
+    templating.write_page(path, kill_matrix_html(kill_matrix(rows)))
     return path
 
 
@@ -167,4 +175,4 @@ def kill_matrix_html(matrix: KillMatrix) -> str:
         "families": [(name, families[name], always_found[name]) for name in sorted(families)],
         "first": checks.most_common(),
     }
-    return page.render("kill_matrix.html.j2", context, scripts=("report.js",))
+    return templating.render("kill_matrix.html.j2", context, scripts=("report.js",))

@@ -1,7 +1,8 @@
 """Runs the trials of known bugs that the record does not have yet, and the quick check of CI.
 
 Every row gets its first trial, then its shrink, then its second trial, and so on, so that an incomplete record covers
-as many rows as possible. Each result is saved immediately.
+as many rows as possible. Each result is saved immediately. A *row* describes a known bug, or a *control* that must
+pass (see ``rows``). A *trial* is one search for it (see ``trial``).
 """
 
 import math
@@ -72,29 +73,21 @@ def measure(
     # Controls go last, because they take longest.
     rows = sorted((row for row in rows if not row.broken_by), key=lambda row: row.kind == "control")
     versions, skipped = _installed(rows)
-    interrupted = out_of_time = False
+    interrupted = False
     with tempfile.TemporaryDirectory(prefix="torture-real-bugs-") as store:
         runnable = [row for row in rows if row.id in versions]
         deadline = time.monotonic() + seconds
         work = _Measurement(runnable, versions, state, file, Path(store), tell, jobs, deadline, shrink)
         try:
             with Pool[Row](partial(local_executor, jobs, worker_bytes=None)) as pool:
-                for calls in (work.trials(trials), work.shrinks()):
-                    in_process = ((row, partial(function, argument)) for row, function, argument in calls)
-                    finished = pool.run(calls, jobs) if jobs > 1 else in_process
-                    for row, result in finished:
-                        try:
-                            work.save(row, result())
-                        except OutOfTime:
-                            out_of_time = True
-                        except UserError as error:  # a system that does not start must not cost the other rows
-                            skipped[row.id] = str(error)
+                work.run(work.trials(trials), pool)
+                work.run(work.shrinks(), pool)  # for the trials that were still running after the last round
         except WorkerDied as error:
             raise HarnessFault(f"the process of a run died: {error}; try fewer --jobs") from error
         except KeyboardInterrupt:
             interrupted = True
     alarms = tuple(alarm for row in rows for alarm in alarms_of(row, state.trials[row.id]))
-    return Outcome(work.ran, skipped, alarms, interrupted=interrupted, out_of_time=out_of_time)
+    return Outcome(work.ran, skipped | work.not_started, alarms, interrupted=interrupted, out_of_time=work.out_of_time)
 
 
 @dataclass
@@ -111,12 +104,26 @@ class _Measurement:
     deadline: float
     shrink: bool
     ran: int = 0
+    out_of_time: bool = False
+    not_started: dict[str, str] = field(default_factory=dict)
+    """Row id -> why its system did not start."""
     failing_runs: dict[str, Path] = field(default_factory=dict)
     """Row id -> a run that reproduces it."""
-    shrunk: set[str] = field(default_factory=set)
-    """Rows whose shrink has started."""
+    shrinks_started: set[str] = field(default_factory=set)
     not_repeated: set[str] = field(default_factory=set)
     """Rows whose recorded trial did not fail again. Their next failing run is shrunk instead."""
+
+    def run(self, calls: Iterator[Call], pool: Pool[Row]) -> None:
+        """Make the calls and save their results. ``calls`` is lazy, so it sees the results saved so far."""
+        in_process = ((row, partial(function, argument)) for row, function, argument in calls)
+        finished = pool.run(calls, self.jobs) if self.jobs > 1 else in_process
+        for row, get_result in finished:
+            try:
+                self.save(row, get_result())
+            except OutOfTime:
+                self.out_of_time = True
+            except UserError as error:  # a system that does not start must not cost the other rows
+                self.not_started[row.id] = str(error)
 
     def trials(self, wanted: int) -> Iterator[Call]:
         """Up to ``wanted`` trials of each row. After each round come the shrinks of the rows found so far."""
@@ -132,24 +139,28 @@ class _Measurement:
             yield from self.shrinks()
 
     def shrinks(self) -> Iterator[Call]:
+        """A shrink for each row that was reproduced and has none yet."""
         if not self.shrink:
             return
         for row in self.rows:
             seeds = [trial.seed for trial in self.state.trials[row.id] if trial.found_s is not None]
-            if seeds and row.kind != "control" and row.id not in self.shrunk | set(self.state.smallest):
-                self.shrunk.add(row.id)
+            if seeds and row.kind != "control" and row.id not in self.shrinks_started | set(self.state.smallest):
+                self.shrinks_started.add(row.id)
                 shrink = partial(find_smallest, row, seeds[0], self.failing_runs.get(row.id), deadline=self.deadline)
                 yield row, shrink, _silent if self.jobs > 1 else partial(self._shrink_progress, row)
 
     def save(self, row: Row, result: tuple[Trial, Path] | Smallest | None) -> None:
-        """Record the result. Keep the first run that reproduces the row, and every run that failed in another way."""
-        if result is None:
-            self.not_repeated.add(row.id)
-            return
-        if isinstance(result, Smallest):
-            self._record(result)
-            return
-        trial, run = result
+        """Record what ``run_trial`` or ``find_smallest`` returned."""
+        match result:
+            case None:
+                self.not_repeated.add(row.id)
+            case Smallest():
+                self._record(result)
+            case (trial, run):
+                self._save_trial(row, trial, run)
+
+    def _save_trial(self, row: Row, trial: Trial, run: Path) -> None:
+        """Keep the first run that reproduces the row, and every run that failed in another way."""
         self.ran += 1
         self._record(trial)
         self.progress(describe(row, trial))
@@ -161,7 +172,7 @@ class _Measurement:
         else:
             self.failing_runs[row.id] = run
             if row.id in self.not_repeated:
-                self.shrunk.discard(row.id)
+                self.shrinks_started.discard(row.id)
 
     def _record(self, line: Trial | Smallest) -> None:
         self.state.add(line)

@@ -116,7 +116,7 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         time = "unconfirmed"
     else:
         time = f"not found in {sum(trial.cpu_s or 0 for trial in trials):.0f} s"
-    if trials and not row.search_s:
+    if trials and not row.in_virtual_time:
         time += " (real-time runs)"
     link = f"[{row.id}](#{row.id})"
     return (

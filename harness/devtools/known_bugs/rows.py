@@ -82,6 +82,10 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
         return options
 
     @property
+    def in_virtual_time(self) -> bool:
+        return self.search_s > 0
+
+    @property
     def system_name(self) -> str:
         return self.system.split()[0]
 
@@ -90,6 +94,7 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
         return msgspec.structs.replace(plain, search_s=min(self.search_s, DEFAULTS_S))
 
     def asked(self, seed: int) -> PlanOptions:
+        """The options of one run of this row."""
         return PlanOptions(
             self.system,
             tuple(f"{name}={value}" for name, value in self.settings.items()),
@@ -100,22 +105,27 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
             clients=self.clients,
             rate=self.rate,
             name=self.id,
-            virtual=bool(self.search_s),
+            virtual=self.in_virtual_time,
         )
 
     @property
     def command(self) -> str:
         """The equivalent command line."""
-        words = ["torture", "simulate" if self.search_s else "run", "--system", self.system]
+        words = ["torture", "simulate" if self.in_virtual_time else "run", "--system", self.system]
         for name, value in self.settings.items():
             words += ["--set", f"{name}={value}"]
-        words += [] if self.nodes is None else ["--nodes", str(self.nodes)]
+        if self.nodes is not None:
+            words += ["--nodes", str(self.nodes)]
         words += ["--workload", self.workload]
-        words += [] if self.clients is None else ["--clients", str(self.clients)]
-        words += [] if self.rate is None else ["--rate", f"{self.rate:g}"]
+        if self.clients is not None:
+            words += ["--clients", str(self.clients)]
+        if self.rate is not None:
+            words += ["--rate", f"{self.rate:g}"]
         if self.duration_s:
             words += ["--duration", f"{self.duration_s}s"]
-        return shlex.join([*words, *(["--jobs", "1", "--for", f"{self.search_s}s"] if self.search_s else [])])
+        if self.in_virtual_time:
+            words += ["--jobs", "1", "--for", f"{self.search_s}s"]
+        return shlex.join(words)
 
 
 class _File(msgspec.Struct, forbid_unknown_fields=True):

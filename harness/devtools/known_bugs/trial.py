@@ -1,4 +1,7 @@
-"""Runs one trial of a row, which is a search with the default strategy, and shrinks the plan that it finds."""
+"""Runs one trial of a row, which is a search with the default strategy, and shrinks the plan that it finds.
+
+A *row* describes a known bug, or a *control* that must pass; see ``rows``.
+"""
 
 import importlib.metadata
 import math
@@ -89,17 +92,12 @@ def run_trial(row: Row, seed: int, version: str, store: Path, deadline: float = 
 
 def _search(row: Row, number: int, version: str, store: Path, deadline: float) -> tuple[Trial, Path]:
     """Run plans until one reproduces the row, or until the row's budget is used up."""
-    if row.search_s:
-        size = SEEDS_PER_TRIAL
-        first_seed = number * size
-    else:
-        size = 1 if row.kind == "control" else REAL_TIME_RUNS
-        first_seed = (number - 1) * size + 1
-    began_s = sum(os.times()[:4])
+    seeds = _seeds_of_trial(row, number)
+    began_s = _processor_s()
     backend_s = 0.0
     load_s = 0.0
     memory = CampaignMemory()
-    for runs, seed in enumerate(range(first_seed, first_seed + size), 1):
+    for runs, seed in enumerate(seeds, 1):
         _check_deadline(deadline)
         with remembering(memory.packed()):
             done = execute(plan_for(row.asked(seed)), store, backend=_backend(row), adaptive=True, report=False)
@@ -109,12 +107,13 @@ def _search(row: Row, number: int, version: str, store: Path, deadline: float) -
             raise KeyboardInterrupt
         load_s += (results.healed_ns or results.duration_ns) / 1e9
         backend_s += results.environment.get("processor_s", 0.0)
-        cpu_s = backend_s + sum(os.times()[:4]) - began_s  # counted as in a campaign
+        cpu_s = backend_s + _processor_s() - began_s  # counted as in a campaign
         first = min(
             found(row, results, done.directory), key=lambda violation: seen_ns(results, violation), default=None
         )
         alarm = row.kind == "control" and results.verdict == "FAIL"
-        if first or alarm or runs == size or 0 < row.search_s <= cpu_s:
+        budget_spent = runs == len(seeds) or (row.in_virtual_time and cpu_s >= row.search_s)
+        if first or alarm or budget_spent:
             break
         shutil.rmtree(done.directory)
     trial = Trial(row.id, row.command, version, number, results.verdict, round(load_s, 1))
@@ -127,13 +126,29 @@ def _search(row: Row, number: int, version: str, store: Path, deadline: float) -
     return trial, done.directory
 
 
+def _seeds_of_trial(row: Row, number: int) -> range:
+    """Trials count from 1, and share no seeds."""
+    if row.in_virtual_time:
+        size = SEEDS_PER_TRIAL
+        first_seed = number * size
+    else:
+        size = 1 if row.kind == "control" else REAL_TIME_RUNS
+        first_seed = (number - 1) * size + 1
+    return range(first_seed, first_seed + size)
+
+
+def _processor_s() -> float:
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system
+
+
 def _check_deadline(deadline: float) -> None:
     if time.monotonic() >= deadline:
         raise OutOfTime
 
 
 def _backend(row: Row) -> str:
-    return "virtual" if row.search_s else "boxes"
+    return "virtual" if row.in_virtual_time else "boxes"
 
 
 def found(row: Row, results: Results, run: Path) -> list[Violation]:
@@ -165,21 +180,28 @@ def find_smallest(
     """
     _check_deadline(deadline)
     with tempfile.TemporaryDirectory(prefix="torture-smallest-") as folder:
-        run = run or run_trial(row, seed, "", Path(folder), deadline)[1]
+        if run is None:
+            _, run = run_trial(row, seed, version="", store=Path(folder), deadline=deadline)
         runner = RecordedRunner(_backend(row), partial(found, row))
         recorded = runner.read(read_results(run), run)
         if not recorded.rule:
             return None
         tactics = BlackBoxTactics(deterministic=runner.deterministic, tries=TRIES)
-        if row.search_s:
+        if row.in_virtual_time:
             tactics.final_runs = REPLAYS
+            max_runs = VIRTUAL_BUDGET
+            limit_s: float = VIRTUAL_S
+        else:
+            run_s = row.duration_s or DEFAULT_DURATION_S
+            max_runs = max(1, min(BUDGET, BUDGET_S // run_s))
+            limit_s = math.inf
         shrinker = Shrinker(
             load_plan(run / "plan.json"),
-            VIRTUAL_BUDGET if row.search_s else max(1, min(BUDGET, BUDGET_S // (row.duration_s or DEFAULT_DURATION_S))),
+            max_runs,
             lambda plan, runs: progress(f"shrunk to {count(len(plan.faults), 'fault')} in {count(runs, 'run')}"),
             runner=runner,
             tactics=tactics,
-            seconds=min(VIRTUAL_S if row.search_s else math.inf, deadline - time.monotonic()),
+            seconds=min(limit_s, deadline - time.monotonic()),
         )
         result = shrinker.shrink(recorded)
     if result.stopped:
@@ -191,9 +213,9 @@ def find_smallest(
         row.command,
         result.rule,
         result.sentence,
-        result.sentences,
-        result.plan.final_power_cut,
-        result.shown,
-        result.share_runs,
-        result.minimal,
+        faults=result.sentences,
+        last_cut=result.plan.final_power_cut,
+        shown=result.shown,
+        of=result.share_runs,
+        minimal=result.minimal,
     )

@@ -5,7 +5,7 @@ import pytest
 from harness.checkers.recording import Recording
 from harness.histories.files import check_file
 from harness.record.rows import FaultEvent
-from reports.model import load
+from reports.loading import load
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 

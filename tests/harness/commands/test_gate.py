@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from harness.cli import main
-from harness.regression.decision import Broken
 from harness.regression.gate import hash_of_plans, read_baseline, write_plans
+from harness.regression.result import Broken
 from tests.harness.regression.test_gate import kills
 
 SLOW = """

@@ -8,19 +8,8 @@ from random import Random
 import pytest
 
 from harness.record.figures import Figures, WallFigures
-from harness.regression.decision import (
-    LOST,
-    MESSAGES,
-    NEVER,
-    P99,
-    RECOVERY,
-    Broken,
-    Comparison,
-    Finding,
-    GateResult,
-    compare_virtual,
-    compare_wall,
-)
+from harness.regression.decision import LOST, MESSAGES, NEVER, P99, RECOVERY, compare_virtual, compare_wall
+from harness.regression.result import Broken, Comparison, Finding, GateResult
 
 MS = 1_000_000
 Change = Callable[[Figures], Figures]

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from reports.model import load
+from reports.loading import load
 from reports.page import report_html, write_page
 from tests.reports import failures
 

@@ -1,0 +1,303 @@
+"""Read a run directory into a ``RunModel``.
+
+A missing or damaged file never stops a report: it is skipped, with an entry in ``warnings``.
+Files have raw timestamps. The model counts from ``started_ns``, the start of the run.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+
+import msgspec
+import numpy as np
+
+from harness.record.availability import READS, kind_of
+from harness.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
+from harness.record.rows import (
+    NO_NODE,
+    AgentEvent,
+    Command,
+    FaultEvent,
+    Operation,
+    joint_evidence,
+    last_tries,
+    read_rows,
+    with_final_restart,
+)
+from nemesis.evidence import took_effect
+from reports.model import OUTCOMES, ProtocolEvent, RunModel
+from reports.wording import joined, shown
+
+if TYPE_CHECKING:
+    import pandas as pd  # slow to import, and the report of a campaign does not need it
+
+READ_ERRORS = (OSError, msgspec.MsgspecError, ValueError)
+"""The errors that reading a damaged file raises."""
+MIN_DURATION_NS = 1_000_000
+"""Even an empty run needs a time axis."""
+_ROLE_ORDER = {"p": 0, "a": 1, "l": 2}
+Part = TypeVar("Part")
+Row = TypeVar("Row", Operation, FaultEvent, AgentEvent)
+
+
+class _AgentRow(NamedTuple):
+    event: AgentEvent
+    agent: str
+    incarnation: int
+
+
+def load(directory: Path) -> RunModel:
+    """Read a run directory. Raises NotADirectoryError if there is none; other problems become warnings."""
+    if not directory.is_dir():
+        raise NotADirectoryError(
+            f"{directory} is not a run directory; give one that `torture run` wrote, such as store/latest"
+        )
+    warnings: list[str] = []
+    results = _read_or_warn(lambda: read_results(directory), None, "results.json", warnings)
+    nothing: dict[str, Any] = {}
+    plan = _read_or_warn(lambda: _read_json_object(directory / "plan.json"), nothing, "plan.json", warnings)
+    environment = _read_or_warn(lambda: _read_json_object(directory / "env.json"), nothing, "env.json", warnings)
+    history = _rows(directory, "history", Operation, warnings)
+    recorded_faults = with_final_restart(list(_rows(directory, "faults", FaultEvent, warnings)))
+    faults = last_tries(sorted(recorded_faults, key=lambda row: row.time_ns))
+    events = [*_agent_events(directory, "decided", warnings), *_agent_events(directory, "trace", warnings)]
+    if not history:
+        warnings.append("history/ has no operations, so latency and availability are unknown")
+
+    started_ns = results.started_ns if results else _estimate_start_ns(history, faults, events)
+    protocol = tuple(
+        ProtocolEvent(row.time_ns - started_ns, agent, incarnation, row)
+        for row, agent, incarnation in sorted(events, key=lambda item: item.event.time_ns)
+    )
+    fault_events = [msgspec.structs.replace(row, time_ns=row.time_ns - started_ns) for row in faults]
+    times = [row.time_ns - started_ns for row in history] + [row.time_ns for row in fault_events]
+    if results:
+        times.append(results.duration_ns)
+    if protocol:
+        times.append(protocol[-1].time_ns)
+    duration_ns = max([MIN_DURATION_NS, *times])
+
+    operations = _operations_table(history, started_ns, duration_ns, warnings)
+    learned, values = _learned_table(protocol)
+    snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
+    operation_ids = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
+    shrink = _read_shrink_facts(directory / SHRINK_FACTS, warnings)
+    planned = [row for row in fault_events if row.is_planned]
+    return RunModel(
+        directory=directory,
+        results=results,
+        plan=plan,
+        environment=(results.environment if results and results.environment else environment),
+        started_ns=started_ns,
+        duration_ns=duration_ns,
+        operations=operations,
+        faults=results.faults if results else _faults_from_record(planned, operations),
+        final_faults=_final_faults(fault_events, operations),
+        learned=learned,
+        values=values,
+        covered=dict(snapshots),  # sorted, so each agent's highest slot wins
+        protocol=protocol,
+        agents=_agents(protocol, faults),
+        warnings=tuple(warnings),
+        shrink=shrink,
+        fault_rows=tuple(faults),
+        commands={name: row for row, name in enumerate(operation_ids)},
+    )
+
+
+def _read_or_warn(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]) -> Part:
+    try:
+        return read()
+    except FileNotFoundError:
+        warnings.append(f"{name} is missing, so the report omits its data")
+    except READ_ERRORS as error:
+        warnings.append(f"{name} cannot be read ({shown(str(error), 200)}), so the report omits its data")
+    return missing
+
+
+def _read_shrink_facts(path: Path, warnings: list[str]) -> ShrinkFacts | None:
+    if not path.is_file():
+        return None
+    return _read_or_warn(lambda: msgspec.json.decode(path.read_bytes(), type=ShrinkFacts), None, path.name, warnings)
+
+
+def _read_json_object(path: Path) -> dict[str, Any]:
+    found = json.loads(path.read_bytes())
+    if not isinstance(found, dict):
+        raise ValueError("it is not a JSON object")
+    return found
+
+
+def _rows(directory: Path, folder: str, row: type[Row], warnings: list[str]) -> list[Row]:
+    return [one for path in sorted((directory / folder).glob("*.rows")) for one in _file_rows(path, row, warnings)]
+
+
+def _file_rows(path: Path, row: type[Row], warnings: list[str]) -> list[Row]:
+    name = f"{path.parent.name}/{path.name}"
+    try:
+        rows, torn = read_rows(path, row)
+    except READ_ERRORS as error:
+        warnings.append(f"{name} cannot be read ({shown(str(error), 200)}): its rows are left out")
+        return []
+    if torn is not None:
+        warnings.append(f"{name} is truncated: the last {torn.lost_bytes:,} bytes were skipped")
+    return rows
+
+
+def _agent_events(directory: Path, folder: str, warnings: list[str]) -> Iterable[_AgentRow]:
+    for path in sorted((directory / folder).glob("*.rows")):
+        agent, _, incarnation = path.stem.rpartition(".")
+        if not agent or not incarnation.isdecimal():
+            warnings.append(f"{folder}/{path.name} is not named <agent>.<incarnation>.rows: it is left out")
+            continue
+        for row in _file_rows(path, AgentEvent, warnings):
+            yield _AgentRow(row, agent, int(incarnation))
+
+
+def _estimate_start_ns(history: list[Operation], faults: list[FaultEvent], events: list[_AgentRow]) -> int:
+    for fault in faults:
+        if fault.kind == "load" and fault.edge == "note":
+            return int(fault.evidence["began_ns"])
+    times = [row.time_ns for row in history] + [row.intended_ns for row in history if row.intended_ns]
+    times += [row.time_ns for row in faults] + [row.event.time_ns for row in events]
+    return min(times, default=0)
+
+
+def _operations_table(history: list[Operation], started_ns: int, duration_ns: int, warnings: list[str]) -> pd.DataFrame:
+    """Pair invocations with completions. ``RunModel.operations`` describes the columns."""
+    import pandas as pd
+
+    begun: dict[tuple[int, int], Operation] = {}
+    ended: dict[tuple[int, int], Operation] = {}
+    for row in history:
+        side = begun if row.type == "invoke" else ended
+        side[row.process, row.seq] = row
+    twice = len(history) - len(begun) - len(ended)
+    orphans = len(ended.keys() - begun.keys())
+    begun |= {name: row for name, row in ended.items() if name not in begun}
+    if twice:
+        warnings.append(f"history/: {twice:,} events repeat an operation's (process, seq); the last of each is shown")
+    if orphans:
+        warnings.append(f"history/: {orphans:,} completions have no invocation; they are shown without a duration")
+    rows = list(begun.values())
+    ends = [ended.get(name) for name in begun]
+    invoke = np.array([row.time_ns for row in rows], dtype=np.int64) - started_ns
+    intended = np.array([row.intended_ns or row.time_ns for row in rows], dtype=np.int64) - started_ns
+    end = (
+        np.array([duration_ns + started_ns if row is None else row.time_ns for row in ends], dtype=np.int64)
+        - started_ns
+    )
+    values = [_shown_value(row.value, end) for row, end in zip(rows, ends, strict=True)]
+    frame = pd.DataFrame(
+        {
+            "process": np.array([row.process for row in rows], dtype=np.int64),
+            "seq": np.array([row.seq for row in rows], dtype=np.int64),
+            "f": pd.Series([row.f for row in rows], dtype=object),
+            "key": pd.Series([row.key for row in rows], dtype=object),
+            "value": pd.Series(values, dtype=object),
+            "seen": pd.Series([None if row is None else row.seen for row in ends], dtype=object),
+            "node": np.array([NO_NODE if row is None else row.node for row in ends], dtype=np.int64),
+            "error": pd.Series([None if row is None else row.error for row in ends], dtype=object),
+            "reads": np.array([kind_of(row.f, row.value) in READS for row in rows], dtype=np.bool_),
+            "intended_ns": intended,
+            "invoke_ns": invoke,
+            "end_ns": end,
+            "latency_ns": np.maximum(end - intended, 0),
+            "outcome": pd.Categorical(["info" if row is None else row.type for row in ends], categories=list(OUTCOMES)),
+            "answered": np.array([row is not None for row in ends], dtype=np.bool_),
+        }
+    )
+    return frame.sort_values("intended_ns", kind="stable", ignore_index=True)
+
+
+def _shown_value(asked: Any, end: Operation | None) -> Any:
+    """The value that was read, or else the operation's argument."""
+    if end is not None and end.type == "ok" and end.f == "read":
+        return end.value
+    return asked
+
+
+def _final_faults(fault_events: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
+    """The faults injected after the workload, one for each kind that began."""
+    final_events = [row for row in fault_events if not row.is_planned]
+    kinds = dict.fromkeys(row.kind for row in final_events if row.edge == "begin")
+    found = []
+    for kind in kinds:
+        faults = _faults_from_record([row for row in final_events if row.kind == kind], operations)
+        found += [
+            msgspec.structs.replace(one, kind=f"final {kind}", describe=f"final {one.describe}") for one in faults
+        ]
+    return tuple(found)
+
+
+def _faults_from_record(fault_events: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
+    """Build fault results from the nemesis's events. Used for unchecked runs, and for the faults after the workload."""
+    begins = {row.fault: row for row in fault_events if row.edge == "begin"}
+    ends = {row.fault: row for row in fault_events if row.edge == "end"}
+    done = np.sort(operations.loc[operations["outcome"] == "ok", "end_ns"].to_numpy())
+    unknown = operations.loc[operations["outcome"] == "info", "end_ns"].to_numpy()
+    found = []
+    for index in sorted(begins.keys() | ends.keys()):
+        edge = begins.get(index) or ends[index]
+        begin = begins[index].time_ns if index in begins else None
+        end = ends[index].time_ns if index in ends else None
+        evidence = joint_evidence(row for row in (begins.get(index), ends.get(index)) if row is not None)
+        low = begin or 0
+        high = end if end is not None else np.iinfo(np.int64).max
+        result = FaultResult(
+            index=index,
+            kind=edge.kind,
+            targets=edge.targets,
+            describe=f"{edge.kind} of {joined(edge.targets) or 'nobody'}",
+            begin_ns=begin,
+            end_ns=end,
+            evidence=evidence,
+            landed=begin is not None and took_effect(edge.kind, edge.targets, evidence),
+            operations_ok_inside=int(((done >= low) & (done <= high)).sum()),
+            operations_unknown_inside=int(((unknown >= low) & (unknown <= high)).sum()),
+            first_ok_after_begin_ns=_time_to_next(done, begin),
+            first_ok_after_heal_ns=_time_to_next(done, end),
+        )
+        found.append(result)
+    return tuple(found)
+
+
+def _time_to_next(times: Any, since: int | None) -> int | None:
+    if since is None:
+        return None
+    position = int(np.searchsorted(times, since))
+    return int(times[position]) - since if position < len(times) else None
+
+
+def _learned_table(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:
+    """Returns ``RunModel.learned`` and ``RunModel.values``."""
+    import pandas as pd
+
+    ids: dict[bytes, int] = {}
+    values: list[tuple[Command, ...]] = []
+    encode = msgspec.msgpack.Encoder().encode
+    rows = []
+    for item in protocol:
+        if item.event.kind == "chosen" and item.event.value is not None:
+            value_id = ids.setdefault(encode(item.event.value), len(ids))
+            if value_id == len(values):
+                values.append(item.event.value)
+            rows.append((item.time_ns, item.agent, item.incarnation, item.event.slot, value_id, item.event.ballot))
+    columns = ["time_ns", "agent", "incarnation", "slot", "value_id", "ballot"]
+    return pd.DataFrame(rows, columns=columns), tuple(values)
+
+
+def _agents(protocol: tuple[ProtocolEvent, ...], faults: list[FaultEvent]) -> tuple[str, ...]:
+    names = {item.agent for item in protocol if item.event.kind != "message"}
+    names.update(name for row in faults for name in row.targets)
+    return tuple(sorted(names, key=_lane_order))
+
+
+def _lane_order(name: str) -> tuple[int, str, int, str]:
+    """Proposers, acceptors, learners, then replicas and anything else; numbers sort numerically."""
+    letters = name.rstrip("0123456789")
+    digits = name[len(letters) :]
+    return (_ROLE_ORDER.get(letters, len(_ROLE_ORDER)), letters, int(digits or 0), name)
