@@ -37,7 +37,8 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     chunk = file.read(CHUNK_BYTES).removeprefix(BOM_UTF8)
     chunk += file.readline()
     line = 1
-    reader = None if task.fields or task.general_reader else LineReader.of(chunk, task)
+    needs_errors = task.fails == "differed"  # the fast paths skip :error, which then says that a cas did not run
+    reader = None if task.fields or task.general_reader or needs_errors else LineReader.of(chunk, task)
     while reader is not None and chunk:
         if may_have_custom_fields(chunk):
             raise NeedsGeneralReader

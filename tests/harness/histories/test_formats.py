@@ -713,3 +713,21 @@ def test_edn_forms_do_not_depend_on_where_chunks_end(chunk_bytes: int, monkeypat
     forms = list(edn.forms(io.BytesIO(text.encode()), "h.edn", notes))
     assert forms == [({":a": "é }\n;"}, 1), ({":c": frozenset({12345}), ":d": {":e": None}}, 4)]
     assert notes == ["line 6: the last operation is incomplete and was skipped"]
+
+
+@pytest.mark.parametrize("separator", ["\n", " "], ids=["one map per line", "all on one line"])
+@pytest.mark.parametrize(("error", "verdict"), [(", :error :no-leader", Verdict.PASS), ("", Verdict.FAIL)])
+def test_edn_cas_that_failed_with_an_error_did_not_run(tmp_path, separator, error, verdict) -> None:
+    events = [
+        "{:type :invoke, :f :write, :value 1, :process 0}",
+        "{:type :ok, :f :write, :value 1, :process 0}",
+        "{:type :invoke, :f :cas, :value [1 2], :process 0}",
+        "{:type :fail, :f :cas, :value [1 2], :process 0" + error + "}",
+        "{:type :invoke, :f :read, :value nil, :process 0}",
+        "{:type :ok, :f :read, :value 1, :process 0}",
+    ]
+    path = tmp_path / "history.edn"
+    path.write_text("[" + separator.join(events) + "]")
+    assert check_file(path, fails="differed").verdict is verdict
+    path.write_text(separator.join(event.replace(":process 0", ':process 0, :node "n1"') for event in events))
+    assert check_file(path, fails="differed").verdict is verdict
