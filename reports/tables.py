@@ -3,7 +3,7 @@
 import json
 from collections import Counter
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -122,6 +122,15 @@ def _longest_outage(successes_ns: Any, fault: FaultResult, duration_ns: int) -> 
     return span(int(gaps.max())) if len(gaps) else "—"
 
 
+class CheckRow(NamedTuple):
+    """A check as text. The page shows more, and so reads ``RunModel.checks``."""
+
+    name: str
+    verdict: str
+    summary: str
+    about: str
+
+
 @dataclass(frozen=True)
 class Coverage:
     """What a run exercised: operations, faults, nodes (``agents``) and checks."""
@@ -140,14 +149,17 @@ class Coverage:
     """For each fault kind in this run, a phrase that names the agents that it never hit."""
     unused: tuple[str, ...]
     """The fault kinds that this run did not use."""
-    checks: tuple[CheckResult, ...]
-    """(name, verdict, summary, what it verifies)"""
+    checks: tuple[CheckRow, ...]
     counts: tuple[tuple[str, str], ...]
     """(what was counted, the number as text)"""
     situations: tuple[str, ...]
     """The coverage points that the run reached, as far as the record shows."""
     not_tested: tuple[tuple[str, str], ...] = ()
     """(fault kinds, why they were unavailable)"""
+
+
+def _check_row(check: CheckResult) -> CheckRow:
+    return CheckRow(shown(check.name, 60), str(check.verdict), shown(check.summary, 400), shown(check.about, 400))
 
 
 def _outcomes_by_function(model: RunModel) -> tuple[tuple[str, tuple[int, ...]], ...]:
@@ -198,7 +210,7 @@ def coverage(model: RunModel) -> Coverage:
         cells=tuple(cells),
         empty=tuple(empty),
         unused=tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)),
-        checks=tuple(model.checks),
+        checks=tuple(map(_check_row, model.checks)),
         not_tested=_by_reason(results.not_tested) if results else (),
         counts=tuple(_counts(results.counts))[:MAX_KEYS] if results else (),
         situations=_coverage_points(model),

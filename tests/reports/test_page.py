@@ -15,6 +15,7 @@ from reports import page
 from reports.loading import load
 from reports.page import report_html
 from reports.render import render_run
+from reports.tables import coverage
 from reports.templating import asset, json_for_page
 
 MakeRun = Callable[..., Path]
@@ -193,3 +194,10 @@ def test_unwritable_report_becomes_a_warning(make_run: MakeRun) -> None:
     rendered = render_run(run, with_pictures=False)
     assert [warning for warning in rendered.warnings if warning.startswith("summary.md could not be written")]
     assert (run / "report.html").is_file()
+
+
+def test_coverage_lists_checks_as_the_released_tuples(make_run: MakeRun) -> None:
+    model = load(make_run("pass"))
+    listed = [(name, verdict) for name, verdict, _summary, _about in coverage(model).checks]
+    assert listed
+    assert listed == [(check.name, "PASS") for check in model.checks]
