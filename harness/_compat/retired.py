@@ -3,7 +3,7 @@ The harness itself no longer uses them."""
 
 import inspect
 from collections import namedtuple
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -21,6 +21,7 @@ from harness.files import write_atomically
 from harness.histories.events import TYPES, FormatError
 from harness.paxos.planning import with_options
 from harness.paxos.strategies.elections import bare_quorum, force_election
+from harness.record.figures import Figures
 from harness.systems.system import System
 from nemesis.draws import Draw
 from nemesis.faults import Fault
@@ -156,3 +157,6 @@ def write_kill_matrix_page(matrix: Any, path: Path) -> Path:
 
     write_page(path, kill_matrix_html(matrix))
     return path
+
+
+Slowdown = Callable[[Figures], Figures]

@@ -130,9 +130,8 @@ class BundleWriter:
         return added
 
     def _manifest(self, images: dict[str, str]) -> Manifest:
-        variables = {name for name, _ in self._variable_usage.values} | set(
-            PLACEHOLDER.findall(" ".join(self._system.arguments))
-        )
+        variables = {name for name, _ in self._variable_usage.values}
+        variables.update(PLACEHOLDER.findall(" ".join(self._system.arguments)))
         left_out = {self._relative(path): reason for path, reason in self._contents.left_out.items()}
         return Manifest(VERSION, sorted(variables), left_out, images)
 

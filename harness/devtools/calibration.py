@@ -10,7 +10,7 @@
 
 import math
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from random import Random
 
 import msgspec
@@ -30,7 +30,6 @@ REAL_SLOWDOWNS = (("election timeout × 2", 2.0), ("election timeout × 1.2", 1.
 BLOCK = 4
 RESAMPLES = 2000
 """Enough to resolve the smallest p-value that the Holm correction requires for five metrics."""
-Slowdown = Callable[[Figures], Figures]
 _Runs = Sequence[Sequence[Figures]]
 """The figures of each run, by plan and then by salt."""
 
