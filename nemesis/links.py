@@ -19,6 +19,7 @@ Not injected: damaged messages (a frame arrives whole or not at all), and loss i
 """
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from nemesis.draws import Draw
 from nemesis.faults import KINDS, Parameter
@@ -57,6 +58,12 @@ def _why_untouched(kind: str, tally: Tally) -> str:
     return "no message was sent on its links"
 
 
+class _LinkFault(NamedTuple):
+    kind: str
+    tally: Tally
+    links: set[Link]
+
+
 class Links:
     """The active link faults of one run. ``seed`` is the plan's."""
 
@@ -64,18 +71,19 @@ class Links:
         self.seed = seed
         self.by_link: dict[Link, tuple[OnMessages, ...]] = {}
         """The rules on each faulted link, in the order they act; empty when no link fault is active."""
-        self._tallies: dict[int, tuple[str, Tally, set[Link]]] = {}
+        self._faults: dict[int, _LinkFault] = {}
+        """By the fault's index in the plan."""
 
     def add(self, rules: Sequence[LinkRule]) -> Evidence:
         """Activate the rules, and report how many links they cover.
         Parameters must include defaults (``fault_params``)."""
         for rule in rules:
-            _, tally, links = self._tallies.setdefault(rule.fault, (rule.kind, Tally(), set()))
+            fault = self._faults.setdefault(rule.fault, _LinkFault(rule.kind, Tally(), set()))
             link = (rule.source, rule.target)
             key = f"{self.seed}/link/{rule.source}>{rule.target}/{rule.stream}"
-            active = _ON_MESSAGES[rule.kind](rule, tally, key)
-            links.add(link)
-            tally.links = len(links)
+            active = _ON_MESSAGES[rule.kind](rule, fault.tally, key)
+            fault.links.add(link)
+            fault.tally.links = len(fault.links)
             self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda other: other.stage))
         if not rules:
             return {"links": 0, "untouched": "it matched no link"}
@@ -83,9 +91,9 @@ class Links:
 
     def remove(self, fault: int) -> Evidence:
         """Remove a fault's rules and return its evidence; {} if it is not active."""
-        if fault not in self._tallies:
+        if fault not in self._faults:
             return {}
-        kind, tally, links = self._tallies.pop(fault)
+        kind, tally, links = self._faults.pop(fault)
         for link in links:
             left = tuple(rule for rule in self.by_link.get(link, ()) if rule.fault != fault)
             if left:
@@ -96,9 +104,9 @@ class Links:
 
     def so_far(self, fault: int) -> Evidence:
         """The evidence of a fault so far; {} if it is not active."""
-        if fault not in self._tallies:
+        if fault not in self._faults:
             return {}
-        kind, tally, _ = self._tallies[fault]
+        kind, tally, _ = self._faults[fault]
         return evidence_of(kind, tally)
 
     def fate(self, source: int, target: int, now_ns: int) -> tuple[int, ...]:
@@ -107,7 +115,7 @@ class Links:
         if rules is None:
             return UNTOUCHED
         copies = [0]
-        dropped_by = -1
+        dropped_by = rules[0].fault  # the last fault that saw the message; it is read only once no copy is left
         for rule in rules:
             if copies:
                 rule.tally.seen += 1

@@ -136,7 +136,9 @@ def _type_problem(text: str) -> str:
 
 
 def _fields_at(path: str) -> tuple[str, ...]:
+    """The field names of the record at a path such as ``faults[3]`` or ``cluster``."""
     record: Any = Plan
+    # A record's type is that of its value in the default plan, which has no value for these.
     optional = {
         "faults": Fault,
         "mutant": Plant,

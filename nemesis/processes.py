@@ -27,6 +27,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from subprocess import PIPE
+from typing import NamedTuple
 
 import psutil
 
@@ -42,7 +43,11 @@ GONE = "gone"
 _STUTTERER = str(Path(__file__).with_name("stutterer.py"))
 _HOG = "import os, sys\nwhile os.getppid() == int(sys.argv[1]):\n    for _ in range(100000): pass\n"
 
+_START_TIME_FIELD = 19
+"""The index of the start time among the fields of /proc/PID/stat that follow the name."""
+
 Identity = tuple[int, float]
+"""A process's pid and start time."""
 
 
 class Victim:
@@ -272,13 +277,17 @@ def _confirm(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidenc
 
 
 class _Stutter:
+    """The helper process that stutters one victim. ``stutterer.py`` describes its arguments and commands."""
+
     def __init__(self, victim: Victim, running: float, period_ns: int) -> None:
         self.victim = victim
         pid = victim.process.pid
         try:
-            start = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace").rpartition(")")[2].split()[19]
+            stat = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace")
         except FileNotFoundError:
             raise NotSupported("the fault stutter needs /proc; use Linux") from None
+        _, _, after_name = stat.rpartition(")")  # "PID (NAME) STATE …", where the name may contain anything
+        start = after_name.split()[_START_TIME_FIELD]
         command = [sys.executable, "-I", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
         if isinstance(victim, Tree):
             command.append("tree")
@@ -368,13 +377,18 @@ class _Hogs:
             if after is None or before is None:
                 evidence[victim.name] = {"state": GONE}
             else:
-                cpu_ms = round((after[0] - before[0]) * 1000)
-                evidence[victim.name] = {"cpu_ms": cpu_ms, "preempted": after[1] - before[1]}
+                cpu_ms = round((after.cpu_s - before.cpu_s) * 1000)
+                evidence[victim.name] = {"cpu_ms": cpu_ms, "preempted": after.preemptions - before.preemptions}
         return evidence
 
 
-def _usage(victim: Victim) -> tuple[float, int] | None:
-    """(CPU seconds, involuntary context switches) of the victim's live processes; None if it is gone."""
+class _Usage(NamedTuple):
+    cpu_s: float
+    preemptions: int
+
+
+def _usage(victim: Victim) -> _Usage | None:
+    """The total usage of the victim's live processes; None if it is gone."""
     if victim.state() == GONE:
         return None
     cpu_s = 0.0
@@ -384,7 +398,7 @@ def _usage(victim: Victim) -> tuple[float, int] | None:
             times = process.cpu_times()
             cpu_s += times.user + times.system
             switches += process.num_ctx_switches().involuntary
-    return cpu_s, switches
+    return _Usage(cpu_s, switches)
 
 
 class _Pin:

@@ -11,6 +11,7 @@ from typing import Any
 
 from nemesis.durations import parse_duration
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.fault import UNTIL_THE_END
 
 FOREVER = "forever"
 
@@ -65,7 +66,7 @@ def _with_times(record: dict[str, Any], fields: Collection[str], where: str) -> 
 
 def _nanoseconds(value: Any, where: str) -> int:
     if value == FOREVER and where.startswith("faults[") and where.endswith(("].duration", "].duration_ns")):
-        return -1
+        return UNTIL_THE_END
     if not isinstance(value, str):
         raise ShorthandError(f'{where}: a duration needs a unit and quotes, for example "3s" or "500ms"')
     try:

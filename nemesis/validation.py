@@ -10,6 +10,7 @@ from harness.plugins.registry import plugin_for
 from nemesis.aliases import aliases_in_order, bind_aliases
 from nemesis.dates import date_ns
 from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan_data import Plan
 from nemesis.sites import PREFIXES
 from nemesis.suggest import did_you_mean, unknown_name
@@ -27,6 +28,8 @@ from nemesis.triggers import (
     split_site,
 )
 
+Members = list[tuple[str, str]]
+"""The name and role of each node."""
 MAX_NODES = 25
 LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
 """A week. Anything longer is assumed to be a mistake."""
@@ -58,9 +61,8 @@ _NAME = re.compile(r"\w[\w.-]*")
 """A plan's name becomes a directory in the run store, so it must not be a path."""
 
 
-def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str]) -> Iterator[str]:
-    """All problems of a plan. ``members``: (name, role) of its agents;
-    ``functions``: the operations that a workload may use."""
+def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator[str]:
+    """All problems of a plan. ``functions``: the operations that a workload may use."""
     if not is_name(plan.name):
         yield f"name: {plan.name!r} cannot name a directory; use letters, digits, '.', '_' and '-'"
     yield from _numbers(plan)
@@ -87,7 +89,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     elif plan.mutant is not None and not plugin.has_planted_bugs:
         yield "mutant: planted bugs belong to the built-in Paxos, and this plan names another system"
     yield from _names(plan)
-    yield from _members(plan)
+    yield from _membership_changes(plan)
     yield from _storm(plan)
     for index, fault in enumerate(plan.faults):
         where = f"faults[{index}]"
@@ -95,7 +97,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
         yield from _process(where, fault, plan)
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
-        yield from _observable(f"{where}.trigger", fault.trigger, not plugin.traces_protocol)
+        yield from _observable(f"{where}.trigger", fault.trigger, black_box=not plugin.traces_protocol)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
             yield (
                 f"{where}.params.peer: faults do not affect the clients' links by default; "
@@ -145,14 +147,14 @@ def _storm(plan: Plan) -> Iterator[str]:
             yield f"storm.kinds: {unknown_name('fault', kind, KINDS)}"
 
 
-def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
+def _without_aliases(fault: Fault, members: Members) -> Fault:
     """Bind aliases such as ``@leader`` to arbitrary nodes, which is enough for validation."""
     if fault.from_ns is None or not members:
         return fault
     return bind_aliases(fault, aliases_in_order([name for name, _ in members]))
 
 
-def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
+def _chained(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[str]:
     """Validate the fields that chain faults together (``chained_scheduler.py``)."""
     if (fault.until is not None or fault.from_ns is not None) and not plugin_for(plan).chained_faults:
         yield (
@@ -162,7 +164,9 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
     for name in ("from_ns", "within_ns", "linger_ns", "wait_ns"):
         if (getattr(fault, name) or 0) < 0:
             yield f"{where}.{name}: must not be negative: {getattr(fault, name)}"
-    trigger, until = (split_site(text or "")[0] for text in (fault.trigger, fault.until))
+    # Leave out the sites, whose free text may contain "@" or end in "served".
+    trigger, _ = split_site(fault.trigger or "")
+    until, _ = split_site(fault.until or "")
     if fault.from_ns is None and "@" in f"{fault.target}{trigger}{until}{fault.params.get('peer')}":
         yield f"{where}: a name such as @leader needs from_ns, the time at which it is bound to a node"
     if fault.within_ns and (fault.from_ns is None or fault.trigger is None):
@@ -180,7 +184,7 @@ def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]
     if not fault.duration_ns:
         yield f"{where}.duration_ns: a fault with until needs a limit, or -1 (until the final heal)"
     yield from _trigger(f"{where}.until", _without_aliases(fault, members).until or "", members)
-    yield from _observable(f"{where}.until", fault.until, not plugin_for(plan).traces_protocol)
+    yield from _observable(f"{where}.until", fault.until, black_box=not plugin_for(plan).traces_protocol)
 
 
 def _names(plan: Plan) -> Iterator[str]:
@@ -194,7 +198,7 @@ def _names(plan: Plan) -> Iterator[str]:
             yield f"cluster.names: {name!r} cannot name a node; use letters, digits, '_' and '-'"
 
 
-def _members(plan: Plan) -> Iterator[str]:
+def _membership_changes(plan: Plan) -> Iterator[str]:
     """Only replicas of the built-in Paxos can be added and removed."""
     cluster = plan.cluster
     if cluster.spares and cluster.deployment != "collapsed":
@@ -207,8 +211,7 @@ def _members(plan: Plan) -> Iterator[str]:
     if cluster.deployment != "collapsed":
         yield (
             f"faults[{first_change}].kind: only a collapsed cluster of the built-in Paxos can change its members, but "
-            "this "
-            f'plan has deployment "{cluster.deployment}"'
+            f'this plan has deployment "{cluster.deployment}"'
         )
     if plan.heal == "majority":
         yield (
@@ -256,12 +259,12 @@ def _mix(mix: dict[str, float], functions: list[str]) -> Iterator[str]:
         yield "workload.mix: is empty; give one function a positive weight"
 
 
-def _fault(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
+def _fault(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[str]:
     kind = KINDS.get(fault.kind)
     if kind is None:
         yield f"{where}.kind: {unknown_name('fault', fault.kind, KINDS)}"
     yield from _fault_start(where, fault, plan, members)
-    if fault.duration_ns < -1:
+    if fault.duration_ns < UNTIL_THE_END:
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
     elif fault.duration_ns == 0 and kind is not None and kind.lasts:
         yield (
@@ -272,7 +275,7 @@ def _fault(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]])
         yield from _fault_params(where, fault, members)
 
 
-def _fault_start(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
+def _fault_start(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[str]:
     if fault.at_ns is not None and fault.trigger is not None:
         yield f"{where}: has both at_ns and trigger; a fault begins at a time or at a trigger, leave one out"
     elif fault.at_ns is not None:
@@ -293,7 +296,7 @@ def _fault_start(where: str, fault: Fault, plan: Plan, members: list[tuple[str, 
         )
 
 
-def _fault_params(where: str, fault: Fault, members: list[tuple[str, str]]) -> Iterator[str]:
+def _fault_params(where: str, fault: Fault, members: Members) -> Iterator[str]:
     kind = KINDS[fault.kind]
     for name, value in fault.params.items():
         if name not in kind.params:
@@ -301,7 +304,9 @@ def _fault_params(where: str, fault: Fault, members: list[tuple[str, str]]) -> I
             yield f"{where}.params: {kind.name} has no parameter {name!r}{hint}"
             continue
         yield from _parameter(f"{where}.params.{name}", kind.params[name], value)
-        if name in ("by", "peer") and value not in ("", *dict(members)) and (name, value) != ("peer", ALL_CLIENTS):
+        names_clients = name == "peer" and value == ALL_CLIENTS
+        names_node = name in ("by", "peer") and value != "" and not names_clients
+        if names_node and value not in dict(members):
             yield _unknown_node(f"{where}.params.{name}", str(value), members)
 
 
@@ -322,11 +327,12 @@ def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[st
         yield f"{where}: must be at most {spec.highest:.15g}, not {value}"
 
 
-def _target(where: str, fault: Fault, members: list[tuple[str, str]], has_own_roles: bool) -> Iterator[str]:
+def _target(where: str, fault: Fault, members: Members, has_own_roles: bool) -> Iterator[str]:
     kind, colon, name = fault.target.partition(":")
     simple = [target for target in TARGETS if ":" not in target]
     if colon and kind == "role":
-        yield from () if has_own_roles else _role(where, name, members)
+        if not has_own_roles:  # a system's own roles are checked when it is loaded
+            yield from _role(where, name, members)
     elif colon and kind in ("agent", "others"):
         for agent in name.split(","):
             if agent not in dict(members):
@@ -340,7 +346,7 @@ def _target(where: str, fault: Fault, members: list[tuple[str, str]], has_own_ro
         )
 
 
-def _trigger(where: str, text: str, members: list[tuple[str, str]]) -> Iterator[str]:
+def _trigger(where: str, text: str, members: Members) -> Iterator[str]:
     try:
         trigger = parse_trigger(text)
     except TriggerError as error:
@@ -369,14 +375,14 @@ def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
         yield f"{where}: {kind!r} waits for a log line of a --system, but this plan runs the built-in Paxos"
 
 
-def _role(where: str, role: str, members: list[tuple[str, str]]) -> Iterator[str]:
+def _role(where: str, role: str, members: Members) -> Iterator[str]:
     if role not in ROLES:
         yield f"{where}: {unknown_name('role', role, ROLES)}"
     elif not any(played in (role, "replica") for _, played in members):
         yield f"{where}: no node has the role {role}; the nodes are: {_list(dict(members))}"
 
 
-def _unknown_node(where: str, name: str, members: list[tuple[str, str]]) -> str:
+def _unknown_node(where: str, name: str, members: Members) -> str:
     return f"{where}: no node is named {name!r}; the nodes are: {_list(dict(members))}"
 
 

@@ -17,16 +17,19 @@ from nemesis.port import NotSupported, Parameter
 
 __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec"]
 
-_MODULES = """
-kill pause stutter hog power partition delay drop duplicate reorder throttle corrupt wipe disk_full sync_error slow_sync
-io_error clock_jump clock_drift members rot clients processes interference verify
-"""
-KINDS: dict[str, Kind] = {
-    kind.name: kind
-    for module in _MODULES.split()
-    for kind in vars(import_module(f"{__name__}.{module}")).values()
-    if isinstance(kind, Kind)
-}
+_MODULES = (
+    "kill", "pause", "stutter", "hog", "power", "partition", "delay", "drop", "duplicate", "reorder", "throttle",
+    "corrupt", "wipe", "disk_full", "sync_error", "slow_sync", "io_error", "clock_jump", "clock_drift", "members",
+    "rot", "clients", "processes", "interference", "verify",
+)  # fmt: skip
+
+
+def _kinds_in(module_name: str) -> list[Kind]:
+    module = import_module(f"{__name__}.{module_name}")
+    return [value for value in vars(module).values() if isinstance(value, Kind)]
+
+
+KINDS: dict[str, Kind] = {kind.name: kind for module in _MODULES for kind in _kinds_in(module)}
 """All kinds, in the order of their definition. Generated plans depend on this order."""
 
 KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]

@@ -41,6 +41,7 @@ class DiskCondition(DiskSteps):
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)
+        # A disk's counter is a running total. The evidence of the injection has its value at that time as "so_far".
         counted = [name for name in active.names if name in evidence and name in active.evidence]
         affected = {name: evidence[name][self.counter] - active.evidence[name]["so_far"] for name in counted}
         if affected:
@@ -83,7 +84,10 @@ class Conditions:
 
     def remove(self, fault: int) -> str | None:
         """Returns the fault's operation, or None if it was not active."""
-        return self.faults.pop(fault, (None, 0))[0]
+        if fault not in self.faults:
+            return None
+        operation, _ = self.faults.pop(fault)
+        return operation
 
     def total(self, operation: str) -> int:
         return sum(amount for active_operation, amount in self.faults.values() if active_operation == operation)

@@ -107,17 +107,18 @@ def partition(
     ids = sorted(view.id for view in agents)
     if shape in ("isolate", "one_way"):
         return _cut_off(sorted(set(targets)), ids, shape, direction, clients)
-    ring = sample(draw, sorted(view.id for view in voters(agents)), len(agents))
-    if shape == "bridge" and ring[:1] == [leader]:
-        ring.append(ring.pop(0))
-    side_of = {voter: [voter] for voter in ring}  # each voter, and the non-voters that share its side
+    shuffled = sample(draw, sorted(view.id for view in voters(agents)), len(agents))
+    # The first voter becomes the bridge, so the leader must neither be that voter nor share its side.
+    if shape == "bridge" and shuffled and shuffled[0] == leader:
+        shuffled.append(shuffled.pop(0))
+    side_of = {voter: [voter] for voter in shuffled}  # each voter, and the non-voters that share its side
     for node in ids:
-        if node not in side_of and ring:
-            sides = ring[1:] if node == leader and shape == "bridge" else ring
-            side_of[choice(draw, sides or ring)].append(node)
-    reaches, groups = _reachable(shape, ring, draw)
+        if node not in side_of and shuffled:
+            sides = shuffled[1:] if node == leader and shape == "bridge" else shuffled
+            side_of[choice(draw, sides or shuffled)].append(node)
+    reaches, groups = _reachable(shape, shuffled, draw)
     links: list[Link] = []
-    for near, far in permutations(ring, 2):
+    for near, far in permutations(shuffled, 2):
         if far not in reaches[near]:
             links += [(source, target) for target in side_of[near] for source in side_of[far]]
 
@@ -144,25 +145,25 @@ def _cut_off(
     return list(dict.fromkeys(inward + outward)), groups
 
 
-def _reachable(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[int]], list[list[int]]]:
-    """The voters that each voter can reach, and the groups. ``ring``: the voters in random order."""
-    count = len(ring)
+def _reachable(shape: str, shuffled: list[int], draw: Draw) -> tuple[dict[int, set[int]], list[list[int]]]:
+    """The voters that each voter can reach, and the groups. ``shuffled``: the voters in random order."""
+    count = len(shuffled)
     if shape == "ring":
         # Each voter reaches a different majority: its neighbours on a circle.
         size = majority_size(count)
         before = (size - 1) // 2
         near = {}
-        for index, voter in enumerate(ring):
-            near[voter] = {ring[(index - before + step) % count] for step in range(size)}
-        return near, [list(ring)]
-    bridge = ring[:1] if shape == "bridge" else []
-    rest = ring[len(bridge) :]
+        for index, voter in enumerate(shuffled):
+            near[voter] = {shuffled[(index - before + step) % count] for step in range(size)}
+        return near, [list(shuffled)]
+    bridge = shuffled[:1] if shape == "bridge" else []
+    rest = shuffled[len(bridge) :]
     if shape == "majority":
         size = between(draw, 1, max(1, minority_size(count)))
     else:
         size = len(rest) // 2 if draw() < 0.5 else (len(rest) + 1) // 2
     groups = [group for group in (rest[:size], rest[size:]) if group]
-    reaches = {voter: set(ring) for voter in bridge}
+    reaches = {voter: set(shuffled) for voter in bridge}
     for group in groups:
         reaches |= {voter: {*group, *bridge} for voter in group}
     return reaches, [[*group, *bridge] for group in groups]

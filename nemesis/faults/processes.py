@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
-from nemesis.faults.steps import Active, Crash, Nodes, Steps
+from nemesis.faults.steps import Active, Crash, Nodes, ProcessState, Steps
 from nemesis.port import Evidence, NotSupported
 
 
@@ -68,13 +68,14 @@ class OnProcess(Steps):
         raise NotImplementedError
 
     def end(self, host: ProcessHost, active: Active, nodes: Nodes, released: list[int]) -> Evidence:
+        """``released``: the targets on which no other fault keeps the process in the same state."""
         return host.restart_process(released, active.fault.process)
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         process = active.fault.process
         for node in active.targets:
-            nodes.processes.setdefault((node, process, self.pauses), set()).add(active.index)
+            nodes.processes.setdefault(ProcessState(node, process, self.pauses), set()).add(active.index)
         evidence = self.begin(host, active)
         missed = [name for name in active.names if name not in evidence]
         return evidence | {"process": process} | ({"already_down": missed} if missed else {})
@@ -82,10 +83,13 @@ class OnProcess(Steps):
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if not isinstance(nodes.backend, ProcessHost):
             return {}
-        holds = {node: nodes.processes.get((node, active.fault.process, self.pauses), set()) for node in active.targets}
-        for faults in holds.values():
+        released = []
+        for node in active.targets:
+            faults = nodes.processes.get(ProcessState(node, active.fault.process, self.pauses), set())
             faults.discard(active.index)
-        return self.end(nodes.backend, active, nodes, [node for node, faults in holds.items() if not faults])
+            if not faults:
+                released.append(node)
+        return self.end(nodes.backend, active, nodes, released)
 
 
 class KillProcess(OnProcess):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
@@ -25,6 +25,7 @@ class Active(msgspec.Struct):
     names: tuple[str, ...]
     draw: Draw
     key: str
+    """Names the fault's random streams; see ``plan_data.fault_key``."""
     begun_ns: int
     evidence: Evidence
     """The evidence that the backend has reported so far."""
@@ -32,6 +33,14 @@ class Active(msgspec.Struct):
     def seed(self) -> int:
         """The next seed from the fault's own random stream."""
         return below(self.draw, 2**48)
+
+
+class ProcessState(NamedTuple):
+    """One named process of a node is paused, or else down."""
+
+    node: int
+    process: str
+    paused: bool
 
 
 class Nodes:
@@ -47,8 +56,8 @@ class Nodes:
         self.down: dict[int, set[int]] = {}
         """Node -> the faults that keep it down."""
         self.paused: dict[int, set[int]] = {}
-        self.processes: dict[tuple[int, str, bool], set[int]] = {}
-        """(node, process name, True for paused or False for down) -> the faults that keep the process in that state."""
+        self.processes: dict[ProcessState, set[int]] = {}
+        """The faults that keep a process in that state."""
         self.damaged: set[int] = set()
         """Nodes whose disk was corrupted or wiped. They may never return, or return without their data."""
         self._restarting = restarting
@@ -80,6 +89,7 @@ class Nodes:
         return evidence | ({"still_down": self.names(held)} if held else {})
 
     def release(self, active: Active) -> None:
+        """Record that the fault, which has been healed, no longer keeps its targets down or paused."""
         for holds in (self.down, self.paused):
             for node in active.targets:
                 if node in holds:

@@ -28,14 +28,17 @@ PAIR_NS = 5 * SECOND
 def generate(seed: int, frame: Frame) -> Plan:
     plan = without_faults(seed, "crash-at-each-write", frame)
     node, _ = choice(stream(f"{seed}/boundaries"), members(plan.cluster))
-    boundaries = max(1, plan.duration_ns // PAIR_NS)
-    return replace(plan, faults=tuple(_cuts(node, boundaries, seed % 2)))
+    pairs = max(1, plan.duration_ns // PAIR_NS)
+    cluster_wide_event = EVENTS[seed % 2]
+    return replace(plan, faults=tuple(_cuts(node, pairs, cluster_wide_event)))
 
 
-def _cuts(node: str, boundaries: int, cluster_wide: int) -> Iterator[Fault]:
-    """``cluster_wide``: the index in ``EVENTS`` at which all nodes lose power."""
-    for number in range(1, boundaries + 1):
-        for index, moment in enumerate(EVENTS):
-            target, lasts_ns = ("all", CLUSTER_DOWN_NS) if index == cluster_wide else ("it", NODE_DOWN_NS)
-            trigger = f"{ordinal(number)} agent {node} {moment} in a life"
-            yield Fault("power", target, trigger=trigger, duration_ns=lasts_ns, params={"unsynced": "lost"})
+def _cuts(node: str, pairs: int, cluster_wide_event: str) -> Iterator[Fault]:
+    """All triggers are armed from the start. The earliest fires, and the restart resets the counts of the others."""
+    for number in range(1, pairs + 1):
+        for event in EVENTS:
+            trigger = f"{ordinal(number)} agent {node} {event} in a life"
+            if event == cluster_wide_event:
+                yield Fault("power", "all", trigger=trigger, duration_ns=CLUSTER_DOWN_NS, params={"unsynced": "lost"})
+            else:
+                yield Fault("power", "it", trigger=trigger, duration_ns=NODE_DOWN_NS, params={"unsynced": "lost"})

@@ -1,8 +1,11 @@
 """For a system file: a fixed sequence of crashes, pauses, partitions, lossy links and power cuts.
 
-The strategy knows only the leader (if the system reports one) and the disk writes. A run is a sequence of the *fault
-scenarios* below, each followed by a quiet period in which the system may recover. Every plan that is long enough has
-each scenario at least once. A single node gets only the scenarios that need no links.
+The strategy knows only the leader (if the system reports one) and the disk writes. A plan consists of *rounds*. A round
+starts with ``lagging_nodes``, and then has each of the ``SCENARIOS`` once, in random order. Each of those is followed
+by a quiet period, in which the system may recover. A single node gets only the scenarios that need no links.
+
+One scenario can happen out of turn: the trigger of ``power_off_at_write`` counts from the start of the run, so its
+power cut may fall into another scenario or a quiet period.
 """
 
 from collections.abc import Callable
@@ -30,11 +33,12 @@ acknowledge new writes, which the next fault could then lose."""
 WARM_UP_NS = SECOND
 LATEST_WRITE = 300
 """A triggered power cut waits for a node's Nth write, with N at most this, because every earlier write must be reported
-too. Writes are counted from the start of the run, so cuts late in the run start at a fixed time instead."""
+too."""
 LAGGING_NODES = 3
 LAG_NS = 700 * MILLISECOND
 """How long each node lags."""
 Scenario = Callable[[Plan, Draw, int], list[Fault]]
+"""Takes the plan, the random stream and the time of the scenario's turn, and returns its faults."""
 
 
 def without_faults(seed: int, strategy: str, frame: Frame) -> Plan:
@@ -44,29 +48,50 @@ def without_faults(seed: int, strategy: str, frame: Frame) -> Plan:
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = without_faults(seed, "fixed-scenarios", frame)
-    draw = stream(f"{seed}/outside")
-    faults: list[Fault] = []
-    several = len(members(plan.cluster)) > 1
-    at_ns = WARM_UP_NS
-    scenarios: list[Scenario] = []
-    while True:
-        if not scenarios:
-            possible = SCENARIOS if several else SCENARIOS_WITHOUT_LINKS
-            scenarios = sample(draw, possible, len(possible))
-            if several and at_ns + LAGGING_NODES * LAG_NS <= plan.duration_ns:
-                late = lagging_nodes(plan, draw, at_ns)
-                faults += late
-                at_ns += len(late) * LAG_NS
-        scenario = scenarios.pop()(plan, draw, at_ns)
-        end_ns = max((fault.at_ns or at_ns) + fault.duration_ns for fault in scenario)
+    timeline = _Timeline(plan, stream(f"{seed}/outside"))  # the stream keeps the strategy's earlier name
+    while not timeline.is_full:
+        timeline.add_round()
+    return replace(plan, faults=tuple(timeline.faults))
+
+
+class _Timeline:
+    """Places scenarios one after the other, until the plan's duration is used up."""
+
+    def __init__(self, plan: Plan, draw: Draw) -> None:
+        self.faults: list[Fault] = []
+        self.is_full = False
+        self._plan = plan
+        self._draw = draw
+        self._next_turn_ns = WARM_UP_NS
+
+    def add_round(self) -> None:
+        has_links = len(members(self._plan.cluster)) > 1
+        scenarios = SCENARIOS if has_links else SCENARIOS_WITHOUT_LINKS
+        shuffled = sample(self._draw, scenarios, len(scenarios))
+        if has_links:
+            self._add_lagging_nodes()
+        while shuffled and not self.is_full:
+            self._add_scenario(shuffled.pop())
+
+    def _add_lagging_nodes(self) -> None:
+        if self._next_turn_ns + LAGGING_NODES * LAG_NS <= self._plan.duration_ns:
+            delays = lagging_nodes(self._plan, self._draw, self._next_turn_ns)
+            self.faults += delays
+            self._next_turn_ns += len(delays) * LAG_NS
+
+    def _add_scenario(self, scenario: Scenario) -> None:
+        """Add the scenario if it fits with its quiet period, or if the plan would otherwise have no fault."""
+        plan = self._plan
+        faults = scenario(plan, self._draw, self._next_turn_ns)
+        # A triggered fault has no time, and is counted as if it began at its turn.
+        end_ns = max((fault.at_ns or self._next_turn_ns) + fault.duration_ns for fault in faults)
         quiet_ns = QUIET_NS if end_ns < EARLY_NS else plan.settle_ns // LATER_QUIET
-        if faults and end_ns + quiet_ns > plan.duration_ns:
-            break
-        faults += [_within(fault, plan.duration_ns) for fault in scenario]
-        at_ns = stepped(end_ns + quiet_ns)
-        if at_ns >= plan.duration_ns:
-            break
-    return replace(plan, faults=tuple(faults))
+        if self.faults and end_ns + quiet_ns > plan.duration_ns:
+            self.is_full = True
+            return
+        self.faults += [_within(fault, plan.duration_ns) for fault in faults]
+        self._next_turn_ns = stepped(end_ns + quiet_ns)
+        self.is_full = self._next_turn_ns >= plan.duration_ns
 
 
 def _within(fault: Fault, duration_ns: int) -> Fault:
@@ -76,8 +101,9 @@ def _within(fault: Fault, duration_ns: int) -> Fault:
     return replace(fault, at_ns=duration_ns // 2)
 
 
-def _ms(draw: Draw, lowest: int, highest: int) -> int:
-    return between(draw, lowest, highest) * MILLISECOND
+def _ms(draw: Draw, lowest_ms: int, highest_ms: int) -> int:
+    """A random whole number of milliseconds, in nanoseconds."""
+    return between(draw, lowest_ms, highest_ms) * MILLISECOND
 
 
 def lagging_nodes(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
@@ -100,12 +126,17 @@ def isolate_and_kill_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     """Isolate and then kill the leader, which loses writes that were acknowledged before their replication."""
     isolated_ns = _ms(draw, 800, 2000)
     dead_ns = _ms(draw, 1500, 3000)
-    leader, since_ns = (f"agent:{LEADER}", at_ns) if plugin_for(plan).chained_faults else ("leader", None)
+    leader = "leader"
+    from_ns = None
+    if plugin_for(plan).chained_faults:
+        # An alias is bound once, at `from_ns`, so the kill hits the isolated node even if another leads by then.
+        leader = f"agent:{LEADER}"
+        from_ns = at_ns
     isolate = Fault(
         "partition", leader, at_ns, duration_ns=isolated_ns + 100 * MILLISECOND, params={"shape": "isolate"}
     )
     kill = Fault(choice(draw, ("kill", "power")), leader, at_ns + isolated_ns, duration_ns=dead_ns)
-    return [replace(fault, from_ns=since_ns) for fault in (isolate, kill)]
+    return [replace(fault, from_ns=from_ns) for fault in (isolate, kill)]
 
 
 def kill_all(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
@@ -118,6 +149,10 @@ def pause_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 
 def power_off_at_write(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+    """Cut one node's power at its Nth write or sync since the start of the run, which may be before or after ``at_ns``.
+
+    After ``EARLY_NS`` that write is probably long past, so the cut happens at ``at_ns`` instead.
+    """
     node, _ = choice(draw, members(plan.cluster))
     moment = choice(draw, ("appended", "synced"))
     trigger = f"{ordinal(between(draw, 1, LATEST_WRITE))} agent {node} {moment}"

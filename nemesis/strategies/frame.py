@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Cluster, Disk, Limits, Network, Plan, Timing, Workload
 from nemesis.plan_data import Deployment, Heal, Reads
 from nemesis.strategies.names import released
@@ -88,28 +89,28 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
     """A plan without faults. Each setting is generated from its own random stream."""
     base = frame.base
 
-    def part(name: str) -> Draw:
+    def stream_for(name: str) -> Draw:
         return stream(f"{seed}/frame/{name}")
 
-    random_deployment: Deployment = choice(part("deployment"), _DEPLOYMENTS)
-    cluster = cluster_of(frame.deployment or random_deployment, frame.nodes or choice(part("nodes"), (3, 3, 5)))
+    random_deployment: Deployment = choice(stream_for("deployment"), _DEPLOYMENTS)
+    cluster = cluster_of(frame.deployment or random_deployment, frame.nodes or choice(stream_for("nodes"), (3, 3, 5)))
     if frame.nodes is None and cluster.deployment != "collapsed":
-        draw = part("others")
+        draw = stream_for("others")
         counts = (1, 2, 2, 2, 3)
         cluster = replace(cluster, proposers=choice(draw, counts), learners=choice(draw, counts))
-    faulty = part("client links")() < 0.15
-    heal: Heal = "majority" if part("heal")() < 0.3 else base.heal
+    faulty = stream_for("client links")() < 0.15
+    heal: Heal = "majority" if stream_for("heal")() < 0.3 else base.heal
     return replace(
         base,
         seed=seed,
         strategy=released(strategy),
         cluster=cluster,
-        duration_ns=frame.duration_ns or stepped(between(part("duration"), *_DURATIONS_MS) * MILLISECOND),
-        settle_ns=frame.settle_ns or choice(part("settle"), _SETTLES_MS) * MILLISECOND,
-        workload=frame.workload or _workload(part("workload")),
-        limits=frame.limits or _limits(part("limits")),
-        network=_network(part("network")),
-        disk=_disk(part("disk"), base.disk),
+        duration_ns=frame.duration_ns or stepped(between(stream_for("duration"), *_DURATIONS_MS) * MILLISECOND),
+        settle_ns=frame.settle_ns or choice(stream_for("settle"), _SETTLES_MS) * MILLISECOND,
+        workload=frame.workload or _workload(stream_for("workload")),
+        limits=frame.limits or _limits(stream_for("limits")),
+        network=_network(stream_for("network")),
+        disk=_disk(stream_for("disk"), base.disk),
         client_links_faulty=faulty if frame.client_links_faulty is None else frame.client_links_faulty,
         heal=heal,
         faults=(),
@@ -126,22 +127,26 @@ def stragglers(plan: Plan, draw: Draw) -> Fault:
     """Some messages are held back for up to several election timeouts, so that they arrive during a later ballot."""
     share = round(0.02 + 0.2 * draw() ** 2, 3)
     late_ns = spread(draw, plan.timing.election_timeout_ns, 0.3, 4.0)
-    return Fault("reorder", "all", at_ns=0, duration_ns=-1, params={"probability": share, "jitter_ns": late_ns})
+    return Fault(
+        "reorder", "all", at_ns=0, duration_ns=UNTIL_THE_END, params={"probability": share, "jitter_ns": late_ns}
+    )
 
 
 def network_noise(plan: Plan, draw: Draw) -> list[Fault]:
-    """Constant background faults of a poor network: a few lost, duplicated and late messages. Most plans have none."""
-    loss = draw()
-    copies = draw()
-    late = draw()
+    """Constant background faults of a poor network: a few lost, duplicated and late messages. Many plans have none."""
+    # Everything is drawn even if it is not used, so that one choice does not shift the later ones.
+    has_drops = draw() < 0.3
+    has_duplicates = draw() < 0.2
+    has_stragglers = draw() < 0.2
     straggling = stragglers(plan, draw)
-    shares = round(0.005 + 0.045 * draw(), 3), round(0.01 + 0.09 * draw(), 3)
+    dropped = round(0.005 + 0.045 * draw(), 3)
+    copied = round(0.01 + 0.09 * draw(), 3)
     faults: list[Fault] = []
-    if loss < 0.3:
-        faults.append(Fault("drop", "all", at_ns=0, duration_ns=-1, params={"probability": shares[0]}))
-    if copies < 0.2:
-        faults.append(Fault("duplicate", "all", at_ns=0, duration_ns=-1, params={"probability": shares[1]}))
-    if late < 0.2:
+    if has_drops:
+        faults.append(Fault("drop", "all", at_ns=0, duration_ns=UNTIL_THE_END, params={"probability": dropped}))
+    if has_duplicates:
+        faults.append(Fault("duplicate", "all", at_ns=0, duration_ns=UNTIL_THE_END, params={"probability": copied}))
+    if has_stragglers:
         faults.append(straggling)
     return faults
 
@@ -152,6 +157,7 @@ def spread(draw: Draw, unit_ns: int, lowest: float, highest: float) -> int:
 
 
 def stepped(time_ns: int) -> int:
+    """Round down to a multiple of ``STEP_NS``."""
     return time_ns // STEP_NS * STEP_NS
 
 

@@ -35,17 +35,20 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _is_used(source: str, target: str) -> bool:
     """Whether ``source`` sends to ``target``. Acceptors do not send to acceptors, nor learners to learners."""
-    return source[0] != target[0] or source[0] in "rp"
+    same_role = source[0] == target[0]  # a Paxos node's name begins with the initial of its role: r0, p0, a0, l0
+    return not same_role or source.startswith(("r", "p"))
 
 
 def _link_delays(plan: Plan, draw: Draw, link: tuple[str, str], rank: int, ranks: int, changes: int) -> list[Fault]:
     """The delay faults of one link.
     The first delay follows from ``rank``; each priority change picks a new random rank."""
-    moments = sorted({0, *(stepped(int(draw() * plan.duration_ns)) for _ in range(changes)), plan.duration_ns})
+    source, target = link
+    changes_ns = [stepped(int(draw() * plan.duration_ns)) for _ in range(changes)]
+    moments = sorted({0, *changes_ns, plan.duration_ns})
     faults: list[Fault] = []
     for begin_ns, end_ns in pairwise(moments):
         delay_ns = stepped(timeout_ns(plan) * 2 * (rank + 1) // ranks)
-        params: dict[str, Parameter] = {"delay_ns": delay_ns, "jitter_ns": 0, "way": "out", "peer": link[1]}
-        faults.append(Fault("delay", f"agent:{link[0]}", at_ns=begin_ns, duration_ns=end_ns - begin_ns, params=params))
+        params: dict[str, Parameter] = {"delay_ns": delay_ns, "jitter_ns": 0, "way": "out", "peer": target}
+        faults.append(Fault("delay", f"agent:{source}", at_ns=begin_ns, duration_ns=end_ns - begin_ns, params=params))
         rank = between(draw, 0, ranks - 1)
     return faults

@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault, Parameter
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, members, playing
 from nemesis.strategies.moves import DOWN_NS, agents, before_end, hops, timeout_ns, timeouts
 
@@ -22,6 +23,13 @@ def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
     if draw() < _CANDIDATE_SHARE and len(members(plan.cluster)) > 1:
         return _last_candidate(plan, draw)
     at_ns = plan.duration_ns - timeouts(plan, draw, 0.1, 3.0)
+    fault = _broken_nodes(plan, draw)
+    if draw() < _LINK_SHARE:
+        fault = _broken_link(plan, draw)
+    return [replace(fault, at_ns=max(0, at_ns), duration_ns=UNTIL_THE_END)]
+
+
+def _broken_nodes(plan: Plan, draw: Draw) -> Fault:
     roles = ("role:proposer", "role:learner") if plan.cluster.deployment == "classic" else ("one", "minority")
     target = choice(draw, ("leader", "leader", "one", "minority", *roles))
     kind = choice(draw, ("kill", "pause", "partition", "partition", "partition"))
@@ -29,11 +37,7 @@ def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
     params: dict[str, Parameter] = {"shape": shape} if kind == "partition" else {}
     if shape == "one_way" and kind == "partition":
         params["direction"] = choice(draw, ("deaf", "mute"))
-    if draw() < _LINK_SHARE:
-        kind = "drop"
-        target, peer = _link_of_a_leader(plan, draw)
-        params = {"probability": 1.0, "peer": peer, "way": choice(draw, ("both", "in", "out"))}
-    return [Fault(kind, target, at_ns=max(0, at_ns), duration_ns=-1, params=params)]
+    return Fault(kind, target, params=params)
 
 
 def _last_candidate(plan: Plan, draw: Draw) -> list[Fault]:
@@ -48,17 +52,21 @@ def _last_candidate(plan: Plan, draw: Draw) -> list[Fault]:
         Fault("clock_jump", who, at_ns=at_ns, duration_ns=hops(plan, draw, 2.0, 6.0), params={"offset_ns": ahead_ns})
         for who, ahead_ns in ((others, timeout_ns(plan)), (target, 5 * timeout_ns(plan)))
     ]
-    faults.append(Fault(choice(draw, ("kill", "kill", "pause", "partition")), target, at_ns=gone_ns, duration_ns=-1))
+    faults.append(
+        Fault(choice(draw, ("kill", "kill", "pause", "partition")), target, at_ns=gone_ns, duration_ns=UNTIL_THE_END)
+    )
     if draw() < _RESTART_SHARE:
         restart_ns = gone_ns + hops(plan, draw, 0.5, 4.0)
         faults.append(Fault(choice(draw, ("kill", "power")), others, at_ns=restart_ns, duration_ns=DOWN_NS))
     return [replace(fault, at_ns=before_end(plan, fault.at_ns or 0)) for fault in faults]
 
 
-def _link_of_a_leader(plan: Plan, draw: Draw) -> tuple[str, str]:
-    """(target, peer): the leader and another node, or all acceptors and one proposer."""
+def _broken_link(plan: Plan, draw: Draw) -> Fault:
+    """Drop all messages between the leader and another node, or between all acceptors and one proposer."""
+    target = "leader"
     peer = choice(draw, [name for name, _ in members(plan.cluster)])
-    alone = plan.cluster.deployment == "classic" and draw() < 0.4
-    if alone:
-        return agents(playing(plan.cluster, "acceptor")), choice(draw, playing(plan.cluster, "proposer"))
-    return "leader", peer
+    if plan.cluster.deployment == "classic" and draw() < 0.4:
+        target = agents(playing(plan.cluster, "acceptor"))
+        peer = choice(draw, playing(plan.cluster, "proposer"))
+    way = choice(draw, ("both", "in", "out"))
+    return Fault("drop", target, params={"probability": 1.0, "peer": peer, "way": way})

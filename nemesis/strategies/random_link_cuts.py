@@ -19,16 +19,18 @@ _OTHER_KINDS = ("kill", "kill", "pause", "power", "clock_jump")
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "random-link-cuts", frame)
     faults = network_noise(plan, draw)
-    shares = choice(draw, ((0.1, 0.3), (0.2, 0.5), (0.3, 0.7)))
+    lowest_share, highest_share = choice(draw, ((0.1, 0.3), (0.2, 0.5), (0.3, 0.7)))
     pace = choice(draw, (0.3, 1.0, 2.0))
-    other_share = choice(draw, (0.2, 0.5, 0.8))
+    other_fault_chance = choice(draw, (0.2, 0.5, 0.8))
     at_ns = timeouts(plan, draw, 0.5, 2.0)
     while at_ns < plan.duration_ns:
         length_ns = timeouts(plan, draw, 0.3 * pace, 1.7 * pace)
-        share = round(shares[0] + draw() * (shares[1] - shares[0]), 2)
-        params: dict[str, Parameter] = {"shape": "holes", "share": share if draw() < 0.8 else 0.0}
+        share = round(lowest_share + draw() * (highest_share - lowest_share), 2)
+        if draw() >= 0.8:
+            share = 0.0  # a period in which all links work
+        params: dict[str, Parameter] = {"shape": "holes", "share": share}
         faults.append(Fault("partition", "all", at_ns=at_ns, duration_ns=length_ns, params=params))
-        if draw() < other_share:
-            faults.append(random_fault(plan, draw, choice(draw, _OTHER_KINDS), at_ns, 1.0))
+        if draw() < other_fault_chance:
+            faults.append(random_fault(plan, draw, choice(draw, _OTHER_KINDS), at_ns, longest=1.0))
         at_ns += length_ns
     return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))

@@ -43,6 +43,11 @@ _WIDE_TARGETS = ("majority", "others", "all")
 _IDLE_TARGETS = ("one", "role:proposer")
 """Targets that may be an idle proposer, whose links carry only a few heartbeats per second."""
 _MIN_PROBABILITY = 0.3
+_MILD_KINDS = [
+    kind.name
+    for kind in KINDS.values()
+    if kind.device in ("process", "link") and kind.name not in (*_CRASH_KINDS, "partition")
+]
 
 
 class _Item(NamedTuple):
@@ -96,6 +101,7 @@ def _episode(draw: Draw, begin_ns: int, faulty_ns: int, items: list[_Item]) -> l
     wide_crashes = [item for item in items if item.kind in _CRASH_KINDS and item.target in _WIDE_TARGETS]
     surplus = wide_crashes[1:]  # they would find their targets down
     items = [item._replace(target="one") if item in surplus else item for item in items]
+    # Starts are at least `apart_ns` apart. The time that this leaves over, the slack, is shared out at random.
     apart_ns = min(_SPACING_NS, faulty_ns // (2 * len(items))) if items else 0
     slack_ns = max(0, faulty_ns - apart_ns * len(items) - _SHORTEST_LINK_NS)
     starts = sorted(stepped(int(draw() * slack_ns)) for _ in items)
@@ -124,24 +130,32 @@ def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
     roles = ["role:proposer", "role:acceptor", "role:learner"] if classic else ["role:replica"]
     narrow = ["one", "leader", "minority", *roles]
     narrow = sample(draw, narrow, len(narrow))
-    gentle = [kind.name for kind in KINDS.values() if kind.device in ("process", "link")]
-    gentle = [kind for kind in gentle if kind not in (*_CRASH_KINDS, "partition")]
-    targets = [*narrow[len(_CRASH_KINDS) :], *_WIDE_TARGETS]  # those that the crashes leave over
-    targets = sample(draw, targets, len(targets))
-    while len(targets) < len(gentle):
-        targets.append(choice(draw, (*narrow, *_WIDE_TARGETS)))
-    pairs = [*zip(_CRASH_KINDS, narrow, strict=False), *zip(gentle, targets, strict=False)]
-    once = [_Item(kind, target, _params(plan, draw, kind, target)) for kind, target in pairs]
-    shapes = _partitions(draw)
-    once.append(shapes[0])
-    first = sample(draw, once, len(once))
-    wanted = max(len(first), episodes * 2 + between(draw, 0, episodes))
-    rest = sample(draw, shapes[1:], wanted - len(first))
-    while len(first) + len(rest) < wanted:
-        kind = choice(draw, (*_CRASH_KINDS, "pause", *_CRASH_KINDS, "pause", *gentle))
+    required = _each_kind_once(plan, draw, narrow)
+    isolation, *other_partitions = _partitions(draw)
+    required.append(isolation)
+    items = sample(draw, required, len(required))
+    wanted = max(len(items), episodes * 2 + between(draw, 0, episodes))  # two or three for each episode
+    items += sample(draw, other_partitions, wanted - len(items))
+    favoured_kinds = (*_CRASH_KINDS, "pause")
+    while len(items) < wanted:
+        kind = choice(draw, (*favoured_kinds, *favoured_kinds, *_MILD_KINDS))
         target = choice(draw, (*narrow, *_WIDE_TARGETS))
-        rest.append(_Item(kind, target, _params(plan, draw, kind, target)))
-    return [*first, *rest]
+        items.append(_Item(kind, target, _params(plan, draw, kind, target)))
+    return items
+
+
+def _each_kind_once(plan: Plan, draw: Draw, narrow: list[str]) -> list[_Item]:
+    """One fault of each kind but ``partition``. ``narrow``: the targets that hit few nodes, in random order.
+
+    The crashes get the first of those targets, and the mild kinds share all other targets.
+    """
+    crash_targets = narrow[: len(_CRASH_KINDS)]
+    left_over = [*narrow[len(_CRASH_KINDS) :], *_WIDE_TARGETS]
+    mild_targets = sample(draw, left_over, len(left_over))
+    while len(mild_targets) < len(_MILD_KINDS):
+        mild_targets.append(choice(draw, (*narrow, *_WIDE_TARGETS)))
+    pairs = zip([*_CRASH_KINDS, *_MILD_KINDS], [*crash_targets, *mild_targets], strict=False)
+    return [_Item(kind, target, _params(plan, draw, kind, target)) for kind, target in pairs]
 
 
 def _partitions(draw: Draw) -> list[_Item]:
