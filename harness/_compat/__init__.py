@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 _packages: dict[str, ModuleType] = {}
+"""The top-level packages that have called ``install``."""
 _patched: dict[tuple[ModuleType, str], list[tuple[ModuleType, str, object]]] = {}
 """(module, old constant) -> (current module, current name, previous value) for each assignment."""
 
@@ -42,6 +43,8 @@ def install(package: str) -> None:
 
 
 class _Finder:
+    """The import hook. It chooses one of the two loaders below, and ignores modules that no table mentions."""
+
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         package = name.partition(".")[0]
         if package not in _packages or _packages[package] is not sys.modules.get(package):
@@ -62,6 +65,7 @@ class _Finder:
 
 
 def _new_path(old: str) -> str | None:
+    """The current name of a module that has moved, alone or with its package. None if it has not moved."""
     if old in MODULES:
         return MODULES[old]
     package, _, name = old.rpartition(".")
@@ -111,6 +115,7 @@ def _resolve(target: str, default_module: str = "") -> Any:
 
 
 def _add_old_names(module: ModuleType) -> None:
+    """Give the module a ``__getattr__`` and a ``__dir__`` (PEP 562) that know its old names."""
     here = module.__name__
     names = NAMES.get(here, {})
     planted_bugs = PLANTED_BUGS.get(here, {})
@@ -126,7 +131,11 @@ def _add_old_names(module: ModuleType) -> None:
             return _resolve(name, SPLIT[here])
         raise AttributeError(f"module {here!r} has no attribute {name!r}")
 
-    vars(module).update(__getattr__=find, __dir__=lambda: sorted({*vars(module), *names, *planted_bugs}))
+    def all_names() -> list[str]:
+        return sorted({*vars(module), *names, *planted_bugs})
+
+    module.__dict__["__getattr__"] = find
+    module.__dict__["__dir__"] = all_names
     if any(name.isupper() for name in names):
         module.__class__ = _ModuleWithOldConstants
 
@@ -137,6 +146,7 @@ class _ModuleWithOldConstants(ModuleType):
     def __setattr__(self, name: str, value: object) -> None:
         module: ModuleType = self
         new = name
+        # A constant may have moved several times, so follow the table to its end.
         while new.isupper() and (target := NAMES.get(module.__name__, {}).get(new)):
             path, _, new = target.rpartition(":")
             module = import_module(path or module.__name__)
@@ -146,7 +156,8 @@ class _ModuleWithOldConstants(ModuleType):
 
     def __delattr__(self, name: str) -> None:
         if patches := _patched.get((self, name)):
-            setattr(*patches.pop())
+            module, current_name, previous_value = patches.pop()
+            setattr(module, current_name, previous_value)
         else:
             super().__delattr__(name)
 
@@ -160,7 +171,8 @@ def add_old_member(owner: type[Any], old: str, new: str) -> None:
     if ":" in new:
         setattr(owner, old, _OldMethod(new))
     elif "." in new:
-        if not any(isinstance(member, MovedMember) for member in vars(owner).values()):
+        is_first_moved_member = not any(isinstance(member, MovedMember) for member in vars(owner).values())
+        if is_first_moved_member:
             _on_subclass(owner, lambda subclass: _forward_overrides_to_parts(owner, subclass))
         setattr(owner, old, MovedMember(*new.split(".")))
     else:
@@ -169,22 +181,28 @@ def add_old_member(owner: type[Any], old: str, new: str) -> None:
 
 
 def _on_subclass(owner: type[Any], adapt: Callable[[type[Any]], None]) -> None:
+    """Call ``adapt`` on each future subclass of ``owner``, after the hooks that it already has."""
     previous = vars(owner).get("__init_subclass__")
 
     def init_subclass(subclass: type[Any], /, **options: Any) -> None:
-        (previous.__get__(None, subclass) if previous else super(owner, subclass).__init_subclass__)(**options)
+        if previous:
+            previous.__get__(None, subclass)(**options)
+        else:
+            super(owner, subclass).__init_subclass__(**options)
         adapt(subclass)
 
     owner.__init_subclass__ = classmethod(init_subclass)  # type: ignore[assignment]
 
 
 def _forward_override(owner: type, subclass: type, old: str, new: str) -> None:
+    """If the subclass overrides a member only under its old name, make the new name lead to that override."""
     nearest = next(base for base in subclass.__mro__ if old in vars(base) or new in vars(base))
     if nearest is not owner and new not in vars(nearest):
         setattr(subclass, new, _Override(nearest, old))
 
 
 def _forward_overrides_to_parts(owner: type, subclass: type[Any]) -> None:
+    """If the subclass overrides moved members, make it build components that call them; see ``paxos_roles.py``."""
     if overridden_old_members(owner, subclass):
         subclass.make = _OldMethod("harness._compat.paxos_roles:make")
 
@@ -192,7 +210,8 @@ def _forward_overrides_to_parts(owner: type, subclass: type[Any]) -> None:
 def overridden_old_members(owner: type, subclass: type) -> dict[str, object]:
     """Name -> forwarding descriptor,
     for each member that has moved out of ``owner`` and that ``subclass`` overrides."""
-    names = (name for base in subclass.__mro__[: subclass.__mro__.index(owner)] for name in vars(base))
+    derived_classes = subclass.__mro__[: subclass.__mro__.index(owner)]
+    names = (name for derived in derived_classes for name in vars(derived))
     return {name: vars(owner)[name] for name in names if isinstance(vars(owner).get(name), MovedMember | _OldMethod)}
 
 
@@ -216,6 +235,8 @@ class MovedMember:
 
 
 class _OldMethod:
+    """A method or property that is given as ``module:name``, and imported when it is first used."""
+
     def __init__(self, function: str) -> None:
         self._function = function
 
@@ -236,6 +257,8 @@ class _Override:
 
 
 class _RenamedMember:
+    """Forwards a member's old name to its new name on the same object."""
+
     def __init__(self, old: str, new: str) -> None:
         self._old = old
         self._new = new

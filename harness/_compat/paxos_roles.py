@@ -3,6 +3,12 @@
 Such a bug overrides a method that has since moved from the role to one of its components (*parts*); see
 ``old_members.py``. The role then builds that part from a subclass that calls the override. This module also replaces
 the old base classes' modules.
+
+For a subclass ``Bug(Proposer)`` that overrides one moved method:
+
+1. The import hook sees the override, and sets ``Bug.make`` to ``make`` below.
+2. ``make`` builds each part from a subclass (``_hooked``), in which that method is a *hook*: it calls the override.
+3. If the override calls ``super()``, a ``MovedMember`` leads it past the hook, to the part's own method.
 """
 
 import functools
@@ -25,6 +31,7 @@ from paxos_impl.tally import Tally
 def make(role: Any, part: type, *args: Any, **kwargs: Any) -> Any:
     """Replaces ``Agent.make`` in a role that overrides moved methods: builds a part that calls those overrides."""
     base = getattr(role, "planted_parts", {}).get(part) or role.context.planted.get(part, part)
+    # The part's `__init__` may already call a hook, so it needs `old_role` before that.
     made: Any = object.__new__(_hooked(role.__class__, base))
     made.old_role = role
     made.__init__(role.context, *args, **kwargs)
@@ -43,12 +50,16 @@ def _hooked(role: type, part: type) -> type:
         if moved_here and callable(getattr(part, member.name, None)):
             hooks[member.name] = _hook(old_name)
     if issubclass(part, NewQuorums):
-        hooks |= {"is_quorum": _is_quorum, "counts_vote": _counts_vote, "is_ready_for": _is_ready_for}
+        hooks |= {"is_quorum": _is_quorum_hook, "counts_vote": _counts_vote_hook, "is_ready_for": _is_ready_for_hook}
     return type(part.__name__, (part,), {**hooks, "hooked_methods": frozenset(hooks)})
 
 
 def _hook(old: str) -> Callable[..., Any]:
-    return lambda part, *args, **kwargs: getattr(part.old_role, old)(*args, **kwargs)
+    def call_override(part: Any, *args: Any, **kwargs: Any) -> Any:
+        override = getattr(part.old_role, old)
+        return override(*args, **kwargs)
+
+    return call_override
 
 
 def unbound(member: MovedMember) -> Any:
@@ -56,7 +67,13 @@ def unbound(member: MovedMember) -> Any:
     method = getattr(getattr(CORRECT, member.field, None), member.name, None)
     if method is None:
         return member  # an attribute of instances
-    return functools.wraps(method)(lambda role, *args, **kwargs: member.__get__(role, type(role))(*args, **kwargs))
+
+    @functools.wraps(method)
+    def call_on_part(role: Any, *args: Any, **kwargs: Any) -> Any:
+        method_of_part = member.__get__(role, type(role))
+        return method_of_part(*args, **kwargs)
+
+    return call_on_part
 
 
 # In the old interface, the quorum size was an attribute of the role, set before votes were counted. ``counts_vote`` and
@@ -64,20 +81,22 @@ def unbound(member: MovedMember) -> Any:
 
 
 def is_quorum(self: Any, members: Collection[int]) -> bool:
-    return bool(MovedMember("quorums", "is_quorum").__get__(self, type(self))(members, self.quorum_size))
+    """The old ``Proposer.is_quorum``, which had no parameter for the size."""
+    method_of_part = MovedMember("quorums", "is_quorum").__get__(self, type(self))
+    return bool(method_of_part(members, self.quorum_size))
 
 
-def _is_quorum(quorums: Any, nodes: Collection[int], size: int) -> Any:
+def _is_quorum_hook(quorums: Any, nodes: Collection[int], size: int) -> Any:
     quorums.old_role.quorum_size = size
     return quorums.old_role.is_quorum(nodes)
 
 
-def _counts_vote(quorums: Any, source: int, slot: int, proposal: Proposal) -> Any:
+def _counts_vote_hook(quorums: Any, source: int, slot: int, proposal: Proposal) -> Any:
     quorums.old_role.quorum_size = quorums.majority_of(proposal.members) if proposal.members else quorums.fixed_size
     return quorums.fixed or quorums.old_role.counts_vote(source, slot, proposal)
 
 
-def _is_ready_for(quorums: Any, slot: int) -> Any:
+def _is_ready_for_hook(quorums: Any, slot: int) -> Any:
     return quorums.fixed or quorums.old_role.knows_members_of(slot)
 
 

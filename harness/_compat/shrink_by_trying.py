@@ -75,16 +75,18 @@ class TryingShrinker:
                 self._runner.keep(shrunk.plan, shrinker.last, self.keep)
         self.plan = shrunk.plan
         kind = ", ".join(sorted(kinds_of_rules(shrinker.last.rules)))
-        counts = (shrunk.faults_before, shrunk.replays, shrunk.shown, self.tries)
         return Shrunk(
-            shrunk.plan,
-            kind,
-            shrunk.rule or "",
-            shrunk.sentence,
-            *counts,
-            shrunk.wall_s,
-            shrunk.minimal,
-            shrunk.sentences,
+            plan=shrunk.plan,
+            kind=kind,
+            rule=shrunk.rule or "",
+            sentence=shrunk.sentence,
+            faults_before=shrunk.faults_before,
+            runs=shrunk.replays,
+            shown=shrunk.shown,
+            share_runs=self.tries,
+            wall_s=shrunk.wall_s,
+            minimal=shrunk.minimal,
+            sentences=shrunk.sentences,
         )
 
 
@@ -100,7 +102,9 @@ def earlier(plan: Plan) -> Plan:
         return plan
     faults = sorted(plan.faults, key=excerpt.start_ns)
     warm_up_ns = min([excerpt.WARM_UP_NS, *map(excerpt.start_ns, faults)])
-    moved = tuple(map(excerpt.moved, faults, excerpt.shifts(faults, list(map(_end_ns, faults)), warm_up_ns)))
+    ends_ns = [_end_ns(fault) for fault in faults]
+    shifts_ns = excerpt.shifts(faults, ends_ns, warm_up_ns)
+    moved = tuple(map(excerpt.moved, faults, shifts_ns))
     duration_ns = max(map(_end_ns, moved), default=0) + excerpt.WARM_UP_NS + excerpt.COOL_DOWN_NS
     return replace(plan, faults=moved, duration_ns=min(plan.duration_ns, duration_ns))
 
