@@ -1,7 +1,7 @@
 """The entry point of the pytest plugin. The fixture itself is ``harness.pytest_fixture.Torture``.
 
-pytest imports this module in every project that shares the environment. It is outside ``harness``, and imports nothing of it
-until a test asks for the fixture, because a project may have its own ``harness`` or ``reports`` package.
+pytest imports this module in every project that shares the environment. It is outside ``harness``, and imports nothing
+of it until a test asks for the fixture, because a project may have its own ``harness`` or ``reports`` package.
 """
 
 from __future__ import annotations
@@ -37,12 +37,20 @@ def pytest_configure(config: pytest.Config) -> None:
     )
 
 
+def _imported_from(name: str) -> Path | None:
+    """The directory or file that importing this name would load."""
+    spec = find_spec(name)
+    if spec is None:
+        return None
+    directories = list(spec.submodule_search_locations or ())
+    return Path(directories[0] if directories else spec.origin or "")
+
+
 @pytest.fixture
 def torture(request: pytest.FixtureRequest) -> Torture:
-    """Tests a system under faults: `torture("my_store.py", duration="20s")`, or `torture.simulate(MyStore, runs=50)`."""
+    """Tests a system under faults: `torture("my_store.py", duration="20s")` or `torture.simulate(Store, runs=50)`."""
     for package in ("harness", "nemesis", "paxos_impl"):
-        spec = find_spec(package)
-        place = Path(next(iter(spec.submodule_search_locations or ()), spec.origin or "")) if spec else None
+        place = _imported_from(package)
         if place and place.resolve() != Path(__file__).resolve().with_name(package):
             pytest.fail(
                 f"the fixture `torture` needs its own `{package}` package, but {place} hides it; rename yours, or run "

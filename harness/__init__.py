@@ -12,7 +12,7 @@ from types import ModuleType
 
 from harness import _compat
 
-TYPE_CHECKING = False
+TYPE_CHECKING = False  # type checkers take this name as true; importing it from `typing` would be slow
 if TYPE_CHECKING:
     from harness.api.bundling import bundle as bundle
     from harness.api.checking import check as check
@@ -68,9 +68,11 @@ class _Package(ModuleType):
         if module is None:
             raise AttributeError(f"module 'harness' has no attribute {name!r}")
         value = getattr(import_module(module), name)
-        old = _compat.old_modules.MODULES.get(f"harness.{name}")
-        vars(self)[name] = value if old is None else _compat.FunctionAndModule(value, old)
-        return vars(self)[name]
+        former_module = _compat.old_modules.MODULES.get(f"harness.{name}")
+        if former_module is not None:
+            value = _compat.FunctionAndModule(value, former_module)
+        setattr(self, name, value)  # so that this method is not called again
+        return value
 
     def __setattr__(self, name: str, value: object) -> None:
         if not (name in __all__ and isinstance(value, ModuleType)):  # `import harness.run` would hide the function

@@ -37,6 +37,7 @@ def looks_secret(name: str, value: str, *, used: bool) -> bool:
 
 def shell_secrets(used: Collection[str] = ()) -> dict[str, str]:
     """The secrets in this process's environment, as value -> name. ``used``: the names that the system refers to."""
+    # If several variables have the same value, the last name wins, so sort the used ones to the end.
     variables = sorted(os.environ.items(), key=lambda item: (item[0] in used, item[0]))
     return {value: name for name, value in variables if looks_secret(name, value, used=name in used)}
 
@@ -53,6 +54,7 @@ class Mask:
             for spelling in [value] if reversible else _spellings(value):
                 self._placeholders[os.fsencode(spelling)] = os.fsencode(f"${{secret:{name}}}")
         longest_first = sorted(self._placeholders, key=len, reverse=True)
+        # Placeholders match too, and are kept, so that masking a text twice does not damage them.
         self._pattern = re.compile(b"|".join([PLACEHOLDER.pattern.encode(), *map(_pattern_for, longest_first)]))
 
     def __bool__(self) -> bool:
@@ -79,6 +81,7 @@ class Mask:
 
 
 def _spellings(value: str) -> Iterator[str]:
+    """The forms in which a secret may appear in a log: as it is, escaped (without the quotes), or in parts."""
     yield value.strip()
     yield json.dumps(value)[1:-1]
     yield repr(value)[1:-1]

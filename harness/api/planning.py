@@ -1,4 +1,9 @@
-"""Turn a system and its options into the tasks to run."""
+"""Turn a system and its options into the tasks to run. A task stands for one run's plan.
+
+Throughout, ``given`` holds the options that the user gave, as ``options.normalized`` returns them. ``named`` is the
+system that the user named, or "" for the built-in Paxos. ``black_box_tasks`` and ``check_black_box_options`` are called
+through ``plugins/black_box.toml``.
+"""
 
 import os
 import shlex
@@ -40,11 +45,14 @@ def task_maker(
     simulated: bool = False,
     campaign: bool = False,
 ) -> TaskMaker:
-    """``given`` holds the normalized options. A system file is read once, so edits do not affect a running campaign."""
+    """Return the source of tasks. A system file is read once, so edits do not affect a running campaign."""
     named = _system_spec(system)
     if "plan" in given or "faults" in given:
         # In a campaign, the seed option is the first of many seeds, which replace that of the plan.
-        plan = given_plan(system, {name: given[name] for name in given if name != "seed" or not campaign}, listener)
+        for_plan = dict(given)
+        if campaign:
+            for_plan.pop("seed", None)
+        plan = given_plan(system, for_plan, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
     make_task: TaskMaker = plugin_named(named).tasks(named, given, backend, simulated)
     return make_task
@@ -52,13 +60,13 @@ def task_maker(
 
 def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str | None, simulated: bool) -> TaskMaker:
     refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos; remove it, or remove --system")
-    asked = _plan_options(named, given)
+    plan_options = _plan_options(named, given)
     virtual = simulated or (backend is not None and backend in BACKENDS and BACKENDS[backend].deterministic)
-    asked = replace(asked, system=system_used(asked), settings=(), virtual=virtual)
+    plan_options = replace(plan_options, system=system_used(plan_options), settings=(), virtual=virtual)
 
     def task(seed: int | None) -> Task:
-        with loading(system_used(asked).name):
-            plan = plan_for(replace(asked, seed=seed))
+        with loading(system_used(plan_options).name):
+            plan = plan_for(replace(plan_options, seed=seed))
         # The scheduler adapts generated plans during the run. Avoid that in virtual time, where replays must be exact.
         return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=not virtual)
 
@@ -73,14 +81,14 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
     if source is not None:
         conflicting.append("faults")
     refuse(given, conflicting, SET_BY_PLAN)
-    asked = _plan_options(named, given)
+    plan_options = _plan_options(named, given)
     with loading("the system file"):
         if source is None:
-            plan = complete_plan(msgspec.json.encode(_plan_of_faults(given, named)), "the list of faults", asked)
+            plan = complete_plan(msgspec.json.encode(_plan_of_faults(given, named)), "the list of faults", plan_options)
         elif isinstance(source, Plan):
-            plan = complete_plan(msgspec.json.encode(_explicit_fields(source, named)), "the plan", asked)
+            plan = complete_plan(msgspec.json.encode(_explicit_fields(source, named)), "the plan", plan_options)
         else:
-            plan = read_plan(Path(source), asked)
+            plan = read_plan(Path(source), plan_options)
     if system == DEFAULT_SYSTEM and named_system(plan).name != DEFAULT_SYSTEM:
         raise UserError(f"this plan runs another system, so --system {DEFAULT_SYSTEM} cannot run it")
     completed: Plan = plugin_for(plan).with_options(plan, given, listener.note)

@@ -99,12 +99,24 @@ def run(
     for flag, value in {"--jobs": jobs, "--cluster": cluster, "--continue": resume, "--known": known}.items():
         if single and value is not None:
             raise UserError(f"{flag} needs --runs or --for")
-    make = task_maker(system, given, listener, backend=backend, campaign=not single)
+    make_task = task_maker(system, given, listener, backend=backend, campaign=not single)
     if single:
-        return _single(make(given.get("seed")), backend, Path(store), listener)
-    seed = given["seed"] if "seed" in given else make(None).seed
-    chosen = named_backend(make(seed).make_plan(), backend)
-    return _campaign(make, seed, chosen, Path(store), listener, runs, time_limit, jobs, cluster, memory, known)
+        return _single(make_task(given.get("seed")), backend, Path(store), listener)
+    seed = given["seed"] if "seed" in given else make_task(None).seed
+    chosen = named_backend(make_task(seed).make_plan(), backend)
+    return _campaign(
+        make_task,
+        seed,
+        chosen,
+        Path(store),
+        listener,
+        runs=runs,
+        time_limit=time_limit,
+        jobs=jobs,
+        cluster=cluster,
+        memory=memory,
+        known=known,
+    )
 
 
 def simulate(
@@ -137,9 +149,9 @@ def simulate(
     system, given, memory = _with_memory(resume, system, options)
     listener = listener or Listener()
     memory.sites.use_corpus = corpus
-    make = task_maker(system, given, listener, simulated=True, campaign=True)
+    make_task = task_maker(system, given, listener, simulated=True, campaign=True)
     seed = given.get("seed", 0)
-    backend = deterministic_backend(make(seed).make_plan())
+    backend = deterministic_backend(make_task(seed).make_plan())
     in_memory = runner_for(backend).in_memory
     if hang is not None and not in_memory:
         raise UserError(
@@ -148,8 +160,23 @@ def simulate(
     if runs is None and time_limit is None:
         runs = IN_MEMORY_RUNS if in_memory else RUNS
     hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9
-    more = {"hang_s": hang_s, "repeat_all": repeat_all, "fail_fast": fail_fast, "shrink_s": _shrink_s(shrink_for)}
-    return _campaign(make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, memory, known, **more)
+    return _campaign(
+        make_task,
+        seed,
+        backend,
+        Path(store),
+        listener,
+        runs=runs,
+        time_limit=time_limit,
+        jobs=jobs,
+        cluster=cluster,
+        memory=memory,
+        known=known,
+        hang_s=hang_s,
+        repeat_all=repeat_all,
+        fail_fast=fail_fast,
+        shrink_s=_shrink_s(shrink_for),
+    )
 
 
 def _shrink_s(shrink_for: Duration | None) -> float:
@@ -175,6 +202,7 @@ def _with_memory(
         system = system or search.system
         options = search.options | {"seed": search.next_seed} | options
     given = normalized(options)
+    # Store the system and the options in the memory, so that this campaign can be resumed in turn.
     if isinstance(system, os.PathLike):
         search.system = shlex.quote(os.fspath(system))
     else:
@@ -212,23 +240,24 @@ def _single(task: Task, backend: str | None, store: Path, listener: Listener) ->
 
 
 def _campaign(
-    make: TaskMaker,
+    make_task: TaskMaker,
     seed: int,
     backend: str,
     store: Path,
     listener: Listener,
+    *,
     runs: int | None,
     time_limit: Duration | None,
     jobs: int | None,
     cluster: str | None,
     memory: CampaignMemory,
     known: PathLike | None,
-    **more: Any,
+    **campaign_options: Any,
 ) -> CampaignResult:
-    """Run a campaign and write its reports. ``more`` is passed on to ``run_campaign``."""
+    """Run a campaign and write its reports. ``campaign_options`` are passed on to ``run_campaign``."""
     check_positive(runs=runs, jobs=jobs)
     runner = runner_for(backend)
-    first = make(seed).make_plan()
+    first = make_task(seed).make_plan()
     system = named_system(first)
     name = Path(system.name).name
     if memory.search.name not in ("", name):
@@ -238,7 +267,7 @@ def _campaign(
     jobs = jobs or default_jobs(runner, cluster)
     with interruptible():
         result = run_campaign(
-            map(make, itertools.islice(itertools.count(seed), runs)),
+            map(make_task, itertools.islice(itertools.count(seed), runs)),
             store=store,
             seed=seed,
             jobs=min(jobs, runs or jobs),
@@ -249,7 +278,7 @@ def _campaign(
             system=" ".join((system.name, *system.arguments)),
             memory=memory,
             known=() if known is None else read_known(Path(known)),
-            **more,
+            **campaign_options,
         )
         if not result.interrupted:
             explain_first_failure(runner, result, listener.step)

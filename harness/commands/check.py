@@ -105,9 +105,15 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     if stream or (path.is_file() and path.name != "plan.json") or is_history_folder(path):
         if export is not None:
             raise UserError(f"--export writes the history of a run; {path} is already a history")
-        return (_check_stream if stream else _check_file)(path, as_json, options)
+        if stream:
+            return _check_stream(path, as_json, options)
+        return _check_file(path, as_json, options)
     if path.suffix and not path.exists():
         raise UserError(f"no such file: {path}")
+    return _check_stored_run(path, as_json, export, options)
+
+
+def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: dict[str, Any]) -> int:
     from harness.api.checking import refuse_history_options
     from harness.commands.run import print_verdict, summary
     from harness.histories.export import export_run
@@ -153,7 +159,9 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
     from harness.histories.files import check_file
     from harness.histories.interpretation import parse_init
 
-    steps = options.pop("steps")
+    options = dict(options)
+    if options["steps"] is None:
+        del options["steps"]  # use the checker's default
     init = parse_init(options.pop("init"))
     gc_was_enabled = gc.isenabled()
     gc.disable()  # a long history is millions of objects, without reference cycles
@@ -161,7 +169,7 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
         options["fields"] = parse_pairs(options["fields"], "--fields")
         options["names"] = parse_pairs(options["names"], "--names")
         with errors_of(options["model"]):
-            result = check_file(path, init=init, **options, **({} if steps is None else {"steps": steps}))
+            result = check_file(path, init=init, **options)
     except ValueError as error:
         raise UserError(str(error).replace(str(path), name or str(path))) from error
     except OSError as error:
@@ -210,19 +218,28 @@ def _operation(operation: dict[str, Any]) -> str:
 
     key = "" if operation["key"] is None else f" {operation['key']}"
     value = operation["value"]
-    result = operation["result"]
-    ret = operation["ret"]
     argument = "" if value is None else f" {show_value(freeze(value))}"
-    if ret is None:
-        answer = f"no answer, called at {operation['call']}"
-    else:
-        answer = f"from {operation['call']} to {ret}"
-        if result == "unknown" and operation["f"] != "append":
-            answer = f"reported as failed, {answer}"
-        if operation["f"] == "cas":
-            if result != "unknown" and not result[0]:
-                answer = f"failed, found {show_value(freeze(result[1]))}, {answer}"
-        elif operation["f"] in ("read", "dequeue") or result not in (None, "unknown", value):
-            answer = f"-> {show_value(freeze(result))}, {answer}"
     client = client_name(operation["process"])
-    return f"[{operation['index']}] client {client}: {operation['f']}{key}{argument}  {answer}"
+    return f"[{operation['index']}] client {client}: {operation['f']}{key}{argument}  {_answer(operation)}"
+
+
+def _answer(operation: dict[str, Any]) -> str:
+    """An operation's result and times, such as "-> 3, from 10 to 12"."""
+    from harness.checkers.linearizability.history import freeze, show_value
+
+    if operation["ret"] is None:
+        return f"no answer, called at {operation['call']}"
+    function = operation["f"]
+    result = operation["result"]
+    parts = []
+    if function == "cas":
+        if result != "unknown":
+            applied, *found = result
+            if not applied:
+                parts.append(f"failed, found {show_value(freeze(found[0]))}")
+    elif function in ("read", "dequeue") or result not in (None, "unknown", operation["value"]):
+        parts.append(f"-> {show_value(freeze(result))}")
+    if result == "unknown" and function != "append":
+        parts.append("reported as failed")
+    parts.append(f"from {operation['call']} to {operation['ret']}")
+    return ", ".join(parts)

@@ -7,6 +7,8 @@ import sys
 from collections.abc import Callable, Iterator
 
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
+"""Control characters other than tab and line feed, and the Unicode marks that change the direction of text."""
+_SHORT_ESCAPES = {"\n": "\\n", "\r": "\\r"}
 _ANY = re.compile(rf"{_CONTROL}|\n")
 _NOT_STYLE = re.compile(rf"(?!\x1b\[(?:[012]|3[1-6])m){_CONTROL}")
 """Matches control characters, except the bold, dim and colour codes that the commands themselves print."""
@@ -18,13 +20,15 @@ def one_line(text: str) -> str:
 
 
 def _escape(found: re.Match[str]) -> str:
-    code = ord(found[0])
-    return {10: "\\n", 13: "\\r"}.get(code) or f"\\u{code:04x}"  # valid in JSON strings too
+    character = found.group()
+    return _SHORT_ESCAPES.get(character) or f"\\u{ord(character):04x}"  # valid in JSON strings too
 
 
 @contextlib.contextmanager
 def escaped_output() -> Iterator[None]:
     """Escape control characters in everything that is written to standard output and standard error."""
+    # Shadow `write` on the stream objects themselves, which also covers code that already holds a reference to them.
+    # A stream that has such an attribute is being escaped by an outer call.
     streams = [
         candidate
         for candidate in {sys.stdout, sys.stderr}

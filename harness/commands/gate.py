@@ -1,4 +1,8 @@
-"""`torture gate`: compare recovery time and latency in virtual time with a stored baseline."""
+"""`torture gate`: compare recovery time and latency in virtual time with a stored baseline.
+
+Each plan is run once for each *salt*, a number that varies its random delays. ``asked`` describes the user's system,
+and is None for the built-in Paxos.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +26,7 @@ from harness.commands.options import (
 )
 from harness.commands.output import Counter, emit_result
 from harness.errors import UserError, writing_to
+from harness.record.results import EXIT_INTERRUPTED
 
 if TYPE_CHECKING:
     from harness.regression import gate
@@ -140,7 +145,7 @@ def _prepare_plans(
 def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int:
     from harness.regression import gate
 
-    if asked is None:
+    if asked is None:  # `_prepare_plans` has written those of a user's system
         gate.write_plans(gate.generate_plans(), path)
     plans = gate.read_plans(path, asked)
     if as_json:
@@ -157,7 +162,7 @@ def _write_baseline(
     broken = gate.broken_runs(plans, measured, store)
     exit_code = 1 if broken else 0
     if measured.interrupted:
-        exit_code = 130
+        exit_code = EXIT_INTERRUPTED
     if exit_code == 0:
         with writing_to(path, "--baseline"):
             gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures)
@@ -180,7 +185,7 @@ def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> 
 
     progress = None if as_json else Counter("runs").show
     calibration = calibrate_virtual(gate.read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
-    exit_code = 130 if calibration.interrupted else 0
+    exit_code = EXIT_INTERRUPTED if calibration.interrupted else 0
     if as_json:
         return emit_result(exit_code, calibration)
     click.echo(table(calibration))

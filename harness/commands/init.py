@@ -24,7 +24,8 @@ TEMPLATE = "my_store.py"
 SUFFIXES = {"go": ".go", "node": ".mjs"}
 BUILD_S = 300
 CLIENT_COMMAND = """    def client_command(self, node, cluster):
-        # How to start one client, in the directory of this file. It answers each JSON line on its input with one on its output.
+        # How to start one client, in the directory of this file. It answers each JSON line on its input \
+with one on its output.
         return [{words}, node.address]
 """
 PYTHON_CLIENT = """    def connect(self, node, cluster):
@@ -110,7 +111,10 @@ def _translate(
 
 
 def _texts(file: Path, client_file: Path, compose: Compose | None) -> dict[Path, str]:
-    """The files to write."""
+    """The files to write. A system file has two halves: how to start the nodes, and the client.
+
+    A Python client is a part of that file, so ``client_file`` equals ``file``. Any other client gets a file of its own.
+    """
     if compose:
         nodes = _header(compose) + compose.source()
         client = PYTHON_CLIENT
@@ -120,7 +124,7 @@ def _texts(file: Path, client_file: Path, compose: Compose | None) -> dict[Path,
     if client_file == file:
         return {file: nodes + client}
     words = [f"./{client_file.stem}"] if client_file.suffix == ".go" else ["node", f"./{client_file.name}"]
-    nodes = nodes.replace("import json\nimport socket\n", "")
+    nodes = nodes.replace("import json\nimport socket\n", "")  # only the Python client needs them
     nodes = nodes.replace("(System):\n", '(System):\n    workload = "plain-register"  # `torture list workloads`\n', 1)
     client = CLIENT_COMMAND.format(words=", ".join(map(repr, words)))
     return {file: nodes + client, client_file: _example(f"client{client_file.suffix}")}

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.maelstrom.command_line import command_at, node_names
-from harness.maelstrom.setting import LOGGED, Setting
+from harness.maelstrom.setting import Setting
 from nemesis.draws import choice, stream
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate
@@ -41,9 +41,9 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
     names = tuple(node_names(options["node_count"], listed, options.get("nodes_file"), note))
     workload = options["workload"]
     nodes = len(names)
-    named = names != tuple(f"n{number}" for number in range(nodes))
+    has_own_names = names != tuple(f"n{number}" for number in range(nodes))
     command = (*command_at(options["program"]), *options["arguments"])
-    log_net = LOGGED[options["log_net_send"] + 2 * options["log_net_recv"]]
+    log_net = _logged_messages(sent=options["log_net_send"], received=options["log_net_recv"])
     setting = Setting(
         workload=workload,
         command=command,
@@ -55,7 +55,7 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
     )
     seed = options["seed"] if options["seed"] is not None else int(time.time()) % 1_000_000
     concurrency = options["concurrency"]
-    clients = int(concurrency[:-1]) * nodes if concurrency.endswith("n") else int(concurrency)
+    clients = int(concurrency.removesuffix("n")) * nodes if concurrency.endswith("n") else int(concurrency)
     duration_s = options["time_limit"] or (ECHO_S if workload == "echo" else OTHERS_S)
     duration_ns = int(duration_s * SECOND)
     faults = tuple(_faults(options | {"node_count": nodes}, seed, duration_ns, note))
@@ -65,7 +65,7 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
         duration_ns=duration_ns,
         settle_ns=int(_settle_s(workload, bool(faults)) * SECOND),
         final_power_cut=False,
-        cluster=Cluster("maelstrom", nodes, names=names if named else ()),
+        cluster=Cluster("maelstrom", nodes, names=names if has_own_names else ()),
         timing=replace(TIMING, operation_timeout_ns=int(Maelstrom.operation_timeout_s * SECOND)),
         workload=Workload(clients=clients, rate=options["rate"] or SINGLE_REQUEST_RATE),
         system=SystemUsed("maelstrom", setting.words(), workload=_workload_spec(WORKLOADS[workload], options, note)),
@@ -73,6 +73,14 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
     )
     validate(plan)
     return plan
+
+
+def _logged_messages(*, sent: bool, received: bool) -> str:
+    if sent and received:
+        return "both"
+    if sent:
+        return "send"
+    return "recv" if received else "no"
 
 
 def _settle_s(workload: str, faulted: bool) -> float:

@@ -150,14 +150,15 @@ def command(**given: Any) -> int:
     from harness.commands.matrix_output import ProgressPrinter
     from paxos_impl.mutants.registry import held
 
-    if given.pop("systems"):
+    real_systems = given.pop("systems")
+    only_with("--systems", real_systems, "time_limit", "again", "no_shrink")
+    if real_systems:
         return _systems(**given)
-    only_with("--systems", False, "time_limit", "again", "no_shrink")
     options = Options(**{name: given[name] for name in Options.__struct_fields__})
     options.check()
     progress = None if options.as_json else ProgressPrinter(options.mutants)
     names = _names(options.ids, options.mutants)
-    click.get_current_context().with_resource(held(names or ()))
+    click.get_current_context().with_resource(held(names or ()))  # later edits of the bugs' files are ignored
     if options.as_gate:
         return _gate(options, names, progress)
     result = _measure(options, names, progress)
@@ -254,10 +255,11 @@ def _report(result: MatrixResult, options: Options) -> int:
     state = options.state
     page = None
     if result.rows:
-        page = write_page(result.rows, state.with_name(f"kill-matrix{f'-{mutants.stem}' if mutants else ''}.html"))
+        page_name = f"kill-matrix-{mutants.stem}.html" if mutants else "kill-matrix.html"
+        page = write_page(result.rows, state.with_name(page_name))
     if options.write:
-        part = RECORDED.exists() and bool(options.ids or options.strategies)
-        write_recorded(result, RECORDED, read_recorded(RECORDED) if part else None)
+        keeps_other_rows = RECORDED.exists() and bool(options.ids or options.strategies)
+        write_recorded(result, RECORDED, read_recorded(RECORDED) if keeps_other_rows else None)
         DOCUMENT.parent.mkdir(exist_ok=True)
         DOCUMENT.write_text(document(read_recorded(RECORDED)))
     if options.as_json:
@@ -288,6 +290,7 @@ def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
 
 
 def _in_file(name: str, mutants: Path, known: list[str]) -> str:
+    """The full name, FILE:ID, of a bug in the file ``mutants`` that was given as ID or as FILE:ID."""
     path, _, id_ = name.rpartition(":")
     id_ = id_ if Path(path).resolve() == mutants.resolve() else name
     return f"{mutants}:{Name('planted bug', lambda: known).convert(id_, None, None)}"

@@ -55,7 +55,7 @@ class ProgressPrinter:
         click.echo(text, err=True)
 
     def show(self, trial: Trial, done: int, total: int) -> None:
-        unfinished = done == self._done
+        unfinished = done == self._done  # the count has not grown, so this trial goes on in the next round
         self._done = done
         always_shown = not unfinished and (total <= FEW_TRIALS or done == total)
         if time.monotonic() < self._next_s and not always_shown:
@@ -93,21 +93,34 @@ def summary(result: MatrixResult) -> dict[str, Any]:
 
 
 def print_matrix(result: MatrixResult, own: Path | None) -> None:
+    last_kill = _print_rows(result, own)
+    _print_problems(result, own)
+    print_headline(verdict_of(result.exit_code), headline(result))
+    if last_kill is not None:
+        click.echo(f"reproduce a kill:  {command_for(last_kill)}")
+
+
+def _print_rows(result: MatrixResult, own: Path | None) -> Trial | None:
+    """Print the table, and return the last kill that it shows."""
     width = max((len(short_name(row.mutant, own)) for row in result.rows), default=6)
     first: dict[tuple[str, str], Trial] = {}
     for trial in result.trials:
         if trial.killed:
             first.setdefault((trial.mutant, trial.strategy), trial)
     click.echo(f"{'id':{width}}  strategy       killed  schedules  p95     events  clients      seed  fired first")
-    shown = None
+    last_kill = None
     for row in sorted(result.rows, key=lambda row: (row.strategy, not row.killed, row.schedules_mean)):
         kill = first.get((row.mutant, row.strategy))
-        shown = kill or shown
+        last_kill = kill or last_kill
         click.echo(
             f"{short_name(row.mutant, own):{width}}  {row.strategy:13}  {row.killed:2}/{row.trials:<3}  "
             f"{figure(row.schedules_median):>9}  {figure(row.schedules_p95):>4}  {figure(row.events_median):>9}  "
             f"{row.seen_by_clients:7}  {kill.seed if kill else '-':>8}  {outcome(row)}"
         )
+    return last_kill
+
+
+def _print_problems(result: MatrixResult, own: Path | None) -> None:
     for title, labels, colour in (
         ("survived", result.survivors, "magenta"),
         ("marked as harmless, but killed", result.killed_equivalents, "magenta"),
@@ -134,9 +147,6 @@ def print_matrix(result: MatrixResult, own: Path | None) -> None:
             "  if so, this failure does not show that the intended rule violation is detected; fix the planted bug "
             "and measure again"
         )
-    print_headline(verdict_of(result.exit_code), headline(result))
-    if shown is not None:
-        click.echo(f"reproduce a kill:  {command_for(shown)}")
 
 
 def suspected_typos(trials: Sequence[Trial]) -> list[Trial]:

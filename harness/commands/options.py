@@ -4,7 +4,6 @@ import difflib
 import math
 import sys
 from collections.abc import Callable
-from functools import reduce
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -153,7 +152,14 @@ settings_option = click.option(
 
 
 def option_group(*options: Callable[[Any], Any]) -> Callable[[Function], Function]:
-    return lambda function: reduce(lambda decorated, option: option(decorated), reversed(options), function)
+    """Combine option decorators into one, as if they were written above a command in this order."""
+
+    def add_options(function: Function) -> Function:
+        for option in reversed(options):
+            function = option(function)
+        return function
+
+    return add_options
 
 
 def backend_option(default_text: str) -> Callable[[Function], Function]:
@@ -212,6 +218,7 @@ def api_options(options: dict[str, Any]) -> dict[str, Any]:
     types = {param.name: param.type for param in click.get_current_context().command.params}
     arguments = {}
     for name, value in options.items():
+        # A repeatable option is () if it was not given, but for --faults that means `none`.
         if value is None or (value == () and name != "faults"):
             continue
         arguments[name] = f"{value}ns" if isinstance(types[name], Duration) else value

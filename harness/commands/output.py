@@ -48,8 +48,10 @@ def emit(data: Any) -> None:
     line = msgspec.json.encode(data) + b"\n"
     if _json_fd is None:
         click.echo(line, nl=False)
-    while _json_fd is not None and line:
-        line = line[os.write(_json_fd, line) :]
+        return
+    while line:
+        written = os.write(_json_fd, line)
+        line = line[written:]
 
 
 def emit_result(exit_code: int, record: Any = None, /, **fields: Any) -> int:

@@ -45,14 +45,16 @@ class Missing(Exception):
 
 def examine() -> list[Finding]:
     """Run all probes, which takes about a second."""
-    return [_run_probe(name, required, probe) for name, required, probe in _PROBES]
+    required = [_run_probe(name, probe, required=True) for name, probe in _REQUIRED.items()]
+    optional = [_run_probe(name, probe, required=False) for name, probe in _OPTIONAL.items()]
+    return required + optional
 
 
-def _run_probe(name: str, required: bool, probe: Callable[[], str]) -> Finding:
+def _run_probe(name: str, probe: Callable[[], str], *, required: bool) -> Finding:
     try:
-        return Finding(name, True, required, probe())
+        return Finding(name, ok=True, required=required, what=probe())
     except (Missing, OSError, AttributeError, ImportError, subprocess.SubprocessError) as error:
-        return Finding(name, False, required, str(error) or type(error).__name__)
+        return Finding(name, ok=False, required=required, what=str(error) or type(error).__name__)
 
 
 def _python() -> str:
@@ -87,12 +89,12 @@ def _parent_death_signal() -> str:
     reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
-        if os.fork() == 0:
+        if os.fork() == 0:  # the grandchild asks for the signal, says that it is ready, and waits to be killed
             ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
             os.write(writer, b"x")
             time.sleep(6)
             os._exit(0)
-        os.read(reader, 1)
+        os.read(reader, 1)  # its parent exits as soon as it is ready
         os._exit(0)
     os.close(writer)
     os.waitpid(pid, 0)
@@ -196,9 +198,10 @@ def _box_feature(feature: str, present: str, absent: str) -> Callable[[], str]:
     If it is missing, its field in ``abilities()`` says why."""
 
     def probe() -> str:
-        available = abilities()
-        if available.boxes or getattr(available, feature):
-            raise Missing(f"{absent}: {getattr(available, feature) or 'no boxes'}")
+        problems = abilities()  # a field is empty if its feature works
+        problem = getattr(problems, feature)
+        if problem or problems.boxes:
+            raise Missing(f"{absent}: {problem or 'no boxes'}")
         return present
 
     return probe
@@ -238,26 +241,28 @@ def _virtual() -> str:
     return "ptrace and seccomp: torture simulate --system works"
 
 
-_PROBES: tuple[tuple[str, bool, Callable[[], str]], ...] = (
-    ("python", True, _python),
-    ("system", True, _system),
-    ("processors", True, _cpus),
-    ("process faults", True, _psutil),
-    ("stop and continue", True, _signals),
-    ("parent-death signal", True, _parent_death_signal),
-    ("mailboxes", True, _mailboxes),
-    ("shared memory", True, _shared_memory),
-    ("disk", True, _disk),
-    ("disk in memory", False, _memory_disk),
-    ("affinity", False, _affinity),
-    ("boxes", False, _boxes),
-    ("private directories", False, _box_files),
-    ("full isolation", False, _box_isolation),
-    ("networks of boxes", False, _box_networks),
-    ("disks of boxes", False, _box_disks),
-    ("syncfs in boxes", False, _box_sync_calls),
-    ("virtual time", False, _virtual),
-    ("drawing", False, _plotting_libraries),
-    ("browser", False, _browser),
-    ("etcd", False, _etcd),
-)
+_REQUIRED: dict[str, Callable[[], str]] = {
+    "python": _python,
+    "system": _system,
+    "processors": _cpus,
+    "process faults": _psutil,
+    "stop and continue": _signals,
+    "parent-death signal": _parent_death_signal,
+    "mailboxes": _mailboxes,
+    "shared memory": _shared_memory,
+    "disk": _disk,
+}
+_OPTIONAL: dict[str, Callable[[], str]] = {
+    "disk in memory": _memory_disk,
+    "affinity": _affinity,
+    "boxes": _boxes,
+    "private directories": _box_files,
+    "full isolation": _box_isolation,
+    "networks of boxes": _box_networks,
+    "disks of boxes": _box_disks,
+    "syncfs in boxes": _box_sync_calls,
+    "virtual time": _virtual,
+    "drawing": _plotting_libraries,
+    "browser": _browser,
+    "etcd": _etcd,
+}

@@ -81,11 +81,13 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
 
     def campaign_progress(self, state: CampaignState) -> None:
         for rule in state.by_rule:
-            self._once(rule, f"found {rule} after {state.wall_s:.0f} s, seed {state.first[rule][1].seed}")
+            _, first_run = state.first[rule]
+            self._once(rule, f"found {rule} after {state.wall_s:.0f} s, seed {first_run.seed}")
         runs = count(state.runs, "run") if self._runs is None else f"{state.runs}/{self._runs} runs"
         limit = "" if self._seconds is None else f"/{self._seconds:g}"
         others = "".join(f"  {number} {verdict.lower()}" for verdict, number in state.undecided.items())
-        others += f"  repeating {state.repeating} to check exact replay" * bool(state.repeating)
+        if state.repeating:
+            others += f"  repeating {state.repeating} to check exact replay"
         if state.shrinking:
             others += f"  shrinking {state.shrinking}"
         self._show(

@@ -27,9 +27,11 @@ from harness.commands.options import (
 from harness.commands.output import MARKS, MAX_SENTENCE, emit, print_headline
 from harness.commands.progress import Terminal
 from harness.errors import UserError
-from harness.record.results import Results, leading_violation
+from harness.record.results import CheckResult, Results, leading_violation
 from reports.log_warnings import terminal_lines
 from reports.wording import count, instant, shown
+
+MAX_RULES_SHOWN = 3
 
 
 class FaultKinds(click.ParamType[tuple[str, ...]]):
@@ -190,17 +192,7 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         for event in explained.events:
             click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
     for check in results.checks:
-        mark, colour = ("-", None) if check.not_tested else MARKS[check.verdict]
-        click.secho(f"  {mark} {check.name:24}", fg=colour, nl=False)
-        repeated = bool(check.violations) and check.summary == check.violations[0].sentence
-        total = check.stats.get("violations", len(check.violations))
-        click.echo(f" {count(total, 'violation') if repeated else shown(check.summary, MAX_SENTENCE)}", nl=False)
-        click.secho(f" [{shown(str(check.coverage), 80)}]" if check.coverage else "", dim=True)
-        listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
-        for violation in listed:
-            click.echo(f"      {violation.rule}: {shown(violation.sentence, MAX_SENTENCE)}")
-            if weaker := violation.details.get("weaker_levels"):
-                click.echo(f"      weaker levels: {weaker}")
+        _print_check(check)
     for line in (*coverage_lines(directory), *terminal_lines(results.warnings)):
         click.echo(f"  {shown(line, MAX_SENTENCE)}")
     for warning in warnings:
@@ -209,3 +201,22 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
     if (directory / "report.html").exists():
         click.echo(f"report     {directory / 'report.html'}")
     click.echo(f"reproduce  {results.reproduce}")
+
+
+def _print_check(check: CheckResult) -> None:
+    """Print a line for the check, and the first violation of each of a few rules."""
+    mark, colour = ("-", None) if check.not_tested else MARKS[check.verdict]
+    if check.violations and check.summary == check.violations[0].sentence:  # that sentence is printed below
+        outcome = count(check.stats.get("violations", len(check.violations)), "violation")
+    else:
+        outcome = shown(check.summary, MAX_SENTENCE)
+    click.secho(f"  {mark} {check.name:24}", fg=colour, nl=False)
+    click.echo(f" {outcome}", nl=False)
+    click.secho(f" [{shown(str(check.coverage), 80)}]" if check.coverage else "", dim=True)
+    # Going backwards, an earlier violation of a rule replaces a later one.
+    first_of_rule = {violation.rule: violation for violation in reversed(check.violations)}
+    examples = list(reversed(first_of_rule.values()))
+    for violation in examples[:MAX_RULES_SHOWN]:
+        click.echo(f"      {violation.rule}: {shown(violation.sentence, MAX_SENTENCE)}")
+        if weaker := violation.details.get("weaker_levels"):
+            click.echo(f"      weaker levels: {weaker}")
