@@ -21,7 +21,7 @@ def test_no_required_feature_is_missing_on_this_machine() -> None:
 
 def test_missing_optional_program_is_reported_with_its_install_command(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    finding = doctor._run_probe("etcd", False, doctor._etcd)
+    finding = doctor._run_probe("etcd", doctor._etcd, required=False)
     assert not finding.ok
     assert "apt-get install etcd-server" in finding.what
 
@@ -29,6 +29,6 @@ def test_missing_optional_program_is_reported_with_its_install_command(monkeypat
 def test_unwritable_working_directory_is_detected(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(os, "access", lambda *_: False)
-    finding = doctor._run_probe("disk", True, doctor._disk)
+    finding = doctor._run_probe("disk", doctor._disk, required=True)
     assert not finding.ok
     assert "--store" in finding.what
