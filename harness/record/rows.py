@@ -34,6 +34,7 @@ from typing import Any, Literal, TypeVar
 import msgspec
 
 from nemesis.evidence import BEGUN_AGAIN
+from nemesis.port import UNPLANNED as UNPLANNED
 
 MALFORMED_SERIAL = (1 << 32) - 1
 """The serial number of the client that sends malformed requests, which must be refused."""
@@ -43,8 +44,6 @@ CLIENT_SERIAL_BITS = 32
 FIRST_CLIENT_ADDRESS = 1000
 NO_NODE = -1
 """The ``node`` of an operation that no node answered, or whose client does not say which one did."""
-UNPLANNED = -1
-"""The fault index of the harness's own rows in the fault log: its notes, the final heal and the final power cut."""
 OperationType = Literal["invoke", "ok", "fail", "info"]
 Ballot = tuple[int, int]
 """(round, node), ordered as tuples are."""
