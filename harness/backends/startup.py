@@ -267,7 +267,7 @@ def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
                 flags = Path(f"/proc/{pid}/fdinfo/{descriptor.name}").read_text().split("flags:")[1].split()[0]
             except (OSError, IndexError):
                 continue
-            is_outside = target.is_absolute() and not str(target).startswith(("/dev/", "/proc/", str(folder)))
+            is_outside = target.is_absolute() and not any(map(target.is_relative_to, ("/dev", "/proc", folder)))
             if is_outside and int(flags, 8) & (os.O_WRONLY | os.O_RDWR):
                 paths.add(str(target))
     return sorted(paths)
