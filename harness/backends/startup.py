@@ -253,7 +253,7 @@ def listening(pid: int) -> list[tuple[str, int]]:
                 address, port = local.split(":")
                 words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
                 packed = struct.pack(f"={len(words)}I", *words)
-                endpoints.append((socket.inet_ntop(family, packed), int(port, 16)))
+                endpoints.append((socket.inet_ntop(family, packed).removeprefix("::ffff:"), int(port, 16)))
     return endpoints
 
 
