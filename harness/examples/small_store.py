@@ -2,9 +2,12 @@
 
     python3 small_store.py ADDRESS FOLDER ADDRESS… [--no-sync] [--read-one]
 
-The first address is this node's own, and those after the folder list all nodes. Clients and nodes speak JSON lines on port
-7000. A value has a version, ``[number, random text]``; the highest one wins (Attiya, Bar-Noy, Dolev: "Sharing memory
-robustly in message-passing systems", 1995). Two flags plant bugs: ``--no-sync`` acknowledges writes that a power cut loses;
+The first address is this node's own, and those after the folder list all nodes. Each request is a JSON line on port
+7000. Clients send ``["read", key]`` and ``["write", key, value]``; nodes send each other ``["get", key]`` and
+``["put", key, version, value]``.
+
+A value has a version, ``[number, random text]``; the highest one wins (Attiya, Bar-Noy, Dolev: "Sharing memory robustly
+in message-passing systems", 1995). Two flags plant bugs: ``--no-sync`` acknowledges writes that a power cut loses;
 ``--read-one`` answers reads without asking the others.
 """
 
@@ -22,6 +25,7 @@ PORT = 7000
 PATIENCE_S = 1.5
 """A node that reaches no majority in this time answers with an error."""
 NOTHING = ([0, ""], None)
+"""The version and the value of a key that was never written."""
 
 
 class Log:
@@ -47,7 +51,8 @@ class Log:
         return self.values.get(key, NOTHING)
 
     def put(self, key: str, version: list[Any], value: Any) -> None:
-        if version <= self.get(key)[0]:
+        stored_version, _ = self.get(key)
+        if version <= stored_version:
             return
         record = json.dumps([key, version, value]).encode() + b"\n"
         written = os.write(self.file, record)
@@ -78,9 +83,16 @@ class Peer:
                     return json.loads(await reader.readline())
             except BaseException:
                 if self.streams is not None:
-                    self.streams[1].close()
+                    _, writer = self.streams
+                    writer.close()
                 self.streams = None
                 raise
+
+
+def ignore_failure(task: asyncio.Task[Any]) -> None:
+    """asyncio logs an exception that nobody has looked at."""
+    if not task.cancelled():
+        task.exception()
 
 
 class Server:
@@ -101,7 +113,7 @@ class Server:
             done, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
             answers += [task.result() for task in done if task.exception() is None]
         for task in waiting:  # leave the other requests running, so that a slow node also receives the value
-            task.add_done_callback(lambda task: task.cancelled() or task.exception())
+            task.add_done_callback(ignore_failure)
         self.background = {task for task in self.background if not task.done()}
         return answers
 
@@ -115,11 +127,15 @@ class Server:
         if word in ("get", "put"):
             return self.answer_now(question)
         if word == "read" and self.read_one:
-            return self.log.get(key)[1]
+            _, value = self.log.get(key)
+            return value
         version, value = max(await self.majority(["get", key]), key=lambda answer: answer[0])
+        number, _ = version
         if word == "write":
-            version, value = [version[0] + 1, uuid.uuid4().hex], rest[0]
-        if version[0]:  # a read writes its value back too, so that the next read cannot find an older one
+            (value,) = rest
+            number += 1
+            version = [number, uuid.uuid4().hex]
+        if number > 0:  # a read writes its value back too, so that the next read cannot find an older one
             await self.majority(["put", key, version, value])
         return value
 

@@ -10,7 +10,8 @@ from harness import Refused, System
 class Vault(System):
     isolated = True
     joined: tuple[str, ...] = ()
-    start_timeout_s, recovery_s = 120, 40
+    start_timeout_s = 120
+    recovery_s = 40
 
     def files(self, node, cluster):
         peers = [{"leader_api_addr": f"http://{one.name}:8200"} for one in cluster.nodes if one != node]
@@ -26,7 +27,8 @@ class Vault(System):
         first = Client(cluster.nodes[0])
         if not first.call("GET", "sys/init")["initialized"]:
             secrets = first.call("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
-            self.key, self.token = secrets["keys"][0], secrets["root_token"]
+            self.key = secrets["keys"][0]
+            self.token = secrets["root_token"]
         for node in cluster.nodes:
             if node.name not in self.joined:  # a node that gets the key twice while it joins may never step down
                 Client(node).call("PUT", "sys/unseal", {"key": self.key})
@@ -46,7 +48,8 @@ class Vault(System):
 
 class Client:
     def __init__(self, node, token=""):
-        self.address, self.headers = node.address, {"X-Vault-Token": token}
+        self.address = node.address
+        self.headers = {"X-Vault-Token": token}
 
     def call(self, method, path, body=None, timeout_s=30):
         with closing(http.client.HTTPConnection(self.address, 8200, timeout=timeout_s)) as connection:
