@@ -3,8 +3,9 @@ No fault affects them."""
 
 import json
 import random
-from typing import Any
+from typing import Any, NamedTuple
 
+# Maelstrom's error codes.
 MISSING = 20
 PRECONDITION = 22
 UNSUPPORTED = 10
@@ -14,6 +15,15 @@ OLD_STATES = 32
 REPLICAS = 5
 ABSENT = object()
 UNCHANGED = object()
+
+
+class _Version(NamedTuple):
+    number: int
+    """The number of the change that wrote it, among all changes of the service, from 1."""
+    value: Any
+
+
+_UNWRITTEN = _Version(0, ABSENT)
 
 
 class Refusal(Exception):
@@ -71,10 +81,10 @@ class Sequential:
         self.draw = draw
         self.newest = 0
         """The number of changes so far, which identifies the newest state."""
-        self.values: dict[Any, list[tuple[int, Any]]] = {}
-        """Each key's versions as (state number, value), oldest first.
-        Versions that no read can return any more are dropped."""
+        self.values: dict[Any, list[_Version]] = {}
+        """Each key's versions, oldest first. Versions that no read can return any more are dropped."""
         self.seen: dict[str, int] = {}
+        """The newest state that each caller has seen."""
 
     def ask(self, caller: str, body: dict[str, Any]) -> dict[str, Any]:
         key = key_of(body)
@@ -84,15 +94,20 @@ class Sequential:
         answer, value = operate(held, body)
         if value is UNCHANGED or (held is not ABSENT and _identity(value) == _identity(held)):
             return answer
+        # The request changes something, so it must run again, on the newest state.
         self.seen[caller] = self.newest  # even if the request now fails
         answer, value = operate(self._value_at(key, self.newest), body)
-        self.newest += 1
+        self._write(key, value)
         self.seen[caller] = self.newest
-        values = self.values.setdefault(key, [])
-        values.append((self.newest, value))
-        while len(values) > 1 and values[1][0] <= self.newest - OLD_STATES + 1:
-            values.pop(0)
         return answer
+
+    def _write(self, key: Any, value: Any) -> None:
+        self.newest += 1
+        versions = self.values.setdefault(key, [])
+        versions.append(_Version(self.newest, value))
+        oldest_readable = self.newest - OLD_STATES + 1
+        while len(versions) > 1 and versions[1].number <= oldest_readable:
+            versions.pop(0)
 
     def _value_at(self, key: Any, state: int) -> Any:
         return next((value for since, value in reversed(self.values.get(key, ())) if since <= state), ABSENT)
@@ -103,19 +118,19 @@ class LastWriteWins:
 
     def __init__(self, draw: random.Random) -> None:
         self.draw = draw
-        self.replicas: list[dict[Any, tuple[int, Any]]] = [{} for _ in range(REPLICAS)]
+        self.replicas: list[dict[Any, _Version]] = [{} for _ in range(REPLICAS)]
         self.clock = 0
 
     def ask(self, caller: str, body: dict[str, Any]) -> dict[str, Any]:
         key = key_of(body)
-        one, other = self.draw.sample(self.replicas, 2)
-        if key in other and other[key][0] > one.get(key, (-1, None))[0]:
-            one[key] = other[key]
+        receiver, sender = self.draw.sample(self.replicas, 2)
+        if sender.get(key, _UNWRITTEN).number > receiver.get(key, _UNWRITTEN).number:
+            receiver[key] = sender[key]
         replica = self.draw.choice(self.replicas)
-        answer, value = operate(replica[key][1] if key in replica else ABSENT, body, create=False)
+        answer, value = operate(replica.get(key, _UNWRITTEN).value, body, create=False)
         if value is not UNCHANGED:
             self.clock += 1
-            replica[key] = (self.clock, value)
+            replica[key] = _Version(self.clock, value)
         return answer
 
 

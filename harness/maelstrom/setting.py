@@ -41,11 +41,16 @@ class Setting(msgspec.Struct, frozen=True):
 
 def read_setting(words: Iterable[str]) -> Setting:
     """Raises UserError."""
-    workload, *rest = [*words, ""]
+    rest = list(words)
+    workload = rest.pop(0) if rest else ""
     given = dict(DEFAULTS)
-    while rest and rest[0].partition("=")[0] in given:
-        name, _, given[name] = rest.pop(0).partition("=")
-    command = tuple(rest[:-1])
+    while rest:
+        name, _, value = rest[0].partition("=")
+        if name not in DEFAULTS:  # the program's command begins here
+            break
+        given[name] = value
+        del rest[0]
+    command = tuple(rest)
     if not command:
         raise UserError(
             'a workload and a program are needed: --system "maelstrom echo ./node.py"; see `torture maelstrom`'

@@ -42,14 +42,15 @@ class Client(TcpClient):
 
     def enqueue(self, queue: str, value: str) -> None:
         body = value.encode()
-        self._request(f"put 0 0 120 {len(body)}", body, wanted="INSERTED")
+        self._request(f"put 0 0 120 {len(body)}", body, wanted="INSERTED")  # priority, delay, seconds to run
 
     def dequeue(self, queue: str) -> str | None:
         answer = self._request("reserve-with-timeout 0", wanted="RESERVED TIMED_OUT")
         if answer[0] == "TIMED_OUT":
             return None
-        body = self._read_bytes(int(answer[2]) + 2)[:-2].decode()
-        self._request(f"delete {answer[1]}", wanted="DELETED")
+        _, job, length = answer
+        body = self._read_payload(int(length)).decode()
+        self._request(f"delete {job}", wanted="DELETED")
         return body
 
     def _request(self, line: str, body: bytes | None = None, wanted: str = "") -> list[str]:

@@ -43,25 +43,29 @@ class Compose:
         self.notes = project.notes
         """Each untranslated feature -> the services that it concerns."""
         self._start_s = System.start_timeout_s
-        self._services = self._translate()
-        services = list(self._services.values())
+        self._translations = self._translate()
+        translations = list(self._translations.values())
         self._mark_jobs(once or {})
         self._connect_services()
-        share_volumes(project, services)
-        adapt_to_network(project, services)
-        self.images = {service.name: todays_image(service.image) for service in services}
+        share_volumes(project, translations)
+        adapt_to_network(project, translations)
+        self.images = {translation.name: todays_image(translation.image) for translation in translations}
         """Service -> its image, with today's values of the variables."""
-        self.jobs = [service.name for service in services if service.service.once]
-        nodes = [service for service in services if not service.service.once]
+        self.jobs = [translation.name for translation in translations if translation.service.once]
+        nodes = [translation for translation in translations if not translation.service.once]
         if not nodes:
             raise UserError(f"{file} has no active service that keeps running; see the options --profile and --node")
-        self._roles = group_into_roles(services)
+        self._roles = group_into_roles(translations)
         self.roles = {role.name: role.nodes for role in self._roles if role.nodes}
-        self._listed = [service for role in self._roles for service in role.services]
-        served = {service.name for service in client_services(nodes)}
-        self.client_roles = list(dict.fromkeys(role_of(one) for one in self._listed if one.name in served))
-        self.client_services = [one.name for one in self._listed if role_of(one) in self.client_roles]
-        for mistake in invalid_services(self._listed, self.roles, {role.name: role.image for role in self._roles}):
+        self._services = [service for role in self._roles for service in role.services]
+        served = {translation.name for translation in client_services(nodes)}
+        self.client_roles = list(
+            dict.fromkeys(role_of(service) for service in self._services if service.name in served)
+        )
+        self.client_services = [service.name for service in self._services if role_of(service) in self.client_roles]
+        images_by_role = {role.name: role.image for role in self._roles}
+        mistake = next(invalid_services(self._services, self.roles, images_by_role), "")
+        if mistake:
             raise UserError(f"{file}: {mistake}")
 
     def source(self) -> str:
@@ -72,7 +76,7 @@ class Compose:
         if self._start_s > System.start_timeout_s:
             lines.append(assignment("start_timeout_s", math.ceil(min(self._start_s, START_S_MAX))))
         lines.append(assignment("image", {role.name: role.image for role in self._roles}))
-        lines.append(assignment("services", self._listed))
+        lines.append(assignment("services", self._services))
         body = "\n".join(lines)
         if "variables" not in body:
             return f"from harness import Image, Service, System\n\n\n{body}\n\n"
@@ -89,40 +93,44 @@ class Compose:
         project = self._project
         if len(project.services) > SERVICES_MAX:
             raise UserError(f"{self.files[0]} has more than the limit of {SERVICES_MAX} services")
-        services = {}
+        translations = {}
         for name in project.services:
             with project.about(name):
-                service = Translation(project, name)
-                self._start_s = max(self._start_s, service.patience_s())
-                if service.replicas > 0:
-                    services[name] = service
+                translation = Translation(project, name)
+                self._start_s = max(self._start_s, translation.patience_s())
+                if translation.replicas > 0:
+                    translations[name] = translation
                 else:
                     project.note("the whole service: it has no replicas")
-        return services
+        return translations
 
     def _mark_jobs(self, chosen: Mapping[str, bool]) -> None:
-        for name in chosen.keys() - self._services.keys():
-            raise UserError(f"{self.files[0]} has no active service {name!r}{did_you_mean(name, self._services)}")
-        everyone = list(self._services.values())
-        for service in everyone:
-            restarts = service.restart not in ("", "no")
-            once = chosen.get(service.name, runs_once(service, everyone))
-            service.service = replace(service.service, once=once, retry=once and restarts)
-            with self._project.about(service.name):
-                if once and service.replicas > 1:
+        unknown = chosen.keys() - self._translations.keys()
+        if unknown:
+            name = min(unknown)
+            raise UserError(f"{self.files[0]} has no active service {name!r}{did_you_mean(name, self._translations)}")
+        everyone = list(self._translations.values())
+        for translation in everyone:
+            restarts = translation.restart not in ("", "no")
+            once = chosen.get(translation.name, runs_once(translation, everyone))
+            translation.service = replace(translation.service, once=once, retry=once and restarts)
+            with self._project.about(translation.name):
+                if once and translation.replicas > 1:
                     self._project.note("replicas: a service that runs once has only one")
                 if restarts and not once:
                     self._project.note("restart: the harness decides when a node restarts")
 
     def _connect_services(self) -> None:
-        for service in self._services.values():
-            with self._project.about(service.name):
-                awaited = service.service.depends_on
-                conditions = {name: self._condition(name, awaited[name]) for name in awaited if name in self._services}
-                service.service = replace(service.service, depends_on=conditions)
+        for translation in self._translations.values():
+            with self._project.about(translation.name):
+                awaited = translation.service.depends_on
+                conditions = {
+                    name: self._condition(name, awaited[name]) for name in awaited if name in self._translations
+                }
+                translation.service = replace(translation.service, depends_on=conditions)
 
     def _condition(self, name: str, condition: Condition) -> Condition:
-        other = self._services[name]
+        other = self._translations[name]
         if other.service.once and condition == "healthy":
             self._project.note(f"the health of {name}: it runs once, so only its start is awaited")
             return "started"

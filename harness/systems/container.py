@@ -40,6 +40,7 @@ def image_digests(used: SystemUsed, system: System) -> dict[str, str]:
 
 @cache
 def _note_change(name: str, folder: Path, digest: str) -> None:
+    """Say so if the image differs from the plan's. The cache makes this happen only once."""
     with suppress(ImageError):
         if local_image(name, folder) and obtain(name, folder).digest != digest:
             advice = "to run the current one, use `torture run --plan PLAN --system FILE`"
@@ -84,6 +85,8 @@ def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Contai
 
 
 class Container:
+    """One node's image: its own configuration, overridden by the ``Image`` options as ``docker run`` would do it."""
+
     def __init__(self, image: Image, unpacked: Unpacked, system: System, node: Node, hostname: str) -> None:
         config = unpacked.config
         self._files = unpacked.root
@@ -108,18 +111,24 @@ class Container:
             if name and equals:
                 self.environment[name] = value
         self.environment |= image.env
+        self.root = self._make_root(image, unpacked, system, hostname, stop_signal)
+        self.healthcheck = image.healthcheck or config.health_command()
+
+    def _make_root(self, image: Image, unpacked: Unpacked, system: System, hostname: str, stop_signal: int) -> Root:
+        config = unpacked.config
         declared = [path for path in config.volumes or () if _absolute(path) not in SCRATCH_VOLUMES]
         volumes = self._volumes([*(declared if image.volumes is None else image.volumes), *image.more_volumes])
         mounts = {_absolute(path): self._host_path(system, source) for path, source in image.mounts.items()}
         texts = {_absolute(path): text for path, text in image.files.items()}
         directory = _absolute(image.working_dir or config.working_dir or "/")
         writable = tuple(map(_absolute, image.writable_mounts))
-        for path in sorted(set(writable) - mounts.keys()):
+        not_mounted = set(writable) - mounts.keys()
+        if not_mounted:
+            path = min(not_mounted)
             raise ImageError(f"image {self._name}: writable_mounts names {path}, so add that path to its mounts")
         shared = {_absolute(path): name for path, name in image.shared.items()}
         self._check_volume_paths(map(Path, shared))
-        self.root = Root(str(self._files), volumes, mounts, directory, hostname, stop_signal, texts, writable, shared)
-        self.healthcheck = image.healthcheck or config.health_command()
+        return Root(str(self._files), volumes, mounts, directory, hostname, stop_signal, texts, writable, shared)
 
     def _check_volume_paths(self, paths: Iterable[Path]) -> None:
         for path in paths:
@@ -160,16 +169,22 @@ class Container:
         return tuple(words)
 
     def _has_program(self, name: str, search_path: str) -> bool:
+        """Whether the node will find this program. Files that appear only when it runs get the benefit of the doubt."""
         for directory in [""] if "/" in name else search_path.split(":"):
             path = PurePosixPath(posixpath.normpath(posixpath.join(self.root.working_directory, directory, name)))
             if str(path) in self.root.texts or any(map(path.is_relative_to, self.root.shared)):
                 return True
-            mounted = [Path(to, path.relative_to(at)) for at, to in self.root.mounts.items() if path.is_relative_to(at)]
             with suppress(OSError, ValueError):
-                file = mounted[-1] if mounted else resolve_in(self._files, str(path))
+                file = self._file_on_host(path)
                 if path.is_relative_to(self._folder) or (file.is_file() and os.access(file, os.X_OK)):
                     return True
         return False
+
+    def _file_on_host(self, path: PurePosixPath) -> Path:
+        for mount_point, source in reversed(self.root.mounts.items()):
+            if path.is_relative_to(mount_point):
+                return Path(source, path.relative_to(mount_point))
+        return resolve_in(self._files, str(path))
 
 
 def _absolute(path: str) -> str:

@@ -7,7 +7,7 @@ import json
 import random
 import zlib
 from contextlib import closing, suppress
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 from harness.systems.etcd_gateway import CLIENTS, Gateway, WatchStream, encoded, value_of
 from harness.systems.settings import Between, OneOf
@@ -28,7 +28,8 @@ ACTIONS = {
 LEARNER_ACTIONS = ("add_learner", "remove_learner")
 LEARNER = "http://127.0.0.1:2390"
 """The peer address of a learner that never starts."""
-SEGMENT_BYTES, LARGE_VALUE_BYTES = 64_000_000, 1_000_000
+LARGE_VALUE_BYTES = 1_000_000
+SEGMENT_BYTES = 64_000_000
 """etcd starts a new log segment at ``SEGMENT_BYTES``."""
 _idle: dict[str, Gateway] = {}
 """The connections of finished status polls, by address."""
@@ -164,6 +165,12 @@ class Etcd(System):
         return None
 
 
+class _Versioned(NamedTuple):
+    value: Any
+    revision: str
+    """The revision that last changed the key; "0" if it does not exist."""
+
+
 class Client:
     """Reads are linearizable unless ``serializable`` is set. Lists are JSON, and are changed by compare-and-set."""
 
@@ -182,7 +189,7 @@ class Client:
             stream.close()
 
     def read(self, key: str) -> Any:
-        return self._get(key, serializable=self._serializable)[0]
+        return self._get(key, serializable=self._serializable).value
 
     def write(self, key: str, value: str) -> None:
         self._connection.request("kv/put", {"key": encoded(key), "value": self._stored(value)})
@@ -201,7 +208,8 @@ class Client:
         while True:
             found, revision = self._get(key)
             new = [*(found or []), value]
-            if self._put_if(key, new, {"target": "MOD", "mod_revision": revision})[0]:
+            swapped, _ = self._put_if(key, new, {"target": "MOD", "mod_revision": revision})
+            if swapped:
                 return len(new)
 
     def vread(self, key: str) -> tuple[int, Any] | None:
@@ -259,7 +267,7 @@ class Client:
     def _stored(self, value: Any) -> str:
         return encoded(json.dumps(value) + self._padding)
 
-    def _get(self, key: str, *, serializable: bool = False) -> tuple[Any, str]:
+    def _get(self, key: str, *, serializable: bool = False) -> _Versioned:
         return _value(self._connection.request("kv/range", {"key": encoded(key), "serializable": serializable}))
 
     def _put_if(self, key: str, value: Any, condition: dict[str, str]) -> tuple[bool, Any]:
@@ -271,7 +279,7 @@ class Client:
         answer = self._connection.request("kv/txn", transaction)
         if answer.get("succeeded"):
             return True, None
-        return False, _value(answer["responses"][0]["response_range"])[0]
+        return False, _value(answer["responses"][0]["response_range"]).value
 
 
 def text_at(address: str, key: str) -> str | None:
@@ -299,8 +307,9 @@ def _revision(answer: dict[str, Any]) -> int:
     return int(answer["header"]["revision"])
 
 
-def _value(found: dict[str, Any]) -> tuple[Any, str]:
-    """Return the value and the revision that last changed it, or (None, "0")."""
-    for pair in found.get("kvs", ()):
-        return value_of(pair), pair["mod_revision"]
-    return None, "0"
+def _value(found: dict[str, Any]) -> _Versioned:
+    """Decode the answer to a range request for one key."""
+    pairs = found.get("kvs")
+    if not pairs:
+        return _Versioned(None, "0")
+    return _Versioned(value_of(pairs[0]), pairs[0]["mod_revision"])

@@ -9,6 +9,7 @@ from typing import Any
 from harness.systems.tcp_client import TcpClient
 
 CLIENTS = 2379
+"""The port for clients."""
 
 
 def encoded(text: str) -> str:
@@ -35,7 +36,8 @@ class Gateway(TcpClient):
         headers = f"Host: {self._host}\r\nContent-Type: application/json\r\nContent-Length: {len(text)}"
         try:
             self._socket.sendall(f"POST /v3/{path} HTTP/1.1\r\n{headers}\r\n\r\n{text}".encode())
-            status, answer = self._read_line(), self._read_body()
+            status = self._read_line()
+            answer = self._read_body()
         except OSError:
             self.close()  # the next request must not get this one's late answer
             raise
@@ -44,14 +46,17 @@ class Gateway(TcpClient):
         return answer
 
     def _read_body(self) -> bytes:
-        for header in list(iter(self._read_line, "")):
+        for header in self._read_until_empty_line():
             if header.startswith("Content-Length:"):
                 return self._read_bytes(int(header.partition(":")[2]))
         chunks = []
         while size := int(self._read_line(), 16):
-            chunks.append(self._read_bytes(size + 2)[:-2])
-        list(iter(self._read_line, ""))  # the trailers
+            chunks.append(self._read_payload(size))
+        self._read_until_empty_line()  # the trailers
         return b"".join(chunks)
+
+    def _read_until_empty_line(self) -> list[str]:
+        return list(iter(self._read_line, ""))
 
 
 class WatchStream:

@@ -78,23 +78,40 @@ def incarnation(
     for name in files:
         if Path(name).is_absolute() or Path(os.path.normpath(name)).is_relative_to(".."):
             raise SystemMistake(f"{_name(system)}: files() names {name!r}; give a relative path inside node.folder")
-    environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
-    environment.pop("PYTHONUNBUFFERED", None)
-    environment |= ON_TERMINAL if system.terminal else ON_PIPE
-    environment |= (container.environment if container else {"PATH": search_path()}) | own
+    environment = _base_environment(system, inherited, container) | own
     if container is not None:
         commands = {name: container.command(words, environment["PATH"]) for name, words in commands.items()}
     first = next(iter(commands))
     commands[first] += system.arguments
     if before:
-        script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', one))} && " for one in before)
-        commands[first] = ("sh", "-c", f'{{ {script}:; }} </dev/null >&2 && exec "$@"', "prepare", *commands[first])
-    user, group = (NOBODY, NOBODY) if system.refuses_root and os.getuid() == 0 else (os.getuid(), os.getgid())
+        commands[first] = _after_preparation(system, before, commands[first])
+    user, group = _account(system, container)
     processes = tuple(Process(name, command, environment, system.terminal) for name, command in commands.items())
     if container is None:
-        return Incarnation(processes, files, user, group, system.isolated is True)
-    user, group = (NOBODY, NOBODY) if system.refuses_root and not container.user else (container.user, container.group)
-    return Incarnation(processes, files, user, group, True, container.root)
+        return Incarnation(processes, files, user, group, isolated=system.isolated is True)
+    return Incarnation(processes, files, user, group, isolated=True, root=container.root)
+
+
+def _base_environment(system: System, inherited: Mapping[str, str], container: Container | None) -> dict[str, str]:
+    environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
+    environment.pop("PYTHONUNBUFFERED", None)
+    environment |= ON_TERMINAL if system.terminal else ON_PIPE
+    environment |= container.environment if container else {"PATH": search_path()}
+    return environment
+
+
+def _after_preparation(system: System, steps: Sequence[object], command: tuple[str, ...]) -> tuple[str, ...]:
+    """Wrap a command in a shell that first runs the steps of ``prepare()``: ``{ A && B && :; } && exec COMMAND``."""
+    script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', step))} && " for step in steps)
+    return ("sh", "-c", f'{{ {script}:; }} </dev/null >&2 && exec "$@"', "prepare", *command)
+
+
+def _account(system: System, container: Container | None) -> tuple[int, int]:
+    """The user and the group."""
+    user, group = (container.user, container.group) if container else (os.getuid(), os.getgid())
+    if user == 0 and system.refuses_root:
+        return NOBODY, NOBODY
+    return user, group
 
 
 def _job(container: Container, inherited: Mapping[str, str]) -> Incarnation:
@@ -128,7 +145,9 @@ def commands_of(system: System, node: Node, cluster: Cluster) -> dict[str, tuple
     """Map each process name to its command. An empty command means the image's default command."""
     if not has_hook(system, "processes"):
         words = [] if type(system).command is System.command else system.command(node, cluster)
-        return {"": () if words == [] and node.role in images_of(system) else _words(system, "command()", words)}
+        if words == [] and node.role in images_of(system):
+            return {"": ()}
+        return {"": _words(system, "command()", words)}
     named = system.processes(node, cluster)
     if not isinstance(named, Mapping) or not named or not all(_is_process_name(name) for name in named):
         raise SystemMistake(

@@ -54,7 +54,7 @@ class Client:
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.connect(node.address)
         self._lines = self._socket.makefile("rwb")
-        self._write(str(node.number).encode())
+        self._write(str(node.number).encode())  # the socket leads to the host, which must know the node
         self._numbers = itertools.count(1)
 
     def close(self) -> None:
@@ -64,15 +64,15 @@ class Client:
     def _request(self, kind: str, *wanted: str, **fields: Any) -> Any:
         """Send a request; return the reply's field ``wanted``.
         Raises Refused (definite error) or BadAnswer (malformed)."""
-        number = next(self._numbers)
-        self._write(json.dumps({"type": kind, "msg_id": number, **fields}).encode())
+        msg_id = next(self._numbers)
+        self._write(json.dumps({"type": kind, "msg_id": msg_id, **fields}).encode())
         while True:
             reply = self._read()
-            if reply.get("in_reply_to") == number:
+            if reply.get("in_reply_to") == msg_id:
                 break
             is_reply = reply.get("type") in (f"{kind}_ok", "error")  # Maelstrom's clients ignore other messages
-            if is_reply and reply.get("in_reply_to") not in range(1, number):
-                raise BadAnswer(f"in_reply_to is {reply.get('in_reply_to')!r}, but msg_id was {number}")
+            if is_reply and reply.get("in_reply_to") not in range(1, msg_id):
+                raise BadAnswer(f"in_reply_to is {reply.get('in_reply_to')!r}, but msg_id was {msg_id}")
         if reply.get("type") == "error":
             text = f"error {reply.get('code')}: {reply.get('text', '')}"
             raise Refused(text) if reply.get("code") in tuple(DEFINITE_ERRORS) else OSError(text)
@@ -85,7 +85,7 @@ class Client:
         return reply[wanted[0]] if wanted else None
 
     def _report_mistake(self, text: str) -> None:
-        self._write(b"!" + text.encode())
+        self._write(b"!" + text.encode())  # the host records such a line instead of delivering it
 
     def _write(self, line: bytes) -> None:
         self._lines.write(line + b"\n")

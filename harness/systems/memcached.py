@@ -28,7 +28,8 @@ class Client(TcpClient):
         super().__init__(address, PORT)
 
     def read(self, key: str) -> str | None:
-        return self._get(key)[0]
+        value, _ = self._get(key)
+        return value
 
     def write(self, key: str, value: str) -> None:
         self._put(f"set {key} 0 0", value, "STORED")
@@ -48,9 +49,10 @@ class Client(TcpClient):
         words = self._read_line().split()
         if words == ["END"]:
             return None, ""
-        value = self._read_bytes(int(words[3]) + 2)[:-2].decode()
+        _, _key, _flags, length, version = words
+        value = self._read_payload(int(length)).decode()
         self._read_line()
-        return value, words[4]
+        return value, version
 
     def _put(self, line: str, value: str, wanted: str, version: str = "") -> str:
         self._socket.sendall(f"{line} {len(value.encode())} {version}".rstrip().encode() + f"\r\n{value}\r\n".encode())

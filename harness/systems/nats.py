@@ -27,7 +27,8 @@ NO_RESPONDERS = b"NATS/1.0 503"
 """The only status that proves that a request reached no server."""
 NOT_FOUND = 10037
 """JetStream's error code for a subject without messages."""
-COMPACTS_AT_BYTES, LARGE_VALUE_BYTES = 8 << 20, 500_000
+LARGE_VALUE_BYTES = 500_000
+COMPACTS_AT_BYTES = 8 << 20
 """The server compacts its Raft log at ``COMPACTS_AT_BYTES``."""
 
 
@@ -203,6 +204,7 @@ class Client(TcpClient):
             elif kind == "-ERR":
                 raise OSError(" ".join(words))
             elif kind in ("MSG", "HMSG"):
-                body = self._read_bytes(int(words[-1]) + 2)
+                # SUBJECT SUBSCRIPTION [REPLY_TO] [HEADER_BYTES] TOTAL_BYTES
+                body = self._read_payload(int(words[-1]))
                 subject, _subscription, third, *_ = words
-                return _Message(subject, "" if third.isdecimal() else third, body[:-2])
+                return _Message(subject, "" if third.isdecimal() else third, body)

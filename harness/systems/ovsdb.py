@@ -42,21 +42,30 @@ class Ovsdb(System):
 class Client:
     def __init__(self, connection, writing):
         self._connection = connection
-        self._barrier = "barrier" if writing else None
+        self._reads_write = writing
         self.close = connection.close
 
     def read(self, key):
-        return self.write(self._barrier, "", {"op": "select", "where": [["k", "==", key]]})
+        steps = [{"op": "select", "where": [["k", "==", key]]}]
+        if self._reads_write:  # a write sends the transaction through the Raft log
+            steps += _write_steps("barrier", "")
+        selected, *_ = self._transact(steps)
+        rows = selected.get("rows")
+        return rows[0]["v"] if rows else None
 
-    def write(self, key, value, *steps):
-        """Run the steps and, if there is a key, the write in one transaction. Returns the value that was selected."""
-        if key:
-            steps += ({"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}})
+    def write(self, key, value):
+        self._transact(_write_steps(key, value))
+
+    def _transact(self, steps):
+        """Run the steps in one transaction, and return the result of each."""
         params = ["db", *({"table": "kv"} | step for step in steps)]
         self._connection.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())
         answer = self._connection.recv(65536)
         results = json.loads(answer)["result"]  # a partial answer raises, so the outcome is unknown
         if any("error" in result for result in results):
             raise OSError(results)
-        rows = results[0].get("rows")
-        return rows[0]["v"] if rows else None
+        return results
+
+
+def _write_steps(key, value):
+    return [{"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}}]

@@ -53,9 +53,9 @@ class PostgreSQL(System):
             options += ["-c", setting]
         if self.setting("commit") == "remote_apply":
             options += ["-c", f"synchronous_standby_names={len(cluster.nodes) - 1} (*)"]
-        start = ["sh", "-c", PRIMARY, "postgresql", data] if node == first else []
-        start = start or ["sh", "-c", STANDBY, "postgresql", data, first.address]
-        return [*start, *options]
+        if node == first:
+            return ["sh", "-c", PRIMARY, "postgresql", data, *options]
+        return ["sh", "-c", STANDBY, "postgresql", data, first.address, *options]
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
         return {"hba.conf": "host all all all trust\nhost replication all all trust\n"}

@@ -55,7 +55,8 @@ class Redis(System):
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
         first = cluster.nodes[0]
         server = [f"bind {node.address}", f"port {PORT}", "protected-mode no", "dir ."]
-        server += [] if node == first else [f"replicaof {first.address} {PORT}"]
+        if node != first:
+            server += [f"replicaof {first.address} {PORT}"]
         server += ["repl-diskless-sync-delay 0"]  # else a replica waits five seconds for its first copy
         log = self.setting("log")
         if log == "replicas":
@@ -124,7 +125,7 @@ class Connection(TcpClient):
         if kind == "*":
             return None if text == "-1" else [self._answer() for _ in range(int(text))]
         if kind == "$":
-            return None if text == "-1" else self._read_bytes(int(text) + 2)[:-2].decode()
+            return None if text == "-1" else self._read_payload(int(text)).decode()
         return text
 
 

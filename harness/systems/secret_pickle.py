@@ -1,4 +1,10 @@
-"""Pickles a system with placeholders for its secrets, which are read again when the pickle is loaded."""
+"""Pickles a system with placeholders for its secrets, which are read again when the pickle is loaded.
+
+Pickle offers every object to the hook ``persistent_id``, and stores the hook's result instead, unless that is None.
+On loading, ``persistent_load`` turns this *stand-in* back into an object. There are two kinds: ``_ENVIRONMENT`` for
+``os.environ``, and (masked text, the ``Variables`` that can unmask it) for a string that contains a secret.
+``harness/masking.py`` decides what a secret is. Maps of secrets go from the value to the variable's name.
+"""
 
 import inspect
 import io
@@ -42,9 +48,10 @@ class _Concealer:
             secrets |= {value: name for name, value in values if looks_secret(name, value, used=True)}
         # A word that the code spells out may also be the name of one of its functions or modules.
         words = set(re.findall(r"\b[A-Za-z_]+\b", source))
-        self._mask = Mask({value: name for value, name in secrets.items() if value not in words}, reversible=True)
+        maskable = {value: name for value, name in secrets.items() if value not in words}
+        self._substring_mask = Mask(maskable, reversible=True)
         # Code elsewhere may have passed a variable to the object, so a string that equals one counts as used too.
-        self._whole = {value: name for value, name in shell_secrets(os.environ).items() if value not in source}
+        self._exact_secrets = {value: name for value, name in shell_secrets(os.environ).items() if value not in source}
 
     def stand_in(self, value: object) -> object:
         """The replacement to store for ``value``, or None."""
@@ -52,11 +59,11 @@ class _Concealer:
             return _ENVIRONMENT
         masked: str | bytes
         if type(value) is bytes:
-            masked = self._mask.data(value)
+            masked = self._substring_mask.data(value)
         elif type(value) is str:
-            masked = self._mask.text(value)
-            if masked == value and value in self._whole:
-                masked = Mask({value: self._whole[value]}, reversible=True).text(value)
+            masked = self._substring_mask.text(value)
+            if masked == value and value in self._exact_secrets:
+                masked = Mask({value: self._exact_secrets[value]}, reversible=True).text(value)
         else:
             return None
         return None if masked == value else (masked, self._sources)
@@ -68,6 +75,11 @@ class _Unpickler(pickle.Unpickler):
             return os.environ
         masked, sources = stand_in
         text = os.fsdecode(masked)
-        found = [(name, source.get(name)) for name in PLACEHOLDER.findall(text) for source in sources]
-        revealed = reveal(text, os.environ | {name: value for name, value in found if value is not None})
+        values = dict(os.environ)
+        for name in PLACEHOLDER.findall(text):
+            for source in sources:
+                value = source.get(name)
+                if value is not None:
+                    values[name] = value
+        revealed = reveal(text, values)
         return os.fsencode(revealed) if isinstance(masked, bytes) else revealed

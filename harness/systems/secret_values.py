@@ -37,8 +37,8 @@ def secrets_of(plan: Plan) -> dict[str, str]:
 
 def variables_used(used: SystemUsed) -> Usage:
     """The values read through ``Variables``, and the shell and .env variables that the system's code names."""
-    total = Usage(set(), {}, {})
-    if used.text is None and not used.pickled:
+    total = Usage(values=set(), env_files={}, secret_files={})
+    if used.text is None and not used.pickled:  # a bundled system
         return total
     system = load(used)
     folder = folder_of(system)

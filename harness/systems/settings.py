@@ -34,10 +34,12 @@ class Between(tuple[str, ...]):
     highest: int
 
     def __new__(cls, lowest: int, highest: int, default: int | None = None) -> Self:
-        numbers = (lowest, highest, highest if default is None else default)
+        if default is None:
+            default = highest
+        numbers = (lowest, highest, default)
         if any(type(number) is not int for number in numbers) or not 0 <= lowest <= highest:
             raise ValueError(f"Between needs whole numbers with 0 <= lowest <= highest, not {lowest!r} and {highest!r}")
-        self = super().__new__(cls, (str(numbers[2]),))
+        self = super().__new__(cls, (str(default),))
         self.lowest = lowest
         self.highest = highest
         return self
@@ -46,9 +48,11 @@ class Between(tuple[str, ...]):
         return self.lowest, self.highest, int(self[0])
 
     def draw(self, draw: Draw) -> str:
+        # Log-uniform. A logarithmic scale has no 0, so draw from a range that is shifted up by one.
         first = self.lowest + 1
-        end = self.highest + 2
-        return str(min(int(first * (end / first) ** draw()) - 1, self.highest))
+        end = self.highest + 2  # exclusive
+        shifted = int(first * (end / first) ** draw())
+        return str(min(shifted - 1, self.highest))
 
 
 def drawn_settings(settings: Mapping[str, tuple[str, ...]], seed: int) -> dict[str, str]:
@@ -66,4 +70,5 @@ def allows(values: tuple[str, ...], value: str) -> bool:
 def described(values: tuple[str, ...]) -> str:
     if isinstance(values, Between):
         return f"{values.lowest}..{values.highest}(varies)"
-    return "|".join(values) + "(varies)" * isinstance(values, OneOf)
+    choices = "|".join(values)
+    return f"{choices}(varies)" if isinstance(values, OneOf) else choices

@@ -8,6 +8,9 @@ from typing import Any
 
 from harness.systems.system import System
 
+_Key = tuple[int, str]
+"""An attribute: the index of its owner in ``_owners``, and its name."""
+
 
 class StateWatcher:
     """Detects which attributes ``setup`` changes on a system. Create the watcher before ``setup`` is called."""
@@ -20,26 +23,28 @@ class StateWatcher:
         """The attributes that were set or modified, for ``restore``. Empty if there are none."""
         changed = {}
         for key, value in _attributes(self._system):
+            _, name = key
             old, old_data = self._before.get(key, (None, b""))
             data = _pickled(value)
             if data and data != old_data:
                 changed[key] = data
             elif not data and value is not old:
-                print(
-                    f"setup() stored {key[1]}, which cannot be pickled; other processes do not get it", file=sys.stderr
-                )
+                print(f"setup() stored {name}, which cannot be pickled; other processes do not get it", file=sys.stderr)
         return pickle.dumps(changed) if changed else b""
 
 
 def restore(system: System, changes: bytes, *, classes: bool) -> None:
-    """Apply ``changes``, with ``classes`` also to the classes.
-    Pass False if the process outlives the run, or state leaks."""
-    for (index, name), data in (pickle.loads(changes) if changes else {}).items():
-        setattr(_owners(system)[index if classes else 0], name, pickle.loads(data))
+    """Apply the result of ``StateWatcher.changes``. Without ``classes``, class attributes are set on the object
+    instead, so that they cannot leak into later runs of this process."""
+    if not changes:
+        return
+    for (index, name), data in pickle.loads(changes).items():
+        owner = _owners(system)[index] if classes else system
+        setattr(owner, name, pickle.loads(data))
 
 
-def _attributes(system: System) -> Iterator[tuple[tuple[int, str], Any]]:
-    """Yield the data attributes of the object and of its own classes, keyed by their owner's index and their name."""
+def _attributes(system: System) -> Iterator[tuple[_Key, Any]]:
+    """Yield the data attributes, base classes first, so that those which override them are restored last."""
     for index, owner in reversed(list(enumerate(_owners(system)))):
         for name, value in list(vars(owner).items()):
             if not name.startswith("__") and not hasattr(value, "__get__"):
@@ -47,10 +52,12 @@ def _attributes(system: System) -> Iterator[tuple[tuple[int, str], Any]]:
 
 
 def _owners(system: System) -> list[object]:
+    """The object, followed by the user's classes of it."""
     return [system, *(class_ for class_ in type(system).__mro__ if class_ not in System.__mro__)]
 
 
 def _pickled(value: object) -> bytes:
+    """Empty if the value cannot be pickled."""
     with suppress(Exception):
         return pickle.dumps(value)
     with suppress(Exception):

@@ -17,14 +17,20 @@ class TcpClient:
         self._socket.close()
 
     def _read_line(self) -> str:
-        if not (line := self._file.readline()).endswith(b"\r\n"):
+        line = self._file.readline()
+        if not line.endswith(b"\r\n"):
             raise ConnectionError("the server closed the connection")
         return line[:-2].decode()
 
     def _read_bytes(self, size: int) -> bytes:
-        if len(data := self._file.read(size)) < size:
+        data = self._file.read(size)
+        if len(data) < size:
             raise ConnectionError("the server closed the connection")
         return data
+
+    def _read_payload(self, size: int) -> bytes:
+        """Read ``size`` bytes, and skip the CRLF after them."""
+        return self._read_bytes(size + 2)[:-2]
 
     def _exchange_json(self, request: object) -> Any:
         self._socket.sendall(json.dumps(request).encode() + b"\n")

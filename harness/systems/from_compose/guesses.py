@@ -41,6 +41,7 @@ STORES = _any_word(
 
 
 def runs_once(service: Translation, everyone: Sequence[Translation]) -> bool:
+    """Whether the service is a job. The tests go from the strongest evidence to the weakest."""
     awaited_as = {other.service.depends_on.get(service.name) for other in everyone}
     if "completed" in awaited_as:
         return True
@@ -53,6 +54,7 @@ def runs_once(service: Translation, everyone: Sequence[Translation]) -> bool:
     if JOB_NAME.search(service.name) or JOB_COMMAND.search(command):
         return True
     keeps_state = service.storage.volumes or service.image.healthcheck
+    # An explicit ``restart: "no"`` means nothing if most services have it.
     stands_out = sum(other.restart == "no" for other in everyone) * 2 <= len(everyone)
     return service.restart == "no" and stands_out and bool(service.service.depends_on) and not keeps_state
 
@@ -62,6 +64,7 @@ def client_services(nodes: Sequence[Translation]) -> list[Translation]:
     candidates = list(nodes)
 
     def prefer(wanted: Callable[[Translation], object]) -> None:
+        """Keep only the wanted candidates, unless there are none."""
         candidates[:] = list(filter(wanted, candidates)) or candidates
 
     prefer(lambda service: not TOOLS.search(_label(service)))
@@ -83,6 +86,7 @@ def client_services(nodes: Sequence[Translation]) -> list[Translation]:
 
 
 def _repository(service: Translation) -> str:
+    """``quay.io/coreos/etcd:v3.5`` becomes ``etcd``."""
     if not service.definition.image:  # each built image has a name of its own
         return re.sub(r"\d+", "", service.name)
     return re.split("[:@]", service.image.name.rpartition("/")[2])[0]

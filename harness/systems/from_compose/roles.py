@@ -26,24 +26,35 @@ class Role(NamedTuple):
 def group_into_roles(services: Sequence[Translation]) -> list[Role]:
     """Services are equal if they use an image in the same way, and either their names or their settings differ only in
     numbers."""
-    by_name: dict[str, list[Translation]] = {}
-    for service in services:
-        by_name.setdefault(_fixed_part(service) + _stem(service.name), []).append(service)
-    groups: dict[str, list[Translation]] = {}
-    for key, group in by_name.items():
-        first = group[0]
-        settings = re.sub(rf"\b{re.escape(first.name)}\b|\d+", "", repr(first.image))
-        groups.setdefault(key if group[1:] else _fixed_part(first) + _subcommand(first) + settings, []).extend(group)
+
     taken = {service.name for service in services}
     roles = []
-    for group in groups.values():
+    for group in _equal_services(services):
         name = _role_name(group, taken)
         taken.add(name)
         roles.append(_role(name, group))
     return roles
 
 
+def _equal_services(services: Sequence[Translation]) -> list[list[Translation]]:
+    """Group by name (``db1``, ``db2``). Then group those that are still alone (``alice``, ``bob``) by settings."""
+    by_name: dict[str, list[Translation]] = {}
+    for service in services:
+        by_name.setdefault(_fixed_part(service) + _stem(service.name), []).append(service)
+    groups: dict[str, list[Translation]] = {}
+    for name_key, group in by_name.items():
+        key = name_key if len(group) > 1 else _settings_key(group[0])
+        groups.setdefault(key, []).extend(group)
+    return list(groups.values())
+
+
+def _settings_key(service: Translation) -> str:
+    without_name_and_numbers = re.sub(rf"\b{re.escape(service.name)}\b|\d+", "", repr(service.image))
+    return _fixed_part(service) + _subcommand(service) + without_name_and_numbers
+
+
 def _stem(name: str) -> str:
+    """``db1``, ``db-2`` and ``db_c`` all become ``db``."""
     return re.sub(r"[-_.]?\d+$|[-_.][a-z]$", "", name)
 
 
@@ -69,14 +80,15 @@ def _role_name(group: list[Translation], taken: set[str]) -> str:
 
 
 def _role(name: str, group: list[Translation]) -> Role:
+    """Start from the first service's image. Each field in which the services differ moves into their overrides."""
     shared: dict[str, Any] = {}
     own: list[dict[str, Any]] = [{} for _ in group]
     for field in (*REPLACED_FIELDS, *EXTENDED_FIELDS):
         values = [getattr(service.image, field) for service in group]
         if len(set(map(repr, values))) == 1:
             continue
-        shared[field] = getattr(Image(""), field)
-        if all(type(value) is dict for value in values):
+        shared[field] = getattr(Image(""), field)  # the field's default
+        if all(type(value) is dict for value in values):  # a DeferredEnvironment cannot be split
             shared[field] = _common_items(values)
             values = [{key: item for key, item in value.items() if key not in shared[field]} for value in values]
         for overrides, value in zip(own, values, strict=True):

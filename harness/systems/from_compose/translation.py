@@ -32,7 +32,11 @@ SECONDS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 
 
 class Translation:
-    """Raises ValueError or TypeError."""
+    """A Compose service (``definition``) as the ``image`` and ``service`` of a system file. Later steps of
+    ``systems/compose.py`` replace these two with refined copies. Raises ValueError or TypeError.
+
+    A *template* is a text that may contain ``${VARIABLES}``; ``deferred.py`` keeps their values out of the file.
+    """
 
     def __init__(self, project: Project, name: str) -> None:
         self._project = project
@@ -80,6 +84,7 @@ class Translation:
         return None if template is None else deferred_text(self._project, template)
 
     def _image_name(self) -> str:
+        """A name to fetch, or the path of a local image, relative to the system file."""
         project = self._project
         template = self.definition.image
         if not template and "build" not in project.written["services"][self.name]:
@@ -92,7 +97,8 @@ class Translation:
             local = local_image(name, project.folder)
             if local is None:
                 return name
-            if not any((local[0] / entry).exists() for entry in ("oci-layout", "manifest.json", "rootfs", "usr")):
+            path, _ = local
+            if not any((path / entry).exists() for entry in ("oci-layout", "manifest.json", "rootfs", "usr")):
                 # A service's files are often in a directory with the name of its image, which must not be taken for it.
                 return deferred_text(project, f"{template or name}:latest")
         if folder == "." or name.startswith(("/", "~")):
