@@ -9,6 +9,12 @@
 * With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a
   partitioned node still gets requests. If one blocks for too long, it keeps waiting and a new one takes its place. The
   load on the healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
+* *Surge* clients add load on one node during the fault ``surge``. *Probe* clients send single requests for
+  ``survey.py`` and ``verifier.py``.
+
+``mark`` is called when the faults have ended: every roaming client must succeed once more after it. A node's *position*
+is its index in ``nodes``, which lacks the nodes that serve no clients; its *number* is its index in the cluster.
+``workload.generation`` is the plan's version of the load generator, which keeps stored plans sending the same requests.
 """
 
 import math
@@ -16,10 +22,10 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, Literal
+from typing import Any
 
+from harness.clients.client import Client, Outcome, Role, Surge
 from harness.clients.follower_errors import FollowerErrors
 from harness.clients.service import Service
 from harness.clients.shards import Shards
@@ -29,7 +35,7 @@ from harness.systems.awaiting import awaited
 from harness.systems.hooks import client_nodes
 from harness.systems.system import Cluster, Refused, System, has_cluster_client
 from harness.workloads.answers import UnreadableAnswer
-from harness.workloads.workload import Backlog, Request, Workload, ask
+from harness.workloads.workload import Request, Workload, ask
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
 
@@ -66,81 +72,13 @@ STACK_BYTES = 1 << 19
 MAX_BACKLOG = 2**48
 """Offsets may be of any size, but a report holds only 64-bit integers."""
 NOT_IN_LOAD = -1
+"""The index of a client whose operations the workload does not learn from."""
+UNKNOWN_NODE = -1
+"""The node number in the history if the system's client chooses the node itself."""
 NO_CONNECTION = "no connection"
 """Prefix of the error of an operation whose client could not connect."""
 OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
 """Functions that change nothing."""
-
-Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
-
-
-@dataclass
-class Surge:
-    """Extra load on one node. A client is added only when all existing ones are busy,
-    because connections are expensive."""
-
-    key: str
-    position: int
-    max_clients: int
-    rate: float
-    reads: float
-    """The share of reads."""
-    due_ns: int
-    """The due time of the latest operation that one of the surge's clients has claimed."""
-    reads_first: bool
-    """Whether to start with an immediate read, because the surge's trigger, such as an election,
-    may open a short window."""
-    together: int = 1
-    """How many operations share a due time."""
-    claimed: int = 0
-    clients: int = 0
-    idle: int = 0
-
-    @property
-    def is_exhausted(self) -> bool:
-        return self.clients >= self.max_clients > 1 and not self.idle
-
-    def claim_due_time(self, now_ns: int, draw: Draw) -> int:
-        self.due_ns = max(self.due_ns, now_ns)
-        starts_group = self.claimed % self.together == 0
-        is_first_read = self.reads_first and self.clients == 1
-        if starts_group and not is_first_read:
-            self.due_ns -= int(sum(math.log(1 - draw()) for _ in range(self.together)) / self.rate * 1e9)
-        self.claimed += 1
-        return self.due_ns
-
-
-class Client:
-    def __init__(self, index: int, process: int, role: Role = "roaming") -> None:
-        self.index = index
-        """The client's index in the workload. A replacement client gets the same index."""
-        self.process = process
-        """The client's process number in the history, which changes after an ``info``."""
-        self.role = role
-        self.seq = 0
-        self.node_index = index
-        """The client sends its requests to the node at index ``node_index % len(nodes)``."""
-        self.connection: Any = None
-        self.began_ns = 0
-        """The start time of the operation in flight, or 0 if there is none."""
-        self.request: Request | None = None
-        self.surge: Surge | None = None
-        self.rate = 0.0
-        """The operations per second of a reader."""
-        self.has_waited = False
-        self.backlog: Backlog | None = None
-        """The consumer's backlog at its last attempt to catch up."""
-        self.refusals = 0
-        """The number of consecutive failures."""
-        self.blocked_ns = 0
-        """How long the clients that this one replaces were blocked, one after the other. An answer resets it."""
-        self.declined = False
-        """Whether the last operation was declined by a node that seems healthy, such as a follower."""
-        self.replaced = False
-        """Whether another client has replaced this one.
-        It then finishes and records its operation in flight, and stops."""
-        self.timed_out = False
-        """Whether the client's operation was recorded as timed out. A late answer is then ignored."""
 
 
 class BlackBoxClients:
@@ -152,8 +90,8 @@ class BlackBoxClients:
         self.plan = plan
         self.system = system
         self.nodes = client_nodes(system, cluster)
-        self.numbers = [-1] if has_cluster_client(system) else [node.number for node in self.nodes]
-        """The node numbers that the history uses."""
+        self.numbers = [UNKNOWN_NODE] if has_cluster_client(system) else [node.number for node in self.nodes]
+        """Position -> the node's number in the history."""
         self.cluster = cluster
         self.workload = workload
         workload.generation = plan.workload.generation
@@ -164,7 +102,8 @@ class BlackBoxClients:
         self.shed = 0
         self.stuck_threads = 0
         """The number of threads whose operation timed out and has not returned."""
-        self.ok_counts = [0] * plan.workload.clients
+        self._roaming_count = plan.workload.clients
+        self.ok_counts = [0] * self._roaming_count
         """Successes per roaming client. Only these must make progress: a pinned client's node may serve nobody."""
         self.ok_counts_at_mark = list(self.ok_counts)
         self._marked = threading.Event()
@@ -176,23 +115,26 @@ class BlackBoxClients:
         rate = plan.workload.rate
         read_share = workload.delegate_reads() if self._pinned else 0.0
         self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
-        self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
+        self._reader_rate = 0.0
+        if read_share:
+            self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
         self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
         """The shortest pause before a retry,
         so that retrying pinned clients cannot turn a light load into a heavy one."""
-        self._next_ns = 0
+        self._next_due_ns = 0
         """Due time of the next operation that no client has taken."""
         self.running = False
         self._timeout_ns = plan.timing.operation_timeout_ns
-        self._latency_ns = 0.0
+        self._mean_latency_ns = 0.0
         self._clients: list[Client] = []
         self._covers_every_node = self._pinned and workload.stateless_clients
         self._follower_errors = FollowerErrors()
         self._pauses: dict[int, threading.Event] = {}
         """Node -> an event that is set when the pause of its clients ends."""
-        self._surges: dict[str, int] = {}
+        self._surge_operations: dict[str, int] = {}
         """The number of operations so far, by surge key."""
-        self._surging: dict[tuple[str, int], Surge] = {}
+        self._active_surges: dict[tuple[str, int], Surge] = {}
+        """By key and position."""
         self.paused = 0
         self.service = Service(len(self.numbers))
         self.shards = Shards()
@@ -211,17 +153,18 @@ class BlackBoxClients:
     def start(self) -> None:
         threading.stack_size(STACK_BYTES)
         self.running = True
-        self._next_ns = self.started_ns = time.monotonic_ns()
-        roaming = len(self.ok_counts)
+        self._next_due_ns = self.started_ns = time.monotonic_ns()
+        roaming = self._roaming_count
         for index in range(roaming):
             self._add_client(index, index, "roaming")
-        for node in range(len(self.nodes)):
-            # If clients connect to the whole cluster,
-            # add one pinned client anyway: replacing it early keeps the load going.
-            if self.plan.workload.pinned and self.workload.stateless_clients and (self._pinned or not node):
-                self._add_client(roaming + node, node, "pinned")
+        wants_pinned = self.plan.workload.pinned and self.workload.stateless_clients
+        # The clients' indexes are those of the roaming ones, then the pinned ones, the readers and the surge clients.
+        for position in range(len(self.nodes)):
+            # If clients connect to the whole cluster, add one anyway: replacing it early keeps the load going.
+            if wants_pinned and (self._pinned or position == 0):
+                self._add_client(roaming + position, position, "pinned")
             if self._reader_rate:
-                self._add_client(roaming + len(self.nodes) + node, node, "reader", self._reader_rate)
+                self._add_client(roaming + len(self.nodes) + position, position, "reader", self._reader_rate)
 
     def stop(self) -> None:
         """Begin no more operations. Those in flight continue."""
@@ -233,7 +176,7 @@ class BlackBoxClients:
 
     def release(self) -> None:
         if not self._released.is_set():
-            self._next_ns = time.monotonic_ns()
+            self._next_due_ns = time.monotonic_ns()
             self._released.set()
 
     def pause(self, node: int) -> None:
@@ -247,9 +190,9 @@ class BlackBoxClients:
     def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0, together: float = 1) -> None:
         """Add clients that send extra writes to this node, or to another node if this one serves no clients."""
         position = next((position for position, one in enumerate(self.nodes) if one.number == node), node)
-        self._surges.setdefault(key, 0)
+        self._surge_operations.setdefault(key, 0)
         if self.workload.stateless_clients:
-            self._surging[key, position] = surge = Surge(
+            self._active_surges[key, position] = surge = Surge(
                 key=key,
                 position=position,
                 max_clients=clients,
@@ -262,41 +205,51 @@ class BlackBoxClients:
             self._add_surge_client(surge)
 
     def end_surge(self, key: str) -> None:
-        for ended in [one for one in self._surging if one[0] == key]:
-            self._surging.pop(ended).max_clients = 0
+        for surge in list(self._active_surges.values()):
+            if surge.key == key:
+                del self._active_surges[key, surge.position]
+                surge.max_clients = 0
         for client in self._clients:
-            client.replaced |= client.surge is not None and client.surge.key == key
+            if client.surge is not None and client.surge.key == key:
+                client.replaced = True
 
     def _add_surge_client(self, surge: Surge) -> None:
         with self.lock:
             if surge.idle or surge.clients >= surge.max_clients:
                 return
-            surge.clients, surge.idle = surge.clients + 1, 1
-        index = len(self.ok_counts) + 2 * len(self.nodes) + surge.clients - 1
+            surge.clients += 1
+            surge.idle = 1
+        first_surge_index = self._roaming_count + 2 * len(self.nodes)
+        index = first_surge_index + surge.clients - 1
         self._add_client(index, surge.position, "surge", surge=surge)
 
     def poll(self) -> None:
         """Replace the clients that are overdue. Call it every ``CHECK_S``."""
         now_ns = time.monotonic_ns()
-        patience_ns = max(PATIENCE_NS, PATIENCE_LATENCIES * self._latency_ns)
+        patience_ns = max(PATIENCE_NS, PATIENCE_LATENCIES * self._mean_latency_ns)
         for client in list(self._clients):
             with self.lock:
-                waited_ns = now_ns - client.began_ns if client.began_ns else 0
+                waited_ns = now_ns - client.began_ns if client.in_flight else 0
                 if waited_ns > self._timeout_ns:
                     self._end(client, "info", TIMED_OUT)
                     client.timed_out = True
                     self.stuck_threads += 1
-                is_overdue = waited_ns > patience_ns + self._extra_patience_ns(client)
-                blocked = client.role in ("pinned", "reader") and is_overdue
-                replaceable = not client.replaced and client.role not in ("surge", "probe")
-                replace = replaceable and (client.timed_out or blocked)
-                client.replaced |= replace or client.timed_out
-                if client.replaced and not client.began_ns:
+                needs_successor = self._needs_successor(client, waited_ns, patience_ns)
+                if needs_successor or client.timed_out:
+                    client.replaced = True
+                if client.replaced and not client.in_flight:
                     self._clients.remove(client)
-            if replace and self.running and self.stuck_threads <= STUCK_MAX:
-                node_index = client.node_index + (client.role == "roaming")
+            if needs_successor and self.running and self.stuck_threads <= STUCK_MAX:
+                node_index = client.node_index + 1 if client.role == "roaming" else client.node_index
                 blocked_ns = client.blocked_ns + waited_ns
                 self._add_client(client.index, node_index, client.role, client.rate, blocked_ns=blocked_ns)
+
+    def _needs_successor(self, client: Client, waited_ns: int, patience_ns: float) -> bool:
+        if client.replaced or client.role in ("surge", "probe"):
+            return False
+        if client.timed_out:
+            return True
+        return client.is_pinned and waited_ns > patience_ns + self._extra_patience_ns(client)
 
     def _extra_patience_ns(self, client: Client) -> float:
         """Each replacement opens a connection, so they back off at a node that stays silent."""
@@ -310,12 +263,12 @@ class BlackBoxClients:
             **self.counts,
             "changes": self.changes,
             "shed": self.shed,
-            "in_flight": sum(client.began_ns != 0 for client in self._clients),
-            "clients": len(self.ok_counts),
+            "in_flight": sum(client.in_flight for client in self._clients),
+            "clients": self._roaming_count,
             "progressed": sum(now > before for now, before in zip(self.ok_counts, self.ok_counts_at_mark, strict=True)),
             "lost": self.stuck_threads,
             "paused": self.paused,
-            "surges": dict(self._surges),
+            "surges": dict(self._surge_operations),
             **self._consumers(),
         }
 
@@ -324,7 +277,7 @@ class BlackBoxClients:
         if not (self.workload.has_consumers and self._marked.is_set()):
             return {}
         with self.lock:
-            backlogs = [self.workload.backlog(index) for index in range(len(self.ok_counts))]
+            backlogs = [self.workload.backlog(index) for index in range(self._roaming_count)]
         return {
             "backlog": sum(min(backlog.size, MAX_BACKLOG) for backlog in backlogs if backlog),
             "behind": [f"consumer {index} {backlog.description}" for index, backlog in enumerate(backlogs) if backlog],
@@ -365,7 +318,8 @@ class BlackBoxClients:
         blocked_ns: int = 0,
     ) -> None:
         client = self._new_client(index, node_index, role)
-        client.rate, client.surge = rate, surge
+        client.rate = rate
+        client.surge = surge
         client.blocked_ns = blocked_ns
         self._clients.append(client)
         threading.Thread(target=self._serve, args=(client,), name=f"client {index}", daemon=True).start()
@@ -393,12 +347,12 @@ class BlackBoxClients:
             if not self.running or client.replaced:
                 break
             self._move_to_wanted_node(client)
-            node = client.node_index % len(self.nodes)
+            position = client.node_index % len(self.nodes)
             with self.lock:
-                request = catch_up or self._next_request(client, node)
-            if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
+                request = catch_up or self._next_request(client, position)
+            if request is not None and self.ask(client, request, intended_ns).type == "ok":
                 failing_s = 0.0
-                pause = self._pauses.get(self.nodes[node].number)
+                pause = self._pauses.get(self.nodes[position].number)
                 if pause is not None:
                     self.paused += 1
                     pause.wait()
@@ -413,30 +367,34 @@ class BlackBoxClients:
 
     def _move_to_wanted_node(self, client: Client) -> None:
         wanted = self.wanted_nodes
-        if wanted and self._number(client) not in wanted and self.workload.can_move(client.index):
+        if wanted and self._node_number(client) not in wanted and self.workload.can_move(client.index):
             close(client.connection)
             client.connection = None
             client.node_index = self.numbers.index(wanted[client.seq % len(wanted)])
 
-    def _next_request(self, client: Client, node: int) -> Request | None:
+    def _next_request(self, client: Client, position: int) -> Request | None:
         if client.role == "reader":
-            return self.workload.probe(node)
-        surge = client.surge
-        if surge is not None:
-            self._surges[surge.key] += 1
-            # If writes block, the last free client keeps reading, because such a node may serve stale data.
-            is_last = surge.is_exhausted and self.workload.generation > 1
-            reads = surge.reads_first or (surge.reads and (is_last or self._draw() < surge.reads))
-            surge.reads_first = False
-            if reads and (probe := self.workload.probe(node)) is not None:
-                return probe
+            return self.workload.probe(position)
+        if client.surge is not None:
+            return self._next_surge_request(client, client.surge, position)
         request = self.workload.next(client.index)
-        if client.role == "surge":
-            for _ in range(SKIPPED_READS):
-                if request is not None and request.function in OBSERVING:
-                    request = self.workload.next(client.index)
         if request is not None and self._seeks_owner(client):
             return self.with_own_key(client, request)
+        return request
+
+    def _next_surge_request(self, client: Client, surge: Surge, position: int) -> Request | None:
+        self._surge_operations[surge.key] += 1
+        # If writes block, the last free client keeps reading, because such a node may serve stale data.
+        is_last = surge.is_exhausted and self.workload.generation > 1
+        reads = surge.reads_first or (surge.reads and (is_last or self._draw() < surge.reads))
+        surge.reads_first = False
+        read = self.workload.probe(position) if reads else None
+        if read is not None:
+            return read
+        request = self.workload.next(client.index)
+        for _ in range(SKIPPED_READS):
+            if request is not None and request.function in OBSERVING:
+                request = self.workload.next(client.index)
         return request
 
     def _seeks_owner(self, client: Client) -> bool:
@@ -445,13 +403,13 @@ class BlackBoxClients:
 
     def with_own_key(self, client: Client, request: Request) -> Request:
         """Redirect a request to a key that the client's node has served. A shard may own none of the keys in use."""
-        key = self.shards.key_of(self._number(client))
+        key = self.shards.key_of(self._node_number(client))
         return request if key is None else self.workload.with_key(request, key)
 
     def _backoff_s(self, client: Client, failing_s: float) -> float:
         """Return the pause of a client that has been failing for this long. If pinned clients will notice a recovery,
         the others can retry slowly."""
-        if client.role in ("pinned", "reader"):
+        if client.is_pinned:
             usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
         if not self._covers_every_node or self._seeks_owner(client):
@@ -478,14 +436,16 @@ class BlackBoxClients:
 
     def _wait_for_surge(self, client: Client, surge: Surge, draw: Draw) -> int:
         with self.lock:
-            surge.idle += client.has_waited
+            if client.has_waited:
+                surge.idle += 1
             client.has_waited = True
             now_ns = time.monotonic_ns()
             due_ns = surge.claim_due_time(now_ns, draw)
         time.sleep((due_ns - now_ns) / 1e9)
         with self.lock:
             surge.idle -= 1
-        client.replaced |= not surge.max_clients
+        if surge.max_clients == 0:  # the surge has ended meanwhile
+            client.replaced = True
         self._add_surge_client(surge)
         return time.monotonic_ns()
 
@@ -494,12 +454,13 @@ class BlackBoxClients:
         if not self._interval_ns:
             return now_ns
         with self.lock:
-            waiting = int((now_ns - self._next_ns) / self._interval_ns) - WAITING_PER_CLIENT * len(self.ok_counts)
-            if waiting > 0:
-                self.shed += waiting
-                self._next_ns += int(waiting * self._interval_ns)
-            taken_ns = self._next_ns
-            self._next_ns += int(self._interval_ns * (0.5 + self._draw()))
+            overdue = int((now_ns - self._next_due_ns) / self._interval_ns)
+            excess = overdue - WAITING_PER_CLIENT * self._roaming_count
+            if excess > 0:
+                self.shed += excess
+                self._next_due_ns += int(excess * self._interval_ns)
+            taken_ns = self._next_due_ns
+            self._next_due_ns += int(self._interval_ns * (0.5 + self._draw()))
         return taken_ns
 
     def extra_client(self, node: int) -> Client:
@@ -509,39 +470,42 @@ class BlackBoxClients:
     def probe_client(self, position: int) -> Client:
         """Return a client for this node whose operations time out like those of the load. It runs in the caller's
         thread, which sets ``replaced`` when it is done."""
-        client = self._new_client(len(self.ok_counts) + position, position, "probe")
+        client = self._new_client(self._roaming_count + position, position, "probe")
         self._clients.append(client)
         return client
 
-    def ask(self, client: Client, request: Request, intended_ns: int) -> tuple[OperationType, str, Any]:
-        """Perform one operation and record it. Returns its outcome, the error and the answer."""
+    def ask(self, client: Client, request: Request, intended_ns: int) -> Outcome:
+        """Perform one operation and record it."""
         with self.lock:
             client.seq += 1
             client.request = request
             client.began_ns = time.monotonic_ns()
             kind = kind_of(request.function, request.value)
-            self.methods[kind], self.last_invoked[kind] = request.f, self.counts["invoke"]
+            self.methods[kind] = request.f
+            self.last_invoked[kind] = self.counts["invoke"]
             self._record(client, "invoke", client.began_ns, request.value, min(intended_ns, client.began_ns))
-        type_, error, answer = self._outcome(client, request)
+        outcome = self._call(client, request)
         with self.lock:
-            if client.timed_out:
-                self.stuck_threads -= client.role == "probe"
-                return "info", TIMED_OUT, None
-            self._end(client, type_, error, answer)
+            if client.timed_out:  # ``poll`` has already recorded that
+                if client.role == "probe":  # ``_serve`` does this for the other roles
+                    self.stuck_threads -= 1
+                return Outcome("info", TIMED_OUT)
+            self._end(client, outcome.type, outcome.error, outcome.answer)
         client.blocked_ns = 0
-        client.refusals = client.refusals + 1 if type_ == "fail" else 0
-        if type_ != "ok" and (client.role == "roaming" or self._suspects_connection(client)):
+        client.refusals = client.refusals + 1 if outcome.type == "fail" else 0
+        if outcome.type != "ok" and (client.role == "roaming" or self._suspects_connection(client)):
             close(client.connection)
             client.connection = None
-            client.node_index += client.role == "roaming"
-        return type_, error, answer
+            if client.role == "roaming":
+                client.node_index += 1
+        return outcome
 
     def _suspects_connection(self, client: Client) -> bool:
         """True after an unknown outcome, and after 8, 16, 32 … refusals in a row."""
         rounds, rest = divmod(client.refusals, REFUSALS_PER_CONNECTION)
         return rest == 0 and (self.workload.generation == 1 or rounds.bit_count() <= 1)
 
-    def _outcome(self, client: Client, request: Request) -> tuple[OperationType, str, Any]:
+    def _call(self, client: Client, request: Request) -> Outcome:
         """Anything that the user's code raises is an outcome, even ``SystemExit``."""
         node = self.nodes[client.node_index % len(self.nodes)]
         raised = None
@@ -549,15 +513,16 @@ class BlackBoxClients:
             if client.connection is None:
                 client.connection = awaited(self.system.connect(node, self.cluster))
             answer = recordable(awaited(ask(client.connection, request)))
-            return "ok", "", self.workload.convert(request, answer)
+            return Outcome("ok", answer=self.workload.convert(request, answer))
         except UnreadableAnswer as error:
             client.declined = False
-            return "info", describe_exception(error), None
+            return Outcome("info", describe_exception(error))
         except BaseException as error:
-            raised, client.declined = error, self._follower_errors.recognizes(error)
+            raised = error
+            client.declined = self._follower_errors.recognizes(error)
             if client.connection is None:
-                return "fail", f"{NO_CONNECTION}: {describe_exception(error)}", None
-            return "fail" if isinstance(error, Refused) else "info", describe_exception(error), None
+                return Outcome("fail", f"{NO_CONNECTION}: {describe_exception(error)}")
+            return Outcome("fail" if isinstance(error, Refused) else "info", describe_exception(error))
         finally:
             if client.index != NOT_IN_LOAD and client.connection is not None:
                 self._follower_errors.learn(node.number, request.f, raised)
@@ -571,29 +536,35 @@ class BlackBoxClients:
         latency_ns = now_ns - client.began_ns
         client.began_ns = 0
         if client.index != NOT_IN_LOAD and type_ == "ok":
-            if client.role == "roaming":
-                self.ok_counts[client.index] += 1
-            self.changes += request.function not in OBSERVING
-            # The cap keeps the few operations that waited through a fault from raising the estimate much.
-            self._latency_ns += (min(latency_ns, 2 * self._latency_ns + 1e6) - self._latency_ns) / 16
+            self._count_success(client, request, latency_ns)
             try:
                 self.workload.answered(client.index, request, answer)
             except (TypeError, ValueError, LookupError, AttributeError) as raised:
                 why = f"the workload cannot use the answer {answer!r:.60} to {request.f} ({describe_exception(raised)})"
-                type_, error = "info", describe_exception(UnreadableAnswer(why))
+                type_ = "info"
+                error = describe_exception(UnreadableAnswer(why))
         elif client.index != NOT_IN_LOAD and type_ == "fail":
             self.workload.refused(client.index, request)
             if self.workload.contended and client.declined and client.role == "roaming":
-                self.ok_counts[client.index] += 1
+                self.ok_counts[client.index] += 1  # being told that a lock is taken is progress too
         declined = client.declined and error != TIMED_OUT
         kind = kind_of(request.function, request.value)
-        self.service.observe(kind, self._number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)
-        self.shards.observe(request.key, self._number(client), type_ == "ok", declined, now_ns)
+        self.service.observe(kind, self._node_number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)
+        self.shards.observe(request.key, self._node_number(client), type_ == "ok", declined, now_ns)
         self._record(client, type_, now_ns, answer, error=error)
         if type_ == "info":
             client.process = self._new_process()
 
-    def _number(self, client: Client) -> int:
+    def _count_success(self, client: Client, request: Request, latency_ns: int) -> None:
+        if client.role == "roaming":
+            self.ok_counts[client.index] += 1
+        if request.function not in OBSERVING:
+            self.changes += 1
+        # A moving average. The cap keeps the few operations that waited through a fault from raising it much.
+        capped_ns = min(latency_ns, 2 * self._mean_latency_ns + 1e6)
+        self._mean_latency_ns += (capped_ns - self._mean_latency_ns) / 16
+
+    def _node_number(self, client: Client) -> int:
         return self.numbers[client.node_index % len(self.numbers)]
 
     def _record(
@@ -610,13 +581,14 @@ class BlackBoxClients:
             if type_ != "ok" or f in ("write", "delete"):
                 value = request.value
             elif f == "append":
-                value, seen = request.value, value if isinstance(value, int) else None
-            elif f == "cas":
+                seen = value if isinstance(value, int) else None  # the list's new length
+                value = request.value
+            elif f == "cas":  # the answer is ``applied``, or ``[applied, the value found]``
                 applied, *found = value if isinstance(value, list) else [value]
                 applied = bool(applied)
                 seen = found[0] if found else None
         key = "" if request.key is None else str(request.key)
-        node = self._number(client)
+        node = self._node_number(client)
         outcome = (applied, seen, error or None)
         self.record(Operation(type_, now_ns, client.process, client.seq, f, key, value, intended_ns, node, *outcome))
 

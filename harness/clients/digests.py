@@ -36,7 +36,7 @@ class DigestComparison:
         nodes = [node for node in self._cluster.nodes if node.number in required]
         began_s = changed_s = time.monotonic()
         last: dict[str, str] = {}
-        time.sleep(SHORTEST_PAUSE_S * self._lags)
+        time.sleep(SHORTEST_PAUSE_S if self._lags else 0.0)
         while True:
             digests, errors = _ask_all(self._system, self._cluster, nodes)
             now_s = time.monotonic()
@@ -44,7 +44,8 @@ class DigestComparison:
                 changed_s = now_s
             last |= digests
             waited_s = now_s - began_s
-            agreed = len(set(digests.values())) <= 1 and (errors.keys() <= self._silent or waited_s >= ANSWER_S)
+            has_heard_enough = errors.keys() <= self._silent or waited_s >= ANSWER_S
+            agreed = has_heard_enough and len(set(digests.values())) <= 1
             if agreed:
                 self._silent = set(errors)
             stable = now_s - changed_s >= waited_s / 2
@@ -54,6 +55,7 @@ class DigestComparison:
 
 
 def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[str, str], dict[str, str]]:
+    """Ask the nodes in parallel. Returns the digests and the errors, by node name."""
     digests: dict[str, str] = {}
     errors = {node.name: f"no answer within {ANSWER_S:g} s" for node in nodes}
 
@@ -87,9 +89,10 @@ def _as_text(digest: object) -> str:
 def _canonical(value: object) -> str:
     """Equal values give equal texts, whatever the order of their dicts and sets."""
     if isinstance(value, dict):
-        return f"{{{', '.join(sorted(f'{_canonical(key)}: {_canonical(item)}' for key, item in value.items()))}}}"
+        items = [f"{_canonical(key)}: {_canonical(item)}" for key, item in value.items()]
+        return "{" + ", ".join(sorted(items)) + "}"
     if isinstance(value, set | frozenset):
-        return f"{{{', '.join(sorted(map(_canonical, value)))}}}"
+        return "{" + ", ".join(sorted(map(_canonical, value))) + "}"
     if isinstance(value, list | tuple):
         return f"[{', '.join(map(_canonical, value))}]"
     return repr(value) if isinstance(value, bytes) else json.dumps(recordable(value))

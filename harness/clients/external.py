@@ -94,18 +94,19 @@ class ClientPrograms:
         self._environment = environment
         self._changed = threading.Condition()
         self._idle: dict[str, list[_Process]] = {}
-        self._new: set[_Process] = set()
-        self._counts: Counter[str] = Counter()
-        self._examples: dict[str, str] = {}
-        self._first_s = 0.0
-        self._answered = False
-        self._log_bytes = LOGGED_BYTES
+        self._unanswered: set[_Process] = set()
+        """The processes that have yet to finish their first request."""
+        self._error_counts: Counter[str] = Counter()
+        self._error_examples: dict[str, str] = {}
+        self._first_error_s = 0.0
+        self._any_has_answered = False
+        self._log_bytes_left = LOGGED_BYTES
         self.broken = ""
         """The reason why the client program cannot work at all, or "" if none is known."""
 
     def connect(self, node: Node, cluster: Cluster) -> object:
         def available() -> bool:
-            return bool(idle) or sum(process.node == node.name for process in self._new) < NEW_PER_NODE
+            return bool(idle) or sum(process.node == node.name for process in self._unanswered) < NEW_PER_NODE
 
         with self._changed:
             idle = self._idle.setdefault(node.name, [])
@@ -116,7 +117,8 @@ class ClientPrograms:
     def ready(self, node: Node, cluster: Cluster) -> bool:
         client: Any = self.connect(node, cluster)
         try:
-            for function in [method for method in self.workload.needs if method in PROBES][:1]:
+            function = next((method for method in self.workload.needs if method in PROBES), None)
+            if function is not None:
                 getattr(client, function)(*PROBES[function])
         finally:
             client.close()
@@ -132,27 +134,28 @@ class ClientPrograms:
         except (FileNotFoundError, PermissionError) as error:
             self.broken = f"{command[0]!r} cannot be run in {self._folder}: {error.strerror}"
             raise
-        self._new.add(process)
+        self._unanswered.add(process)
         return process
 
     def _log(self, output: bytes) -> None:
-        if self._log_bytes > 0:
-            self._log_bytes -= os.write(sys.stderr.fileno(), output)
+        if self._log_bytes_left > 0:
+            self._log_bytes_left -= os.write(sys.stderr.fileno(), output)
 
     def ask(self, process: _Process, function: str, *arguments: Any) -> Any:
+        """Perform one operation, and return its value. Raises Refused for ``fail``, and other errors for ``info``."""
         try:
             answer = process.exchange(function, arguments, self.timeout_s)
-            self._answered = True
+            self._any_has_answered = True
         except _ProtocolError as error:
-            self._count(error, process)
+            self._record_error(error, process)
             if isinstance(error, _MisnamedValue):
                 raise UnreadableAnswer(f"the client program {error}") from None
-            advice = "; does it flush each answer?" if error.kind == HUNG and not self._answered else ""
+            advice = "; does it flush each answer?" if error.kind == HUNG and not self._any_has_answered else ""
             raise ClientError(f"the client program {error}{advice}") from None
         finally:
             with self._changed:
-                if process in self._new:
-                    self._new.remove(process)
+                if process in self._unanswered:
+                    self._unanswered.remove(process)
                     self._changed.notify_all()
         process.failures = process.failures + 1 if answer.type == "fail" else 0
         process.has_state |= answer.type == "ok" and not self.workload.stateless_clients
@@ -165,19 +168,22 @@ class ClientPrograms:
             raise NotConnected(text) if NOT_CONNECTED.search(text) else Refused(text)
         return answer.value
 
-    def _count(self, error: _ProtocolError, process: _Process) -> None:
-        self._counts[error.kind] += 1
-        if NO_OUTPUT in self._examples.get(error.kind, NO_OUTPUT):
-            self._examples[error.kind] = f"{process.command[0]} {error}"
-        self._first_s = self._first_s or time.monotonic()
-        persistent = self._counts[error.kind] >= FATAL_COUNT and time.monotonic() > self._first_s + FATAL_AFTER_S
-        if persistent and not self._answered and error.kind != HUNG and not NOT_CONNECTED.search(error.output):
+    def _record_error(self, error: _ProtocolError, process: _Process) -> None:
+        self._error_counts[error.kind] += 1
+        example = self._error_examples.get(error.kind)
+        if example is None or NO_OUTPUT in example:  # prefer an example that quotes some output
+            self._error_examples[error.kind] = f"{process.command[0]} {error}"
+        self._first_error_s = self._first_error_s or time.monotonic()
+        is_frequent = self._error_counts[error.kind] >= FATAL_COUNT
+        persistent = is_frequent and time.monotonic() > self._first_error_s + FATAL_AFTER_S
+        node_may_be_down = error.kind == HUNG or NOT_CONNECTED.search(error.output)
+        if persistent and not self._any_has_answered and not node_may_be_down:
             self.broken = f"it has not answered once; {process.command[0]} {error}"
 
     def release(self, process: _Process) -> None:
         keep = process.reusable and not process.has_state
         with self._changed:
-            self._new.discard(process)
+            self._unanswered.discard(process)
             if keep:
                 self._idle[process.node].append(process)
             self._changed.notify_all()
@@ -187,9 +193,9 @@ class ClientPrograms:
     def remarks(self) -> Iterator[str]:
         """Describe repeated protocol errors.
         Faults cause timeouts too, so timeouts count only if the program had output."""
-        for kind, example in self._examples.copy().items():
-            if self._counts[kind] >= REPEATED and (kind != HUNG or NO_OUTPUT not in example):
-                yield f"the client program was restarted {self._counts[kind]} times; for example, {example}"
+        for kind, example in self._error_examples.copy().items():
+            if self._error_counts[kind] >= REPEATED and (kind != HUNG or NO_OUTPUT not in example):
+                yield f"the client program was restarted {self._error_counts[kind]} times; for example, {example}"
 
 
 class _Client:
@@ -247,7 +253,7 @@ class _Process:
         self._open = {self._stdout, self._stderr}
         for fd in self._open:
             self._poll.register(fd, select.POLLIN)
-        self._unsent = self._errors = b""
+        self._unsent = self._stderr_excerpt = b""
         self._output = bytearray()
         self._has_answered = False
 
@@ -257,14 +263,14 @@ class _Process:
             raise ClientError("the client program has been stopped")
         self.reusable = False
         try:
-            self._transfer(0)
+            self._transfer(timeout_s=0)
             if self._output.strip():  # a surplus line must never count as the answer to this request
                 raise self._bad_output(" before a request")
             self._send(msgspec.json.encode({"f": function, "args": arguments}) + b"\n")
             self._await_line(function, timeout_s)
             return self._answer(function)
         except _ProtocolError:
-            self.end(0)
+            self.end(grace_s=0)
             raise
 
     def _await_line(self, function: str, timeout_s: float) -> None:
@@ -278,11 +284,15 @@ class _Process:
                 raise _ProtocolError(EXITED, f" with code {code} at {function}", self._quote())
             if time.monotonic() < until_s:
                 self._transfer(until_s - time.monotonic())
-            elif extensions and any(fcntl.ioctl(self._stdin, termios.FIONREAD, bytes(4))):
-                until_s = until_s + timeout_s
-                extensions = extensions - 1
+            elif extensions and self._has_unread_input():  # it is still starting
+                until_s += timeout_s
+                extensions -= 1
             else:
                 raise _ProtocolError(HUNG, f" at {function}", self._quote())
+
+    def _has_unread_input(self) -> bool:
+        unread = fcntl.ioctl(self._stdin, termios.FIONREAD, bytes(4))
+        return int.from_bytes(unread, sys.byteorder) > 0
 
     def _answer(self, function: str) -> Answer:
         try:
@@ -295,7 +305,7 @@ class _Process:
         if answer.type == "ok" and answer.value is None and function not in WITHOUT_VALUE:
             self._expect_no_misnamed_value(function)
         self._output.clear()
-        self._errors = b""
+        self._stderr_excerpt = b""
         self._has_answered = True
         return answer
 
@@ -310,7 +320,7 @@ class _Process:
         return _ProtocolError(BAD_OUTPUT, detail, bytes(self._output[:QUOTED_BYTES]))
 
     def _quote(self) -> bytes:
-        return bytes(self._output[:QUOTED_BYTES]) + self._errors
+        return bytes(self._output[:QUOTED_BYTES]) + self._stderr_excerpt
 
     def _send(self, data: bytes) -> None:
         try:
@@ -324,7 +334,8 @@ class _Process:
         """Send any unsent input, wait up to ``timeout_s`` for output, and read what is available."""
         if self._unsent:
             self._send(self._unsent)
-        for fd, _ in self._poll.poll(1 if self._unsent else max(0.0, timeout_s) * 1000):
+        timeout_ms = 1 if self._unsent else max(0.0, timeout_s) * 1000
+        for fd, _ in self._poll.poll(timeout_ms):
             data = os.read(fd, 1 << 16)
             if not data:
                 self._open.remove(fd)
@@ -333,15 +344,17 @@ class _Process:
                 self._output += data if self._output else data.lstrip()
             else:
                 self._log(data)
-                both = self._errors + data
+                both = self._stderr_excerpt + data
                 half = QUOTED_BYTES // 2
-                self._errors = both if len(both) <= QUOTED_BYTES else both[:half] + b" ... " + both[-half:]
+                self._stderr_excerpt = both if len(both) <= QUOTED_BYTES else both[:half] + b" ... " + both[-half:]
 
     def end(self, grace_s: float = EXIT_S) -> int:
         """Close the process's stdin, and kill it and its children after ``grace_s``. Returns the exit code."""
         if self._popen.returncode is None:
-            self._unsent, until_s = b"", time.monotonic() + grace_s
-            self._pipes[0].close()
+            self._unsent = b""
+            until_s = time.monotonic() + grace_s
+            stdin, _, _ = self._pipes
+            stdin.close()
             while self._open and time.monotonic() < until_s and len(self._output) < LINE_BYTES_MAX:
                 self._transfer(until_s - time.monotonic())
             with suppress(ProcessLookupError):

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.clients.black_box import BlackBoxClients, Client, close
+from harness.clients.black_box import BlackBoxClients, close
+from harness.clients.client import Client
 from harness.consistency_levels import WEAK, level_of
 from harness.systems.system import has_cluster_client
 from harness.workloads.answers import comparable
@@ -45,29 +46,36 @@ class _Failed(Exception):
     """A request did not succeed."""
 
 
+def _plan_reads(clients: BlackBoxClients, keys: Collection[Any] | None) -> list[_Read]:
+    """The last requests of all clients, or of one if they all have the same."""
+    per_client = [clients.workload.last(index) for index in range(clients.plan.workload.clients)]
+    if all(own == per_client[0] for own in per_client):
+        requests = per_client[0]
+    else:
+        requests = [request for own in per_client for request in own]
+    if keys is not None:
+        requests = [request for request in requests if request.key is None or request.key in keys]
+    return [_Read(request, repeats=len(list(equal))) for request, equal in groupby(requests)]
+
+
 class FinalReads:
     def __init__(self, clients: BlackBoxClients, keys: Collection[Any] | None = None) -> None:
-        """If ``keys`` is given, read only those."""
+        """Start a thread for each node. If ``keys`` is given, read only those."""
         self.clients = clients
         system = clients.system
         workload = clients.workload
-        per_client = [workload.last(index) for index in range(clients.plan.workload.clients)]
-        same = all(requests == per_client[0] for requests in per_client)
-        requests = per_client[0] if same else [one for requests in per_client for one in requests]
-        if keys is not None:
-            requests = [one for one in requests if one.key is None or one.key in keys]
-        self._reads = [_Read(request, len(list(equal))) for request, equal in groupby(requests)]
+        self._reads = _plan_reads(clients, keys)
         names = [WHOLE_CLUSTER] if has_cluster_client(system) else [node.name for node in clients.nodes]
         self._states = dict.fromkeys(names, "asked")
         self._answers: dict[str, dict[int, Any]] = {name: {} for name in names}
         """Each node's latest answer to each read, by the read's index."""
-        self._current: set[int] = set()
+        self._up_to_date_somewhere: set[int] = set()
         """The reads, by index, to which some node gave an up-to-date answer."""
         self._complete: set[str] = set()
         """The nodes that returned everything that was acknowledged."""
         weak = level_of(workload.model, workload.level, system.consistency) in WEAK
         self._awaits_catch_up = not (system.quiet_s or system.final_reads_once or weak)
-        """Otherwise the harness repeats all final reads."""
+        """Whether a lagging node's reads are repeated here. Otherwise the harness repeats all final reads."""
         self._cancelled = False
         self._has_stalled = False
         """Whether a subscription has used up the recovery time. One is proof enough, so the others stop waiting."""
@@ -110,16 +118,14 @@ class FinalReads:
         close(client.connection)
 
     def _ask_until_answered(self, name: str, client: Client, position: int) -> None:
+        """Retry a read that fails. One that is declined goes to the back, since the node may own other keys."""
         answers = self._answers[name]
         waiting = deque(range(len(self._reads)))
         declines: Counter[int] = Counter()
         while waiting and not self._cancelled:
             index = waiting[0]
-            if (
-                answers
-                and declines[index] >= MAX_DECLINES
-                and any(index in answer for answer in self._answers.values())
-            ):
+            not_its_key = bool(answers) and declines[index] >= MAX_DECLINES
+            if not_its_key and any(index in of_node for of_node in self._answers.values()):
                 waiting.popleft()
                 continue
             try:
@@ -131,7 +137,7 @@ class FinalReads:
                     time.sleep(RETRY_S)
                     continue
                 waiting.rotate(-1)
-                if not declines:
+                if not declines:  # the first sign that the system may be sharded
                     waiting = self._own_keys_first(waiting, position)
                 declines[index] += 1
                 if not answers or declines[index] > MAX_DECLINES:
@@ -144,7 +150,7 @@ class FinalReads:
         return deque(sorted(indexes, key=lambda index: shards.owner(self._reads[index].request.key) != node))
 
     def _perform(self, client: Client, read: _Read, name: str = "") -> Any:
-        """Return the whole answer to a read. Raises _Failed."""
+        """Return the whole answer to a read. With ``name``, note that this node answers. Raises _Failed."""
         answer: Any = None
         for _ in range(read.repeats):
             answer = self._ask(client, read.request)
@@ -153,6 +159,9 @@ class FinalReads:
             if answer is None:
                 break
         self._follow(client, read.request, answer)
+        return self._with_further_pages(client, read, answer)
+
+    def _with_further_pages(self, client: Client, read: _Read, answer: Any) -> Any:
         empty_pages = 0
         while empty_pages < MAX_EMPTY_PAGES:
             request = self.clients.workload.next_page(read.request, answer)
@@ -174,14 +183,14 @@ class FinalReads:
             if following is None:
                 return
             waited_s = time.monotonic() - progress_s
-            if following != request:
+            if following != request:  # it has advanced
                 request = following
                 progress_s = time.monotonic()
                 answer = self._ask(client, request)
             elif waited_s < system.recovery_s:
                 time.sleep(max(RETRY_S, waited_s / 4))
                 answer = self._ask(client, request)
-            else:
+            else:  # one last try, under a name that tells the checker that the node has had its time
                 answer = self._ask(client, replace(request, recorded=f"final-{request.f}"))
                 self._has_stalled |= workload.resume(request, answer) == request
 
@@ -195,31 +204,34 @@ class FinalReads:
         workload = self.clients.workload
         if self._awaits_catch_up and workload.reads_may_lag:
             return True  # the node has had its time, so only disagreement is worth another round
-        answers = ChainMap(self._answers[name], *self._answers.values())
+        answers = ChainMap(self._answers[name], *self._answers.values())  # other nodes fill in what it has declined
         with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
             ordered = [answers[index] for index, read in enumerate(self._reads) for _ in range(read.repeats)]
             return bool(ordered) and workload.is_complete(ordered)
         return False
 
     def _await_catch_up(self, client: Client, answers: dict[int, Any]) -> None:
-        behind = [index for index, answer in answers.items() if self._is_behind(index, answer)]
+        behind = [index for index, answer in answers.items() if self._check_if_behind(index, answer)]
         began_s = time.monotonic()
         while behind and not self._cancelled:
             waited_s = time.monotonic() - began_s
             recovery_s = self.clients.system.recovery_s
-            limit_s = recovery_s / 2 if self._current.issuperset(behind) else min(CATCH_UP_S, recovery_s / 2)
+            limit_s = (
+                recovery_s / 2 if self._up_to_date_somewhere.issuperset(behind) else min(CATCH_UP_S, recovery_s / 2)
+            )
             if waited_s >= limit_s:
                 return
             time.sleep(min(max(2 * RETRY_S, waited_s), limit_s - waited_s))
             with suppress(_Failed):
                 for index in list(behind):
                     answers[index] = self._perform(client, self._reads[index])
-                    if not self._is_behind(index, answers[index]):
+                    if not self._check_if_behind(index, answers[index]):
                         behind.remove(index)
 
-    def _is_behind(self, index: int, answer: Any) -> bool:
+    def _check_if_behind(self, index: int, answer: Any) -> bool:
+        """Whether the answer lacks an acknowledged write. If not, remember that some node is up to date."""
         with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
             if self.clients.workload.is_behind(self._reads[index].request, answer):
                 return True
-        self._current.add(index)
+        self._up_to_date_somewhere.add(index)
         return False

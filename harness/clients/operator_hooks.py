@@ -59,15 +59,20 @@ class Restarts:
             try:
                 awaited(self._system.after_restart(node, self._cluster))
             except BaseException as error:
-                self._unfinished[node.name] = failure = describe_error(self._system, error)[:300]
+                failure = describe_error(self._system, error)[:300]
+                self._unfinished[node.name] = failure
                 if failure != logged:
-                    print(f"after_restart() of {node.name} is retried: {(logged := failure)}", file=sys.stderr)
-                time.sleep(pause_s := min(1.5 * pause_s, LONGEST_RETRY_S))
+                    print(f"after_restart() of {node.name} is retried: {failure}", file=sys.stderr)
+                    logged = failure
+                pause_s = min(1.5 * pause_s, LONGEST_RETRY_S)
+                time.sleep(pause_s)
             else:
                 if self._counts[node.name] == restart:
                     self._unfinished.pop(node.name, None)
                 return
 
     def remarks(self) -> Iterator[str]:
-        for node, why in sorted(self._unfinished.copy().items())[:1]:
+        unfinished = self._unfinished.copy()
+        if unfinished:
+            node, why = min(unfinished.items())  # one example is enough
             yield f"after_restart() has not succeeded since the last restart of {node}: {why}"

@@ -4,28 +4,44 @@
 * Otherwise the kind may be tied to a role such as leader, which faults can move. Some node must serve it, and the
   others must serve or decline it. If followers have never declined it, they may also leave it unanswered.
 * Every node that has ever answered must answer at least one operation again.
+
+A node *serves* an operation that succeeds, and *declines* one that it refuses as a healthy follower would
+(``follower_errors.py``). ``healthy_until_ns`` is the time of the first fault.
 """
 
 from collections.abc import Collection, Iterator
 
+import msgspec
+
 from harness.record.availability import READS
 
 ANYWHERE = -1
+"""In place of a node: it does not matter which one."""
+_NEVER = -1
+"""In place of a time."""
 Pair = tuple[str, int]
 """(kind of operation, node)"""
 
 
+class _Streak(msgspec.Struct):
+    """The time for which a node has certainly been serving one kind of operation, without a failure."""
+
+    from_ns: int
+    """The end of its first success."""
+    until_ns: int
+    """The start of its latest success."""
+
+
 class Service:
     def __init__(self, nodes: int) -> None:
-        self._nodes = nodes
+        self._node_count = nodes
         self._first_served_ns: dict[Pair, int] = {}
         self._first_declined_ns: dict[Pair, int] = {}
-        self._served_ns: dict[Pair, int] = {}
+        self._last_served_ns: dict[Pair, int] = {}
         """When the latest successful operation started."""
-        self._declined_ns: dict[Pair, int] = {}
-        self._streaks: dict[str, dict[int, tuple[int, int]]] = {}
-        """Each node's current streak of successes, keyed by kind and node: (end of the first success,
-        start of the last)."""
+        self._last_declined_ns: dict[Pair, int] = {}
+        self._streaks: dict[str, dict[int, _Streak]] = {}
+        """By kind and node."""
         self._max_concurrent: dict[str, int] = {}
         """For each kind of operation, the largest number of nodes that have served it concurrently."""
 
@@ -36,54 +52,62 @@ class Service:
             streaks.pop(node, None)
             if declined:
                 self._first_declined_ns.setdefault(pair, end_ns)
-                self._declined_ns[pair] = max(start_ns, self._declined_ns.get(pair, 0))
+                self._last_declined_ns[pair] = max(start_ns, self._last_declined_ns.get(pair, 0))
             return
         self._first_served_ns.setdefault(pair, end_ns)
-        self._served_ns[pair] = max(start_ns, self._served_ns.get(pair, 0))
-        streaks[node] = streaks.get(node, (end_ns,))[0], start_ns
-        if self._max_concurrent.get(kind, 0) < self._nodes:
-            overlaps = (sum(first <= at <= last for first, last in streaks.values()) for _, at in streaks.values())
-            self._max_concurrent[kind] = max(1, self._max_concurrent.get(kind, 0), *overlaps)
+        self._last_served_ns[pair] = max(start_ns, self._last_served_ns.get(pair, 0))
+        if node in streaks:
+            streaks[node].until_ns = start_ns
+        else:
+            streaks[node] = _Streak(from_ns=end_ns, until_ns=start_ns)
+        so_far = self._max_concurrent.get(kind, 0)
+        if so_far < self._node_count:
+            self._max_concurrent[kind] = max(1, so_far, _most_at_once(streaks.values()))
 
     def kinds(self) -> list[str]:
         """Return the kinds of operation that have succeeded, reads first."""
         return sorted(self._max_concurrent, key=lambda kind: (kind not in READS, kind))
 
     def served_since(self, kind: str, since_ns: int) -> bool:
-        return any(served_kind == kind and time_ns >= since_ns for (served_kind, _), time_ns in self._served_ns.items())
+        return any(
+            served_kind == kind and time_ns >= since_ns for (served_kind, _), time_ns in self._last_served_ns.items()
+        )
 
     def missing(
         self,
-        served_ns: dict[str, int | None],
+        served_again_ns: dict[str, int | None],
         nodes: Collection[int],
         since_ns: int,
         healthy_until_ns: int,
         may_decline: Collection[int] = (),
     ) -> Iterator[Pair]:
-        """Yield each required (kind, node) without a success since ``since_ns``. ``served_ns`` maps each kind to when
-        any node first served it again. Refusals before that time do not count as answers, because there may have been
-        no leader."""
-        waiting = {node for _, node in (*self._served_ns, *self._declined_ns) if node in nodes}
-        for kind, again_ns in served_ns.items():
+        """Yield each required (kind, node) without a success since ``since_ns``, by the rules at the top.
+
+        ``served_again_ns`` maps each kind to when any node first served it again, or to None. Refusals before that time
+        do not count as answers, because there may have been no leader.
+        """
+        # The nodes that have answered in the past, and that the loop has neither heard from nor yielded yet.
+        silent = {node for _, node in (*self._last_served_ns, *self._last_declined_ns) if node in nodes}
+        for kind, again_ns in served_again_ns.items():
             if again_ns is None:
                 yield kind, ANYWHERE
-                waiting.clear()
+                silent.clear()  # no single node is to blame while the whole system is down
                 continue
             by_role = self._depends_on_role(kind, healthy_until_ns)
-            everywhere = not by_role and self._max_concurrent[kind] == self._nodes
+            everywhere = not by_role and self._max_concurrent[kind] == self._node_count
             for node in nodes:
                 pair = kind, node
                 must_serve = everywhere and node not in may_decline
-                declines = not must_serve and self._declined_ns.get(pair, -1) >= again_ns
-                if declines or self._served_ns.get(pair, -1) >= since_ns:
-                    waiting.discard(node)
-                elif pair in self._served_ns and (by_role or self._max_concurrent[kind] > 1):
-                    waiting.discard(node)
+                declines = not must_serve and self._last_declined_ns.get(pair, _NEVER) >= again_ns
+                if declines or self._last_served_ns.get(pair, _NEVER) >= since_ns:
+                    silent.discard(node)
+                elif pair in self._last_served_ns and (by_role or self._max_concurrent[kind] > 1):
+                    silent.discard(node)
                     yield pair
-        yield from ((kind, node) for node in sorted(waiting) for kind in served_ns)
+        yield from ((kind, node) for node in sorted(silent) for kind in served_again_ns)
 
     def never_served(self, nodes: Collection[int]) -> list[int]:
-        served = {node for _, node in self._served_ns}
+        served = {node for _, node in self._last_served_ns}
         return [node for node in nodes if node not in served]
 
     def lapsed(self, nodes: Collection[int], since_ns: int, healthy_until_ns: int) -> Iterator[Pair]:
@@ -93,9 +117,9 @@ class Service:
         for (kind, node), time_ns in self._first_served_ns.items():
             if time_ns < healthy_until_ns:
                 first_kinds.setdefault(node, kind)
-        if len(first_kinds) == self._nodes:
+        if len(first_kinds) == self._node_count:
             pairs = ((first_kinds[node], node) for node in nodes)
-            yield from (pair for pair in pairs if self._served_ns[pair] < since_ns)
+            yield from (pair for pair in pairs if self._last_served_ns[pair] < since_ns)
 
     def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
         """Whether, before the first fault,
@@ -106,3 +130,9 @@ class Service:
             return {node for other_kind, node in early if (other_kind in READS) == (kind in READS)}
 
         return bool(nodes(self._first_declined_ns) - nodes(self._first_served_ns))
+
+
+def _most_at_once(streaks: Collection[_Streak]) -> int:
+    """Intervals that overlap all contain the earliest of their ends, so it is enough to count at each end."""
+    ends_ns = [streak.until_ns for streak in streaks]
+    return max(sum(streak.from_ns <= end_ns <= streak.until_ns for streak in streaks) for end_ns in ends_ns)

@@ -35,8 +35,9 @@ class Shards:
     def handed_over(self, healthy_until_ns: int) -> set[int]:
         """The nodes that had keys of their own before the first fault, and lost some since.
         They may own nothing now."""
-        return {
-            node
-            for node, shared_ns in self._shared_ns.items()
-            if self._declined_ns.get(node, shared_ns) < healthy_until_ns <= shared_ns
-        }
+        nodes = set()
+        for node, shared_ns in self._shared_ns.items():
+            declined_while_healthy = node in self._declined_ns and self._declined_ns[node] < healthy_until_ns
+            if declined_while_healthy and shared_ns >= healthy_until_ns:
+                nodes.add(node)
+        return nodes

@@ -7,7 +7,8 @@ nodes accept writes, and a node that is stuck would then pass for a follower.
 import threading
 import time
 
-from harness.clients.black_box import BlackBoxClients, Client, close
+from harness.clients.black_box import BlackBoxClients, close
+from harness.clients.client import Client
 
 ROUNDS = 2
 """The second round shows that the nodes serve at the same time, and not one after another as leaders do."""
@@ -17,11 +18,12 @@ STEERING_STEPS = 15
 
 
 def start_survey(clients: BlackBoxClients) -> None:
+    """Plans of the first generation were stored without a survey, and must keep their requests."""
     if clients.workload.generation == 1 or len(clients.numbers) == 1:
         return
     if clients.workload.can_probe():
         threading.Thread(target=_survey, args=(clients,), name="survey", daemon=True).start()
-    elif clients.workload.contended:
+    elif clients.workload.contended:  # an extra client might keep a lock
         threading.Thread(target=_steer, args=(clients,), name="survey", daemon=True).start()
 
 
@@ -50,7 +52,9 @@ def _survey(clients: BlackBoxClients) -> None:
 def _send_each_kind(clients: BlackBoxClients, probe: Client) -> None:
     with clients.lock:
         methods = [method for method, weight in clients.workload.weights.items() if weight]
-    for method in methods or [""] * REQUESTS_WITHOUT_MIX:
+    if not methods:
+        methods = [""] * REQUESTS_WITHOUT_MIX  # "" lets the workload choose
+    for method in methods:
         if probe.replaced or not clients.running:
             return
         with clients.lock:

@@ -13,7 +13,8 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.black_box import PATIENCE_NS, BlackBoxClients, Client, close
+from harness.clients.black_box import PATIENCE_NS, BlackBoxClients, close
+from harness.clients.client import Client
 from harness.clients.digests import DigestComparison
 from harness.clients.service import ANYWHERE, Pair
 from harness.record.availability import READS
@@ -37,10 +38,12 @@ class Verifier:
         self._digests = (
             DigestComparison(clients.system, clients.cluster) if declared_by(clients.system).digest else None
         )
-        self._order = Order(0, [], [], {}, None)
+        self._order = Order(number=0, nodes=[], damaged=[], hit={}, first_fault_ns=None)
         self._lock = threading.Lock()
-        self._began_ns = self._invoked_before = 0
-        self._served_ns: dict[str, int | None] = {}
+        self._began_ns = 0
+        self._invoked_before = 0
+        """The number of operations that were invoked before this verification."""
+        self._served_again_ns: dict[str, int | None] = {}
         """For each required kind of operation, when it was first seen to succeed in this verification;
         None until then."""
         self._probes: dict[int, Client] = {}
@@ -54,7 +57,7 @@ class Verifier:
         with clients.lock:
             kinds = clients.service.kinds() if clients.running or workload.can_probe() else []
             kinds = [kind for kind in kinds if not workload.weights or workload.weights.get(clients.methods[kind])]
-            self._served_ns = dict.fromkeys(kind for kind in kinds if kind in READS or not self._read_only())
+            self._served_again_ns = dict.fromkeys(kind for kind in kinds if kind in READS or not self._read_only())
         self.keys = set()
         self._began_ns = time.monotonic_ns()
         self._invoked_before = clients.counts["invoke"]
@@ -81,8 +84,9 @@ class Verifier:
         number = self._order.number
         if self.report.stage != "operations":
             return
-        if missing := self._missing():
-            tried = [pair for pair in missing if clients.last_invoked[pair[0]] >= self._invoked_before]
+        missing = self._update_missing()
+        if missing:
+            tried = [(kind, node) for kind, node in missing if clients.last_invoked[kind] >= self._invoked_before]
             self.report = Report(number, "operations", tried)
         elif self._digests is None:
             self.report = Report(number, "done")
@@ -91,55 +95,78 @@ class Verifier:
             clients.hold()
             threading.Thread(target=self._compare, args=(self._digests, number), name="digests", daemon=True).start()
         if clients.workload.can_probe():
-            for index, node in enumerate(clients.numbers):
-                if any(where in (node, ANYWHERE) for _, where in missing) and not self._is_probing(node):
-                    self._probes[node] = probe = clients.probe_client(index)
-                    threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
+            for position, node in enumerate(clients.numbers):
+                if any(where in (node, ANYWHERE) for _, where in missing):
+                    self._ensure_probe(position, node)
 
-    def _missing(self) -> list[Pair]:
+    def _update_missing(self) -> list[Pair]:
+        """Take in the latest operations, and return what has yet to be served.
+
+        A workload with locks allows no probes, so this also sends the load's own clients to the nodes in question.
+        """
         clients = self._clients
         first_fault_ns = self._order.first_fault_ns
         healthy_until_ns = self._began_ns if first_fault_ns is None else clients.started_ns + first_fault_ns
         intact = [node for node in clients.numbers if node in self._order.nodes and node not in self._order.damaged]
         nodes = intact if clients.workload.can_probe() else []
         with clients.lock:
-            for kind, served_ns in list(self._served_ns.items()):
-                if clients.counts["invoke"] - max(clients.last_invoked[kind], self._invoked_before) > OBSOLETE_AFTER:
-                    del self._served_ns[kind]
-                elif served_ns is None and clients.service.served_since(kind, self._began_ns):
-                    self._served_ns[kind] = time.monotonic_ns()
+            self._update_served_again()
             may_decline = clients.shards.handed_over(healthy_until_ns)
             missing = list(
-                clients.service.missing(self._served_ns, nodes, self._began_ns, healthy_until_ns, may_decline)
+                clients.service.missing(self._served_again_ns, nodes, self._began_ns, healthy_until_ns, may_decline)
             )
             if clients.workload.contended and clients.running and not missing and not self._read_only():
                 missing = list(clients.service.lapsed(intact, self._began_ns, healthy_until_ns))
                 clients.wanted_nodes = [node for _, node in missing]
             return missing
 
-    def _is_probing(self, node: int) -> bool:
-        """Whether the node has a live probe.
-        One sent before the node recovered may hang, so it expires, with backoff."""
-        probe = self._probes.get(node)
-        if probe is not None and (sent_ns := probe.began_ns):
-            probe.replaced |= time.monotonic_ns() - sent_ns > max(PATIENCE_NS, sent_ns - self._began_ns)
-        return probe is not None and not probe.replaced
+    def _update_served_again(self) -> None:
+        """The caller holds the clients' lock."""
+        clients = self._clients
+        for kind, served_ns in list(self._served_again_ns.items()):
+            others_since = clients.counts["invoke"] - max(clients.last_invoked[kind], self._invoked_before)
+            if others_since > OBSOLETE_AFTER:
+                del self._served_again_ns[kind]
+            elif served_ns is None and clients.service.served_since(kind, self._began_ns):
+                self._served_again_ns[kind] = time.monotonic_ns()
+
+    def _ensure_probe(self, position: int, node: int) -> None:
+        """Start a probe for the node, unless it has a live one."""
+        previous = self._probes.get(node)
+        if previous is not None:
+            if self._is_overdue(previous):
+                previous.replaced = True
+            if not previous.replaced:
+                return
+        probe = self._clients.probe_client(position)
+        self._probes[node] = probe
+        threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
+
+    def _is_overdue(self, probe: Client) -> bool:
+        """A request that was sent before the node recovered may hang. Later ones get more time, as a backoff."""
+        sent_ns = probe.began_ns
+        if not sent_ns:
+            return False
+        return time.monotonic_ns() - sent_ns > max(PATIENCE_NS, sent_ns - self._began_ns)
 
     def _probe(self, probe: Client, node: int) -> None:
         while not probe.replaced and self.report.stage == "operations":
-            kinds = self._missing_at(node)
+            kinds = self._update_missing_at(node)
             if not kinds:
                 break
             kind = min(kinds, key=lambda candidate: self._attempts[candidate, node])
             self._attempts[kind, node] += 1
-            chosen = self._attempts[kind, node] % 4  # vary every 4th probe, in case another kind must come first
-            if not self._ask(probe, kind if chosen else "") and kind in self._missing_at(node):
-                time.sleep(min(max(RETRY_S, BACKOFF * (time.monotonic_ns() - self._began_ns) / SECOND), 1.0))
+            # Leave every fourth request to the workload, in case another kind must come first.
+            any_kind = self._attempts[kind, node] % 4 == 0
+            succeeded = self._ask(probe, "" if any_kind else kind)
+            if not succeeded and kind in self._update_missing_at(node):
+                backoff_s = BACKOFF * (time.monotonic_ns() - self._began_ns) / SECOND
+                time.sleep(min(max(RETRY_S, backoff_s), 1.0))
         probe.replaced = True
         close(probe.connection)
 
-    def _missing_at(self, node: int) -> list[str]:
-        return [kind for kind, where in self._missing() if where in (node, ANYWHERE)]
+    def _update_missing_at(self, node: int) -> list[str]:
+        return [kind for kind, where in self._update_missing() if where in (node, ANYWHERE)]
 
     def _ask(self, probe: Client, kind: str) -> bool:
         """Send one request, of this kind if the workload can choose. Returns whether it succeeded."""
@@ -148,10 +175,10 @@ class Verifier:
             request = clients.workload.next_of(probe.index, clients.methods.get(kind, ""))
         if request is None:
             return False
-        if probe.declined and probe.seq % 3:  # not always, because that key may have moved
+        if probe.declined and probe.seq % 3 != 0:  # not always, because that key may have moved
             request = clients.with_own_key(probe, request)
         self.keys.add(request.key)
-        return clients.ask(probe, request, time.monotonic_ns())[0] == "ok"
+        return clients.ask(probe, request, time.monotonic_ns()).type == "ok"
 
     def _compare(self, digests: DigestComparison, number: int) -> None:
         reads_sent = False
@@ -159,7 +186,7 @@ class Verifier:
             with self._lock:
                 if self.report.number != number:
                     return
-                self.report = Report(number, "done" if agreed else "digests", [], evidence)
+                self.report = Report(number, "done" if agreed else "digests", digests=evidence)
                 if agreed:
                     self._clients.release()
                     return
@@ -171,10 +198,10 @@ class Verifier:
         """Send a read through each node,
         because some followers learn that an entry is committed only from the next entry."""
         clients = self._clients
-        reads = [kind for kind in self._served_ns if kind in READS and clients.workload.weights]
+        reads = [kind for kind in self._served_again_ns if kind in READS and clients.workload.weights]
         if reads and clients.workload.can_probe():
-            for index in range(len(clients.numbers)):
-                probe = clients.probe_client(index)
+            for position in range(len(clients.numbers)):
+                probe = clients.probe_client(position)
                 self._ask(probe, reads[0])
                 probe.replaced = True
                 close(probe.connection)
