@@ -67,7 +67,8 @@ class ClientProcesses:
         """The current leaders, the oldest first. A sharded system has several."""
         self.report: dict[str, Any] = {}
         """The latest report from the load process, even if it predates the last command."""
-        self._commands = 0
+        self._commands_sent = 0
+        """Commands are numbered. A report's ``order`` is the number of the last one that has been executed."""
         self._state = b""
         """The attributes that the system's ``setup`` has stored."""
 
@@ -83,7 +84,8 @@ class ClientProcesses:
     def poll_probe(self) -> Iterator[int]:
         """Read the probe's reports, and yield each node that has become a leader."""
         for report in pending_reports(self.probe):
-            self.nodes, self.offered = report["nodes"], tuple(report["offered"])
+            self.nodes = report["nodes"]
+            self.offered = tuple(report["offered"])
             if not self._state and (state := report.get("state")):
                 restore(self._system, state, classes=False)
                 self._state = state
@@ -93,6 +95,7 @@ class ClientProcesses:
             yield from new
 
     def describe(self, views: list[AgentView]) -> list[AgentView]:
+        """Add each node's role, and whether it leads."""
         return [
             replace(view, system_role=self._cluster.nodes[view.id].role, leads=view.up and view.id in self.leaders)
             for view in views
@@ -115,9 +118,9 @@ class ClientProcesses:
         load = self.load
         if load is None:
             return
-        self._commands += 1
+        self._commands_sent += 1
         try:
-            load.queue.put(msgspec.msgpack.encode([command, self._commands]), timeout=1.0)
+            load.queue.put(msgspec.msgpack.encode([command, self._commands_sent]), timeout=1.0)
         except (queue.Full, EOFError):
             raise BackendError(f"the client process has exited or is stuck; see {self._logs}") from None
         if command == "finish":
@@ -145,4 +148,4 @@ class ClientProcesses:
 
     def _current(self) -> dict[str, Any]:
         """The latest report; empty if it predates the last command."""
-        return self.report if self.report.get("order") == self._commands else {}
+        return self.report if self.report.get("order") == self._commands_sent else {}

@@ -40,9 +40,12 @@ class WatchedEvent(msgspec.Struct, frozen=True):
     """A node reached an event that a trigger waits for. The node may be blocked there until ``release_hold``."""
 
     agent: int
+    """The node's number."""
     kind: str
     slot: int
+    """The log slot, for events of the built-in Paxos; otherwise 0."""
     number: int
+    """Tells events of one kind apart, if the backend needs to: the number of a write, for example."""
 
 
 class Backend(FaultHost, Protocol):
@@ -83,8 +86,8 @@ class Backend(FaultHost, Protocol):
 
     @property
     def heartbeats(self) -> int:
-        """A counter that increases while a long call makes progress or waits for the system under test. If a call
-        neither returns nor increments it for ``watchdog.STALL_S`` seconds, the harness is considered stalled."""
+        """A number that changes while a long call makes progress or waits for the system under test. If a call
+        neither returns nor changes it for ``watchdog.STALL_S`` seconds, the harness is considered stalled."""
 
     def abort(self) -> None:
         """Kill the backend's processes without waiting, so that a blocked call fails.

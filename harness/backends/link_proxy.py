@@ -21,6 +21,9 @@ from nemesis.links import Links
 from nemesis.port import Evidence, LinkRule
 
 SWITCHBOARD_ADDRESS = 0xFFFF_FFFE
+"""The proxy's own address in frames (``ipc/frames.py``)."""
+_NO_INCARNATION = 0
+"""The harness and the proxy never restart."""
 ANSWER_S = 30.0
 Message = TypeVar("Message")
 
@@ -67,7 +70,7 @@ class LinkProxy(Generic[Message]):
 
 
 def answer_frames(number: int, result: Evidence) -> list[bytes]:
-    return encode_frames(SWITCHBOARD_ADDRESS, 0, (CONTROL_ADDRESS,), ("answer", number, result))
+    return encode_frames(SWITCHBOARD_ADDRESS, _NO_INCARNATION, (CONTROL_ADDRESS,), ("answer", number, result))
 
 
 class ProxyConnection:
@@ -81,7 +84,8 @@ class ProxyConnection:
         """The (source, incarnation, content) of each report that has not been handled."""
 
     def order(self, target: int, *content: Any) -> None:
-        for frame in encode_frames(CONTROL_ADDRESS, 0, (target,), content):
+        """Send a command to the process at the address ``target``, without waiting for a reply."""
+        for frame in encode_frames(CONTROL_ADDRESS, _NO_INCARNATION, (target,), content):
             self.queue.put(frame, timeout=ANSWER_S)
 
     def call(self, word: str, *arguments: Any, timeout_s: float = ANSWER_S) -> Any:
@@ -94,17 +98,20 @@ class ProxyConnection:
                 frame = self.queue.get(timeout=max(0.0, until - time.monotonic()))
             except queue.Empty:
                 raise TimeoutError(f"the message proxy did not answer {word!r} within {timeout_s:g} s") from None
-            source, content = self._decode(frame)
-            if source == SWITCHBOARD_ADDRESS and content[1] == self._number:
-                return content[2]
+            source, content = self._receive(frame)
+            if source == SWITCHBOARD_ADDRESS:
+                _, request_id, result = content
+                if request_id == self._number:  # otherwise it answers a call that has timed out
+                    return result
 
     def listen(self) -> None:
         """Move all pending reports to ``pending``. Raises EOFError if the proxy is gone."""
         with suppress(queue.Empty):
             while True:
-                self._decode(self.queue.get_nowait())
+                self._receive(self.queue.get_nowait())
 
-    def _decode(self, frame: bytes) -> tuple[int, list[Any]]:
+    def _receive(self, frame: bytes) -> tuple[int, list[Any]]:
+        """Return a frame's source and content. Unless it is the proxy's answer, also add it to ``pending``."""
         source, incarnation, *_ = HEAD.unpack_from(frame)
         content = decode_control(frame)
         if source != SWITCHBOARD_ADDRESS:

@@ -32,10 +32,10 @@ _COLOUR = re.compile(COLOUR.pattern.encode())
 def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
     """Return the descriptors from which the harness reads a program's output, and the program's three standard streams.
     The program's standard input is an empty pipe that stays open."""
-    ends = os.pipe()
-    silent = os.open(f"/proc/self/fd/{ends[0]}", os.O_RDWR)
-    for end in ends:
-        os.close(end)
+    read_end, write_end = os.pipe()
+    silent = os.open(f"/proc/self/fd/{read_end}", os.O_RDWR)  # it is its own writer, so it never reads end of file
+    os.close(read_end)
+    os.close(write_end)
     errors, error_end = os.pipe()
     if not terminal:
         return [errors], [silent, os.dup(error_end), error_end]
@@ -54,7 +54,7 @@ class OutputLog:
         self._events = {name: re.compile(pattern.encode(), re.MULTILINE) for name, pattern in log_events.items()}
         self._started_ns = started_ns
         self._now_ns = now_ns
-        self._format = f"{{:z{decimals + 6}.{decimals}f}} ".format
+        self._decimals = decimals
         self._path = path
         self.on_lines: Callable[[bytes], None] = lambda _: None
         """Called with all complete lines, without colour codes."""
@@ -75,7 +75,7 @@ class OutputLog:
         shift_s = (value - self._started_ns) / 1e9
         self._started_ns = value
         text = STAMP.sub(
-            lambda stamp: self._format(float(stamp[1]) - shift_s), self._path.read_bytes().decode("latin-1")
+            lambda stamp: self._stamp(float(stamp[1]) - shift_s), self._path.read_bytes().decode("latin-1")
         )
         os.ftruncate(self._file, 0)
         self._size = os.write(self._file, text.encode("latin-1"))
@@ -84,11 +84,14 @@ class OutputLog:
     def take(self, data: bytes, stream: int = 0) -> list[str]:
         """Append output of the program. Returns the events that its complete lines match, in order."""
         whole, newline, rest = (self._unfinished.pop(stream, b"") + data).rpartition(b"\n")
-        if rest and (newline or len(rest) < LONGEST_LINE):
-            self._unfinished[stream], rest = rest, b""
-        if not newline and not rest:
-            return []
-        lines = self.mask.data(whole if newline else rest) + b"\n"
+        if not newline and len(rest) >= LONGEST_LINE:  # end the line here, so that the buffer stays bounded
+            return self._take_lines(rest)
+        if rest:
+            self._unfinished[stream] = rest
+        return self._take_lines(whole) if newline else []
+
+    def _take_lines(self, without_last_newline: bytes) -> list[str]:
+        lines = self.mask.data(without_last_newline) + b"\n"
         self._append(lines)
         lines = _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
         self.on_lines(lines)
@@ -106,8 +109,15 @@ class OutputLog:
     def close(self) -> None:
         os.close(self._file)
 
+    def _stamp(self, seconds: float) -> str:
+        width = len("99999.") + self._decimals
+        return f"{seconds:z{width}.{self._decimals}f} "
+
     def _append(self, lines: bytes, at_ns: int | None = None) -> None:
-        stamp = self._format(max(0, (self._now_ns() if at_ns is None else at_ns) - self._started_ns) / 1e9).encode()
+        if at_ns is None:
+            at_ns = self._now_ns()
+        stamp = self._stamp(max(0, at_ns - self._started_ns) / 1e9).encode()
+        # Each newline begins another line, unless it is the last byte.
         stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
         if self._size > FIRST_BYTES + LAST_BYTES:
             os.ftruncate(self._file, FIRST_BYTES)

@@ -1,6 +1,7 @@
 """The base class of the real-time backends: the clock, signals to processes, link faults, and the final heal.
 
-A subclass defines how its processes start, and which other faults it can inject.
+A subclass defines how its processes start, and which other faults it can inject. As everywhere in the backend
+interface (``nemesis.port.FaultHost``), ``agents`` is a list of node numbers.
 """
 
 import queue
@@ -37,7 +38,10 @@ SILENT_PROBES_MAX = 10
 
 
 class Member:
-    """The state of one node, across all its incarnations."""
+    """The state of one node, across all its incarnations (each lasts from a start to the next exit).
+
+    down ──begin_incarnation──> starting ──its pid is reported──> up ──its exit is reported──> down
+    """
 
     def __init__(self, id_: int, name: str, role: str) -> None:
         self.id = id_
@@ -45,13 +49,20 @@ class Member:
         self.role = role
         self.incarnation = 0
         self.alive = False
+        """Whether it is starting or up."""
         self.victim: Victim | None = None
+        """The handle through which faults signal its processes. It is set while the node is up."""
         self.expected_to_die = False
+        """Whether the harness has killed it or asked it to stop. Any other exit is recorded as a crash."""
         self.exit_code: int | None = None
 
     @property
     def up(self) -> bool:
         return self.alive and self.victim is not None
+
+    @property
+    def starting(self) -> bool:
+        return self.alive and self.victim is None
 
     def begin_incarnation(self) -> None:
         self.incarnation += 1
@@ -85,8 +96,12 @@ class RealTimeBackend(Generic[AnyMember]):
         self.silent_probes = 0
         """The number of health checks since the clients' last report. Clients normally report ten times a second."""
         self._clock_runs = False
-        self._suspended_ns = self._unrecorded_ns = 0
-        self._awake_ns = self._probed_ns = time.monotonic_ns()
+        self._suspended_ns = 0
+        """The total time for which the harness has been suspended."""
+        self._unrecorded_ns = 0
+        """The part of that time which ``step`` has yet to record."""
+        self._last_reading_ns = time.monotonic_ns()
+        self._probed_ns = self._last_reading_ns
 
     # -- backend hooks ------------------------------------------------------------------------------------------------
 
@@ -121,7 +136,7 @@ class RealTimeBackend(Generic[AnyMember]):
     def _heal_devices(self, step: Step) -> None:
         """Undo the faults of disks and clocks."""
 
-    def _may_restart(self, member: AnyMember) -> bool:
+    def _may_restart(self, node: AnyMember) -> bool:
         """Whether a node that is down is restarted at the end."""
         return True
 
@@ -137,43 +152,51 @@ class RealTimeBackend(Generic[AnyMember]):
         self._announce_start()
 
     def start_clock(self) -> None:
-        self.started_ns = self._awake_ns = time.monotonic_ns()
+        self.started_ns = self._last_reading_ns = time.monotonic_ns()
         self._clock_runs = True
         self._suspended_ns = 0
         self._unrecorded_ns = 0
 
     def now_ns(self) -> int:
-        """The run's time, excluding any time for which the harness was suspended.
-        The next ``step`` records a suspension."""
-        now_ns = time.monotonic_ns()
-        gap_ns = now_ns - self._awake_ns
-        self._awake_ns = now_ns
+        """The run's time, excluding any time for which the harness was suspended."""
+        reading_ns = self._read_clock_and_detect_suspension()
+        return reading_ns - self.started_ns - self._suspended_ns
+
+    def _read_clock_and_detect_suspension(self) -> int:
+        """A running harness reads the clock many times a second, so a long gap means that it was suspended."""
+        reading_ns = time.monotonic_ns()
+        gap_ns = reading_ns - self._last_reading_ns
+        self._last_reading_ns = reading_ns
         if gap_ns > STOPPED_NS:
             self._suspended_ns += gap_ns
             self._unrecorded_ns += gap_ns
-        return now_ns - self.started_ns - self._suspended_ns
+        return reading_ns
 
     def record_ns(self) -> int:
         return time.monotonic_ns()
 
     def step(self, longest_ns: int) -> None:
         self.listen(min(longest_ns / 1e9, STEP_S))
-        self.now_ns()
-        now_ns = self._awake_ns
+        reading_ns = self._read_clock_and_detect_suspension()
         gap_ns = self._unrecorded_ns
         self._unrecorded_ns = 0
         if gap_ns:
             self.note("stopped", (), {"harness_ms": gap_ns // MILLISECOND})
-        if now_ns - self._probed_ns > PROBE_NS:
-            self._probed_ns = now_ns
+        if reading_ns - self._probed_ns > PROBE_NS:
+            self._probed_ns = reading_ns
             self._probe()
-            self.silent_probes += self._clock_runs
-            if self.silent_probes > SILENT_PROBES_MAX:
-                self.silent_probes = 0
-                raise BackendError(
-                    f"the process that runs the clients has stalled for {SILENT_PROBES_MAX} s; the machine may be "
-                    "overloaded, or client code may be blocking the Python interpreter"
-                )
+            self._check_clients_report()
+
+    def _check_clients_report(self) -> None:
+        """Raises BackendError if they have been silent for too long. ``listen`` resets the count at each report."""
+        if self._clock_runs:
+            self.silent_probes += 1
+        if self.silent_probes > SILENT_PROBES_MAX:
+            self.silent_probes = 0
+            raise BackendError(
+                f"the process that runs the clients has stalled for {SILENT_PROBES_MAX} s; the machine may be "
+                "overloaded, or client code may be blocking the Python interpreter"
+            )
 
     def abort(self) -> None:
         pid = self._root_pid()
@@ -190,9 +213,9 @@ class RealTimeBackend(Generic[AnyMember]):
             self._proxy.queue.close()
             self._proxy = None
 
-    def _on_event(self, agent: int, kind: str, number: int) -> None:
+    def _on_event(self, agent: int, kind: str, number: int = 0) -> None:
         if kind in self._watched:
-            self.events.append(WatchedEvent(agent, kind, 0, number))
+            self.events.append(WatchedEvent(agent, kind, slot=0, number=number))
 
     def facts(self) -> Mapping[str, Any]:
         return {}
@@ -201,27 +224,25 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def agents(self) -> list[AgentView]:
         self.listen()
-        return [
-            AgentView(member.id, member.name, member.role, member.up, self._votes(member)) for member in self._members
-        ]
+        return [AgentView(node.id, node.name, node.role, node.up, self._votes(node)) for node in self._members]
 
-    def _votes(self, member: AnyMember) -> bool:
+    def _votes(self, node: AnyMember) -> bool:
         """Whether the node counts towards a quorum, if the membership can change."""
         return True
 
     def kill(self, agents: list[int]) -> Evidence:
-        running = [member for member in self._select(agents) if member.alive]
-        self._wait(lambda: all(member.victim or not member.alive for member in running), self.death_s)
-        for member in running:
-            member.expected_to_die = True
-        victims = [member.victim for member in running if member.victim is not None]
-        for victim in victims:
+        running = [node for node in self._select(agents) if node.alive]
+        self._wait(lambda: not any(node.starting for node in running), self.death_s)
+        for node in running:
+            node.expected_to_die = True
+        victims = [node.victim for node in running if node.victim is not None]
+        for victim in victims:  # before they are unblocked, so that none completes the step at which it is held
             victim.kill()
         with self._unblocked(running):
             evidence = self._faults.kill(victims)
-            gone = self._wait(lambda: not any(member.alive for member in running), self.death_s)
+            gone = self._wait(lambda: not any(node.alive for node in running), self.death_s)
         if not gone:
-            survivors = [member for member in running if member.alive]
+            survivors = [node for node in running if node.alive]
             states = {
                 survivor.name: survivor.victim.state() if survivor.victim else "never started" for survivor in survivors
             }
@@ -249,7 +270,7 @@ class RealTimeBackend(Generic[AnyMember]):
         return [] if victim is None else [process.pid for process in victim.members()]
 
     def _named(self, name: str) -> AnyMember:
-        return next(member for member in self._members if member.name == name)
+        return next(node for node in self._members if node.name == name)
 
     def _select(self, agents: Iterable[int]) -> list[AnyMember]:
         return [self._members[agent] for agent in agents]
@@ -268,7 +289,8 @@ class RealTimeBackend(Generic[AnyMember]):
             if left_ns <= 0:
                 return False
             self.listen(min(left_ns / SECOND, 0.1))
-            self.heartbeats += for_system or not self._clock_runs
+            if for_system or not self._clock_runs:
+                self.heartbeats += 1
         return True
 
     # -- links --------------------------------------------------------------------------------------------------------
@@ -340,4 +362,4 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def _down(self) -> list[int]:
         self.listen()
-        return [member.id for member in self._members if not member.alive and self._may_restart(member)]
+        return [node.id for node in self._members if not node.alive and self._may_restart(node)]

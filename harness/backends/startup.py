@@ -4,12 +4,8 @@ The usual causes are a program that is not installed, exits at once, daemonizes,
 data folder. For each cause, the error message names the problem and the fix.
 """
 
-import glob
 import math
-import os
 import re
-import socket
-import struct
 import sys
 import time
 from itertools import chain
@@ -17,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.backends.contract import BlackBoxBackend, HasDisks
+from harness.backends.open_files import written_elsewhere
 from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
 from harness.record import assertions
@@ -26,8 +23,8 @@ from harness.systems.system import System
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence
 
-TCP_LISTEN = "0A"
-"""The state of a listening socket in /proc/net/tcp."""
+UP_STATES = frozenset({"ready", "refuses"})
+"""The states (``ClientStatus.nodes``) of a node that answers clients. A healthy follower may refuse them."""
 ANYWHERE = ("0.0.0.0", "::")
 NOT_FOUND = re.compile(r"not found|could not find", re.IGNORECASE)
 """Matches the message with which a shell or Java reports a missing program."""
@@ -55,7 +52,7 @@ class SetUp:
         self.backend = world
         self.logs = directory / "logs"
         self.name = system.name or type(system).__name__
-        self._report_s = time.monotonic() + REPORT_S
+        self._next_report_s = time.monotonic() + REPORT_S
         self.ended: dict[str, Evidence] = {}
         """Node -> how its program ended before it was ready."""
         self.background: dict[str, Evidence] = {}
@@ -96,18 +93,18 @@ class SetUp:
 
     def _ready(self) -> bool:
         states = set(self.backend.clients.nodes.values())
-        return "ready" in states and states <= {"ready", "refuses"} and bool(self.backend.clients.offered)
+        return "ready" in states and states <= UP_STATES and bool(self.backend.clients.offered)
 
     def _report_errors(self) -> None:
         """A program may log an error and keep running. Show that now, not only when the start has timed out."""
-        if time.monotonic() < self._report_s:
+        if time.monotonic() < self._next_report_s:
             return
-        self._report_s = time.monotonic() + REPORT_S
-        waiting = [name for name, state in self.backend.clients.nodes.items() if state not in ("ready", "refuses")]
+        self._next_report_s = time.monotonic() + REPORT_S
+        waiting = [name for name, state in self.backend.clients.nodes.items() if state not in UP_STATES]
         error = self._last_error(waiting[0]) if waiting else ""
         if error:
             print(f"note: {waiting[0]} is not ready yet; its last error: {error}", file=sys.stderr)
-            self._report_s = math.inf
+            self._next_report_s = math.inf  # one note is enough
 
     def _last_error(self, node: str, process: str = "") -> str:
         """Return the last line of the node's logs that looks like an error, or ""."""
@@ -133,15 +130,16 @@ class SetUp:
         return [certificate_advice(start_date)] if rejected and start_date else []
 
     def _why_not_ready(self) -> str:
-        for node, how in self.ended.items():
-            return self._how_it_ended(node, how)
+        if self.ended:
+            first = next(iter(self.ended))
+            return self._how_it_ended(first, self.ended[first])
         waited = f"not ready within {self.system.start_timeout_s:g} s (start_timeout_s)"
         for node, state in self.backend.clients.nodes.items():
             if state.startswith(ModuleNotFoundError.__name__):
                 return f"its client failed with {state}\n  install that package with {sys.executable} -m pip install"
             if state.startswith(PERMANENT_FAILURES):
                 return state
-            if state not in ("ready", "refuses"):
+            if state not in UP_STATES:
                 more = self._describe_unreachable(node) if self.backend.nodes_listen else f"; see {self.logs}"
                 error = self._last_error(node)
                 last = f"\n  its last error: {error}{self._advice(error)}" if error else ""
@@ -151,6 +149,7 @@ class SetUp:
         return f"{waited}: every node refuses its clients; see {self.logs}"
 
     def _how_it_ended(self, source: str, how: Evidence) -> str:
+        """``source`` is a node or one of its named processes: ``n1`` or ``n1.etcd``."""
         node = source.partition(".")[0]
         process = str(how.get("process", ""))
         lines = [_printable(line) for line in str(how.get("said") or "").strip().splitlines()]
@@ -237,37 +236,3 @@ class SetUp:
 
 def _printable(line: str) -> str:
     return "".join(letter if letter.isprintable() else " " for letter in line[:500])
-
-
-def listening(pid: int) -> list[tuple[str, int]]:
-    """Return the (address, port) of every listening TCP socket in the process's network namespace."""
-    endpoints = []
-    for name, family in (("tcp", socket.AF_INET), ("tcp6", socket.AF_INET6)):
-        try:
-            lines = Path(f"/proc/{pid}/net/{name}").read_text().splitlines()[1:]
-        except OSError:
-            continue
-        for line in lines:
-            _, local, _, state, *_ = line.split()
-            if state == TCP_LISTEN:
-                address, port = local.split(":")
-                words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
-                packed = struct.pack(f"={len(words)}I", *words)
-                endpoints.append((socket.inet_ntop(family, packed).removeprefix("::ffff:"), int(port, 16)))
-    return endpoints
-
-
-def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
-    """Return the regular files outside the folder that these processes have open for writing."""
-    paths = set()
-    for pid in pids:
-        for descriptor in map(Path, glob.glob(f"/proc/{pid}/fd/*")):  # noqa: PTH207 (it ignores a process that has exited)
-            try:
-                target = descriptor.readlink()
-                flags = Path(f"/proc/{pid}/fdinfo/{descriptor.name}").read_text().split("flags:")[1].split()[0]
-            except (OSError, IndexError):
-                continue
-            is_outside = target.is_absolute() and not any(map(target.is_relative_to, ("/dev", "/proc", folder)))
-            if is_outside and int(flags, 8) & (os.O_WRONLY | os.O_RDWR):
-                paths.add(str(target))
-    return sorted(paths)

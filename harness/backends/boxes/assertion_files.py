@@ -25,6 +25,10 @@ class AssertionFiles:
         signal.signal(signal.SIGIO, lambda *_: None)
 
     def guard(self, path: Path, opened: int = 0) -> None:
+        """Put a new, leased file at ``path``, which has been opened ``opened`` times so far.
+
+        Past the limit there is no lease: all further processes share one file, which begins with a marker that says so.
+        """
         fresh = path.with_suffix(".new")
         fresh.unlink(missing_ok=True)  # nodes can write to this folder, so no existing name is opened
         if opened < assertions.PARTS_MAX:
@@ -40,8 +44,9 @@ class AssertionFiles:
         fresh.replace(path)
 
     def serve(self) -> None:
+        """For each file that a process is waiting to open: keep it under a numbered name, and let the process go on."""
         for path, (fd, opened) in list(self._leases.items()):
-            if fcntl.fcntl(fd, fcntl.F_GETLEASE) != fcntl.F_RDLCK:
+            if fcntl.fcntl(fd, fcntl.F_GETLEASE) != fcntl.F_RDLCK:  # the kernel is breaking the lease
                 del self._leases[path]
                 with suppress(OSError):
                     os.link(path, assertions.part(path, opened + 1), follow_symlinks=False)

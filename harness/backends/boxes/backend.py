@@ -10,6 +10,9 @@
 * The evidence that a fault took effect is measured: process states from /proc,
   and counters from the switch and the disks.
 * Faults that this machine cannot inject are listed in ``unsupported``, and raise NotSupported.
+
+``members.py`` holds the state of each node. As everywhere in the backend interface, ``agents`` is a list of node
+numbers, and ``process`` names one of a node's several programs, or is "" for the whole node.
 """
 
 import os
@@ -18,12 +21,11 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
-import psutil
 from msgspec.structs import replace
 
 from harness.backends.boxes.disk.plain_folder import STORE
@@ -34,7 +36,7 @@ from harness.backends.boxes.host import BoxHost
 from harness.backends.boxes.image_root import written_to_image
 from harness.backends.boxes.leftovers import sanitize
 from harness.backends.boxes.machine import abilities
-from harness.backends.boxes.members import BoxedNode, NamedProcess
+from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
 from harness.backends.boxes.network import NODES_MAX, node_address
 from harness.backends.boxes.node import write_files
@@ -43,8 +45,8 @@ from harness.backends.client_processes import ClientProcesses, Helper, pending_r
 from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
 from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.backends.link_proxy import ProxyConnection
+from harness.backends.open_files import listening
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
-from harness.backends.startup import listening
 from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import UserError
@@ -64,7 +66,7 @@ from nemesis.faults.disks import DiskSteps
 from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
 from nemesis.plan import Plan, encode_plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
-from nemesis.processes import Tree
+from nemesis.processes import Victim
 from nemesis.sites import LOG, Sighting
 
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
@@ -92,13 +94,14 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         names = members(plan.cluster)
         if len(names) > NODES_MAX:
             raise BackendError(f"{len(names)} nodes are too many: boxes support at most {NODES_MAX}")
-        self._folders = Folders(self.data, own_disks=not abilities().disks, images=bool(images_of(system)))
+        self._folders = Folders(self.data, own_disks=abilities().has_disks, images=bool(images_of(system)))
         self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.visible)
         self.machines = machines_of(system, self.cluster, node_address)
+        """The cluster's nodes, followed by the *jobs*: services that run once, before the load."""
         roles = dict(names)
         nodes = [
-            BoxedNode(roles.get(node.name, ""), node, system, self.cluster, directory.resolve())
-            for node in self.machines
+            BoxedNode(roles.get(spec.name, ""), spec, system, self.cluster, directory.resolve())
+            for spec in self.machines
         ]
         super().__init__(directory.resolve(), nodes, note)
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
@@ -122,18 +125,18 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
-        self._folders.make([member.name for member in self._members])
+        self._folders.make([node.name for node in self._members])
         in_images = containers(self.plan, self.system, Cluster(tuple(self.machines)))
-        for member in self._members:
-            member.container = in_images.get(member.name)
-            if member.container:
-                member.container.root.fill(self._folders.backing(member.name))
-            write_files(self._folders.backing(member.name), member.describe(empty_disk=True).files)
+        for node in self._members:
+            node.container = in_images.get(node.name)
+            if node.container:
+                node.container.root.fill(self._folders.backing(node.name))
+            write_files(self._folders.backing(node.name), node.describe(empty_disk=True).files)
         near, far = SeqQueue.pair()
         self._proxy = ProxyConnection(near)
         far_ends: list[SeqQueue | socket.socket] = [far]
-        if not abilities().disks:
-            far_ends += [self.disks.connect(member.id) for member in self._members]
+        if abilities().has_disks:
+            far_ends += [self.disks.connect(node.id) for node in self._members]
         self._host = host = BoxHost(self._members, logs, self.system.bug_line, self.note, self._on_event)
         host.supervisor.tell(self._setup(), tuple(end.fileno() for end in far_ends))
         for end in far_ends:
@@ -148,24 +151,24 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             directory=str(self.directory),
             nodes=tuple(
                 NodeSetup(
-                    member.name,
-                    member.node.address,
-                    folder=str(member.node.folder),
-                    backing=str(self._folders.backing(member.name)),
-                    scratch=str(self._folders.scratch / member.name),
-                    hostnames=hostnames(self.system, member.node),
+                    node.name,
+                    node.spec.address,
+                    folder=str(node.spec.folder),
+                    backing=str(self._folders.backing(node.name)),
+                    scratch=str(self._folders.scratch / node.name),
+                    hostnames=hostnames(self.system, node.spec),
                 )
-                for member in self._members
+                for node in self._members
             ),
             scratch=str(self._folders.scratch),
-            network=not abilities().network,
-            disks=not abilities().disks,
+            network=abilities().has_network,
+            disks=abilities().has_disks,
             log_events=dict(self.system.log_events),
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,
             paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109
             shared=(str(self.directory / assertions.FOLDER), *self._shared),
-            sync_calls=not abilities().sync_calls,
+            sync_calls=abilities().has_sync_calls,
         )
 
     def stop_agents(self) -> None:
@@ -180,12 +183,10 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         host = self._host
         self._host = None
         try:
-            for member in self._members:
-                member.expected_to_die = True
-                if member.victim is not None:
-                    member.victim.kill()
-            for member in self._select(self.disks.close()):
-                self.note("disk_not_closed", (member.name,), {"files_by_number_in": f"data/{member.name}/{STORE}"})
+            for node in self._members:
+                node.kill()
+            for node in self._select(self.disks.close()):
+                self.note("disk_not_closed", (node.name,), {"files_by_number_in": f"data/{node.name}/{STORE}"})
         finally:
             self._close_proxy()
             if host is not None:
@@ -200,12 +201,13 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             return
         timeout_s = 0.0 if self.disks.has_events() or host.supervisor.pending else timeout_s
         sources: list[Any] = [host.supervisor.control, *self.disks.controls.values()]
-        self.events += self.disks.read_events(select.select(sources, [], [], timeout_s)[0])
+        readable, _, _ = select.select(sources, [], [], timeout_s)
+        self.events += self.disks.read_events(readable)
         host.poll()
         for leader in self._select(self.clients.poll_probe()):
             if leader.up:
                 self.note("leader", (leader.name,), {"asked_ns": time.monotonic_ns()})
-                self._on_event(leader.id, "leader", 0)
+                self._on_event(leader.id, "leader")
         if self.clients.poll_load():
             self.silent_probes = 0
 
@@ -256,7 +258,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return next((number for number in self.clients.leaders if self._members[number].up), None)
 
     def agents(self) -> list[AgentView]:
-        return self.clients.describe(super().agents()[: len(self.cluster.nodes)])
+        without_jobs = super().agents()[: len(self.cluster.nodes)]
+        return self.clients.describe(without_jobs)
 
     # -- triggers -----------------------------------------------------------------------------------------------------
 
@@ -284,172 +287,166 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     # -- starting and killing nodes -----------------------------------------------------------------------------------
 
-    def _unblocked(self, members: Iterable[BoxedNode]) -> AbstractContextManager[None]:
-        return self.disks.released(member.id for member in members)
+    def _unblocked(self, nodes: Iterable[BoxedNode]) -> AbstractContextManager[None]:
+        return self.disks.released(node.id for node in nodes)
 
     def restart(self, agents: list[int]) -> Evidence:
         """Start the nodes that are down, without waiting for readiness.
         On a live node, restart its exited named processes."""
         chosen = self._select(agents)
-        self.kill([member.id for member in chosen if member.alive and member.expected_to_die])
-        down = [member for member in chosen if not member.alive]
-        revived = {member.name: self._restart_processes(member) for member in chosen if member.alive}
-        evidence = {name: seen for name, seen in revived.items() if seen}
-        began = time.monotonic()
-        failures = self._replace_wiped(down)
-        with self._unblocked(member for member in down if member.wiped):  # the system's files are written again
-            for member in down:
-                self.disks.program_starts(member.id)
-                self._send(member.start_request(self.plan.seed))
-            self._await_start(down)
-        for member in down:
-            self._check_started(member)
-            evidence[member.name] = member.start_evidence(began) | failures.get(member.name, {})
-            member.stop_if_empty()
+        still_stopping = [node.id for node in chosen if node.alive and node.expected_to_die]
+        self.kill(still_stopping)
+        down = [node for node in chosen if not node.alive]
+        evidence: Evidence = {}
+        for node in chosen:
+            if node.alive:
+                evidence |= self._start_exited_processes(node)
+        evidence |= self._start_nodes(down)
         return self.clients.after_restart(evidence)
 
-    def _may_restart(self, member: BoxedNode) -> bool:
-        return member.node in self.cluster.nodes  # otherwise it is a job
+    def _start_nodes(self, down: list[BoxedNode]) -> Evidence:
+        evidence: Evidence = {}
+        began = time.monotonic()
+        failures = self._replace_wiped(down)
+        with self._unblocked(node for node in down if node.wiped):  # the system's files are written again
+            for node in down:
+                self.disks.program_starts(node.id)
+                self._send(node.prepare_start(self.plan.seed))
+            self._await_start(down)
+        for node in down:
+            self._check_started(node)
+            evidence[node.name] = node.start_evidence(began) | failures.get(node.name, {})
+            node.stop_if_empty()
+        return evidence
+
+    def _may_restart(self, node: BoxedNode) -> bool:
+        return node.spec in self.cluster.nodes  # otherwise it is a job
 
     def _down(self) -> list[int]:
         incomplete = [
-            member.id for member in self._members if not all(part.alive for part in member.processes.values())
+            node.id for node in self._members if not all(process.alive for process in node.processes.values())
         ]
         return sorted({*super()._down(), *incomplete})
 
-    def _replace_wiped(self, members: list[BoxedNode]) -> dict[str, Evidence]:
+    def _replace_wiped(self, nodes: list[BoxedNode]) -> dict[str, Evidence]:
         """Add the nodes whose disk is empty to the cluster as new members, unless all disks are empty."""
-        wiped = [member for member in members if member.wiped]
-        cluster_survives = not all(self._members[node.number].wiped for node in self.cluster.nodes)
-        for member in wiped:
-            member.node = replace(member.node, replaces=cluster_survives)
+        wiped = [node for node in nodes if node.wiped]
+        cluster_survives = not all(self._members[spec.number].wiped for spec in self.cluster.nodes)
+        for node in wiped:
+            node.spec = replace(node.spec, replaces=cluster_survives)
         if not wiped or not cluster_survives or not replaces_nodes(self.system):
             return {}
         with self._unblocked(self._members):  # the other nodes must be able to write meanwhile
-            failures = {member.name: self._replace(member.node) for member in wiped}
+            failures = {node.name: self._replace(node.spec) for node in wiped}
         return {name: {"not_replaced": failure} for name, failure in failures.items() if failure}
 
-    def _replace(self, node: Node) -> str:
+    def _replace(self, spec: Node) -> str:
         """Call the system's ``replace`` hook. Returns an error message, or ""."""
-        helper = self.run_in_clients_box(replace_node, encode_plan(self.plan), self.cluster, node, REPLACE_S)
+        helper = self.run_in_clients_box(replace_node, encode_plan(self.plan), self.cluster, spec, REPLACE_S)
         if not self._wait(lambda: not helper.alive(), REPLACE_S + END_S, for_system=True):
             return f"replace() did not return within {REPLACE_S + END_S:g} s"
         return str(next(pending_reports(helper), f"the process that ran replace() died; see {self.directory / 'logs'}"))
 
-    def _restart_processes(self, member: BoxedNode) -> Evidence:
-        requests = member.restart_requests()
-        started = [member.processes[request.program.name] for request in requests]
-        with self._unblocked([member] if requests else []):
+    def _start_exited_processes(self, node: BoxedNode) -> Evidence:
+        requests = node.prepare_process_restarts()
+        started = [node.processes[request.program.name] for request in requests]
+        with self._unblocked([node] if requests else []):
             for request in requests:
                 self._send(request)
             self._await_start(started)
-        self._check_started(member)
-        return {"started": [part.name for part in started]} if started else {}
+        self._check_started(node)
+        return {node.name: {"started": [process.name for process in started]}} if started else {}
 
-    def _await_start(self, parts: Sequence[Member]) -> None:
-        if not self._wait(lambda: not any(part.alive and part.victim is None for part in parts), START_S):
-            late = ", ".join(one.name for one in parts if not one.up)
+    def _await_start(self, targets: Sequence[Member]) -> None:
+        if not self._wait(lambda: not any(target.starting for target in targets), START_S):
+            late = ", ".join(target.name for target in targets if not target.up)
             raise BackendError(f"these processes did not start within {START_S:g} s: {late}")
 
-    def _check_started(self, member: BoxedNode) -> None:
+    def _check_started(self, node: BoxedNode) -> None:
         """A program that cannot be executed is a mistake in the system's file,
         never a failure of the system to recover."""
-        if member.failure and member.incarnation == 1 and not self._clock_runs:
-            raise BackendError(f"{member.name} did not start: {member.failure}")
-        if member.failure:
-            raise CannotRun(f"{member.name} did not start again: {member.failure}")
+        if node.failure and node.incarnation == 1 and not self._clock_runs:
+            raise BackendError(f"{node.name} did not start: {node.failure}")
+        if node.failure:
+            raise CannotRun(f"{node.name} did not start again: {node.failure}")
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
+        """Cut the cables first, so that peers see no connection close. ``disk/control.py`` explains the later steps."""
         self._check_supported("power")
-        members = self._select(agents)
-        if not abilities().network:
-            self._call("cut_cables", [member.node.address for member in members])
-        for member in members:
-            member.expected_to_die = True
-            if member.victim is not None:
-                member.victim.signal(psutil.Process.kill)  # kill each process, so that none sees its disk fail
-                member.victim.kill()
+        nodes = self._select(agents)
+        if abilities().has_network:
+            self._call("cut_cables", [node.spec.address for node in nodes])
+        for node in nodes:
+            node.kill_before_power_cut()
         for agent in agents:
             self.disks.controls[agent].power_off()
         killed = self.kill(agents)
         evidence: Evidence = {}
-        for member in members:
-            lost = self.disks.controls[member.id].power_cut(unsynced, f"{seed}/{member.name}")
-            evidence[member.name] = {**killed.get(member.name, {"state": "gone"}), **lost}
-            member.boots += 1
-            self._send(ResetNetwork(member.id))
+        for node in nodes:
+            lost = self.disks.controls[node.id].power_cut(unsynced, f"{seed}/{node.name}")
+            evidence[node.name] = {**killed.get(node.name, {"state": "gone"}), **lost}
+            node.boots += 1
+            self._send(ResetNetwork(node.id))
         return evidence
 
     # -- graceful stops, and faults of one named process ---------------------------------------------------------------
 
     def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
+        """Send the stop signal. With ``upgrade``, the system's hooks start the next version afterwards."""
         evidence: Evidence = {}
-        for member, part in self._parts(agents, process):
-            member.node = replace(member.node, upgrades=member.node.upgrades + upgrade)
-            if isinstance(part, NamedProcess):
-                part.kept_down = True
-            if part.victim is None:
-                continue
-            part.expected_to_die = True
-            self._faults.resume([part.victim])
-            parents: Iterable[Member] = [part] if process or not member.processes else member.processes.values()
-            for parent in parents:
-                if isinstance(parent.victim, Tree):
-                    parent.victim.signal_children(member.ask_to_stop)
-            evidence[member.name] = {"signal": signal_name(member.stop_signal)}
-            member.stop_if_empty()
+        for node in self._nodes_with(process, agents):
+            if upgrade:
+                node.spec = replace(node.spec, upgrades=node.spec.upgrades + 1)
+            if node.terminate(process, self._faults):
+                evidence[node.name] = {"signal": signal_name(node.stop_signal)}
         return evidence
 
     def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
-        parts = [(member, part) for member, part in self._parts(agents, process) if part.expected_to_die]
-        waiting = any(part.alive for _, part in parts)
-        with self._unblocked(self._members if waiting else []):  # a node may need its peers to shut down
-            self._wait(lambda: not any(part.alive for _, part in parts), within_ns / 1e9, for_system=True)
-        late = [member for member, part in parts if part.alive]
-        evidence: Evidence = {
-            one.name: {"exit_code": one.part(one.name_or_first(process)).exit_code} for one, _ in parts
-        }
-        evidence |= {member.name: {"killed_after_grace": True} for member in late}
+        """Wait for what ``terminate`` has signalled, and kill whatever takes too long."""
+        stopping = [node for node in self._nodes_with(process, agents) if node.target(process).expected_to_die]
+
+        def still_alive() -> list[BoxedNode]:
+            return [node for node in stopping if node.target(process).alive]
+
+        if still_alive():
+            with self._unblocked(self._members):  # a node may need its peers to shut down
+                self._wait(lambda: not still_alive(), within_ns / 1e9, for_system=True)
+        late = still_alive()
+        evidence: Evidence = {node.name: {"exit_code": node.exit_code_of(process)} for node in stopping}
+        evidence |= {node.name: {"killed_after_grace": True} for node in late}
         if process:
-            self.kill_process([member.id for member in late], process)
+            self.kill_process([node.id for node in late], process)
         else:
-            self.kill([member.id for member in late])
+            self.kill([node.id for node in late])
         return evidence
 
     def kill_process(self, agents: list[int], process: str) -> Evidence:
-        parts = self._parts(agents, process)
-        for member, _ in parts:
-            member.processes[process].kept_down = member.processes[process].expected_to_die = True
-        running = [(member, part, part.victim) for member, part in parts if part.victim]
-        for _, _, victim in running:
-            victim.signal(psutil.Process.kill)
-            with suppress(psutil.NoSuchProcess):
-                victim.process.resume()  # the parent must reap them, even on a paused node
-        with self._unblocked(member for member, _, _ in running):
-            if not self._wait(lambda: not any(part.alive for _, part, _ in running), self.death_s):
+        nodes = self._nodes_with(process, agents)
+        running = [node for node in nodes if node.processes[process].up]
+        victims = _victims_of(running, process)
+        for node in nodes:
+            node.processes[process].kill_and_keep_down()
+        with self._unblocked(running):
+            if not self._wait(lambda: not any(node.processes[process].alive for node in running), self.death_s):
                 raise BackendError(f"process {process} was killed but did not exit within {self.death_s:g} s")
-        return {member.name: {"state": victim.state(), "process": process} for member, _, victim in running}
+        return {victim.name: {"state": victim.state(), "process": process} for victim in victims}
 
     def restart_process(self, agents: list[int], process: str) -> Evidence:
         evidence: Evidence = {}
-        for member, _ in self._parts(agents, process):
-            member.processes[process].kept_down = False
-            if member.up and not member.expected_to_die and (seen := self._restart_processes(member)):
-                evidence[member.name] = seen
+        for node in self._nodes_with(process, agents):
+            node.processes[process].kept_down = False
+            if node.up and not node.expected_to_die:
+                evidence |= self._start_exited_processes(node)
         return self.clients.after_restart(evidence)
 
     def pause_process(self, agents: list[int], process: str, on: bool) -> Evidence:
-        victims = [part.victim for _, part in self._parts(agents, process) if part.victim is not None]
+        victims = _victims_of(self._nodes_with(process, agents), process)
         return self._faults.pause(victims) if on else self._faults.resume(victims)
 
-    def _parts(self, agents: list[int], process: str) -> list[tuple[BoxedNode, Member]]:
-        """Return (node, process) for each node that has the named process. With an empty name, return (node, node)."""
+    def _nodes_with(self, process: str, agents: list[int]) -> list[BoxedNode]:
+        """Read the pending notices, and return those of the nodes that have this process."""
         self.listen()
-        return [
-            (member, member.part(process))
-            for member in self._select(agents)
-            if not process or process in member.processes
-        ]
+        return [node for node in self._select(agents) if not process or process in node.processes]
 
     # -- links, disks and clocks --------------------------------------------------------------------------------------
 
@@ -465,24 +462,24 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return super().links_so_far(fault) if fault in self._links_on else {}
 
     def network(self) -> Evidence:
-        return {} if abilities().network else super().network()
+        return super().network() if abilities().has_network else {}
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         self._check_supported(kind)
         steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
-        for member in self._select(agents):
-            evidence[member.name] = self.disks.inject(member.id, fault, kind, steps, params, f"{seed}/{member.name}")
+        for node in self._select(agents):
+            evidence[node.name] = self.disks.inject(node.id, fault, kind, steps, params, f"{seed}/{node.name}")
             if steps.operation == "wipe":
-                member.wiped = True
-                member.boots += 1
+                node.wiped = True
+                node.boots += 1
         return evidence
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         return {
-            member.name: self.disks.heal(member.id, fault)
-            for member in self._select(agents)
-            if member.id in self.disks.controls
+            node.name: self.disks.heal(node.id, fault)
+            for node in self._select(agents)
+            if node.id in self.disks.controls
         }
 
     def sync_disks(self) -> None:
@@ -497,8 +494,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             raise NotSupported(why)
 
     def _heal_devices(self, step: Step) -> None:
-        for node, fault in self.disks.active_faults():
-            step(f"disk of {self._members[node].name}", partial(self.heal_disk, fault, "", [node]))
+        for number, fault in self.disks.active_faults():
+            step(f"disk of {self._members[number].name}", partial(self.heal_disk, fault, kind="", agents=[number]))
 
     # -- diagnosis ----------------------------------------------------------------------------------------------------
 
@@ -506,14 +503,15 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return self._named(name).last_lines(count, process)
 
     def _thread_times(self) -> list[ThreadTimes]:
-        """A disk server counts as a part of its node, which waits for it in every file operation."""
+        """A disk server counts as a process of its node, which waits for it in every file operation."""
         servers = self._host.disk_pids if self._host else {}
-        return [thread_times([*self.processes(member.name), *servers.get(member.id, ())]) for member in self._members]
+        return [thread_times([*self.processes(node.name), *servers.get(node.id, ())]) for node in self._members]
 
     def written_to_image(self, name: str) -> list[str]:
         return written_to_image(self._root_pid(), self._folders.scratch / name)
 
     def listening(self, name: str) -> list[tuple[str, int]]:
+        """A node's processes share one network namespace, so any that is still alive can show all its listeners."""
         return next(filter(None, map(listening, self.processes(name))), [])
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
@@ -521,12 +519,18 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return None if disk is None else disk.counts()
 
 
+def _victims_of(nodes: list[BoxedNode], process: str) -> list[Victim]:
+    """The handles for signalling this process, on the nodes where it is up. Each has the name of its node."""
+    targets = [node.target(process) for node in nodes]
+    return [target.victim for target in targets if target.victim is not None]
+
+
 def require_isolation() -> None:
     """Raises UserError if this host cannot protect its files from being overwritten by the nodes."""
-    available = abilities()
-    if available.boxes:
-        raise BackendError(f"this machine cannot run boxes: {available.boxes}")
-    cause = available.private or available.isolation
+    why_missing = abilities()
+    if why_missing.boxes:
+        raise BackendError(f"this machine cannot run boxes: {why_missing.boxes}")
+    cause = why_missing.private or why_missing.isolation
     if cause:
         raise UserError(f"nothing was started, because nodes could overwrite this machine's files. The cause: {cause}")
 
@@ -544,16 +548,16 @@ def _shared_directories(system: System) -> list[str]:
 
 def unsupported() -> dict[str, str]:
     """Kind of fault -> why it cannot be injected into boxed programs on this machine, and what to do."""
-    available = abilities()
+    why_missing = abilities()
     missing = {
-        "link": available.network,
-        "disk": available.disks,
+        "link": why_missing.network,
+        "disk": why_missing.disks,
         "clock": NO_CLOCKS,
         "simulation": NEEDS_VIRTUAL_TIME,
         "memory": NO_MEMORY,
         "members": NO_OPERATOR,
     }
-    kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": available.disks}
+    kinds = {kind.name: missing.get(kind.device, "") for kind in KINDS.values()} | {"power": why_missing.disks}
     return beyond_disks(OPERATIONS) | {kind: why for kind, why in kinds.items() if why}
 
 

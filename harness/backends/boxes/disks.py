@@ -25,7 +25,8 @@ class Disks:
     def connect(self, node: int) -> socket.socket:
         """Add a disk, and return the socket for its server."""
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self.controls[node], self._conditions[node] = DiskControl(near), Conditions()
+        self.controls[node] = DiskControl(near)
+        self._conditions[node] = Conditions()
         return far
 
     def close(self) -> list[int]:
@@ -34,7 +35,12 @@ class Disks:
         controls = self.controls
         self.controls = {}
         until = time.monotonic() + CLOSE_S
-        return [node for node, disk in controls.items() if not disk.close(max(CLOSE_S / 10, until - time.monotonic()))]
+        late = []
+        for node, disk in controls.items():
+            # The disks share one deadline, but each gets a moment even if a stuck one has used up the time.
+            if not disk.close(within_s=max(CLOSE_S / 10, until - time.monotonic())):
+                late.append(node)
+        return late
 
     def ask_all(self, operation: str) -> None:
         for disk in self.controls.values():
@@ -58,7 +64,8 @@ class Disks:
         """``readable`` is the result of a ``select`` on the controls."""
         for node, disk in self.controls.items():
             if disk in readable or disk.has_events():
-                yield from (WatchedEvent(node, event.kind, 0, event.number) for event in disk.read_events())
+                for event in disk.read_events():
+                    yield WatchedEvent(node, event.kind, slot=0, number=event.number)
 
     def release(self, event: WatchedEvent) -> None:
         """Complete the file operation that is held at this event, if there is one."""
@@ -85,6 +92,7 @@ class Disks:
     def inject(
         self, node: int, fault: int, kind: str, steps: DiskSteps, params: dict[str, Parameter], seed: str
     ) -> Evidence:
+        """Begin a lasting condition such as a full disk, on top of those of other faults; or damage the disk once."""
         disk = self.controls[node]
         conditions = self._conditions[node]
         if isinstance(steps, DiskCondition):

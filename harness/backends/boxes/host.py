@@ -4,6 +4,7 @@ notices."""
 import pickle
 from collections.abc import Callable
 from pathlib import Path
+from typing import Protocol
 
 import psutil
 
@@ -20,11 +21,14 @@ from nemesis.processes import Tree
 from nemesis.sites import Sighting
 
 
+class OnEvent(Protocol):
+    def __call__(self, node: int, kind: str, number: int = 0, /) -> None:
+        """Receive an event that a trigger may wait for. See ``contract.WatchedEvent``."""
+
+
 class BoxHost:
-    def __init__(
-        self, nodes: list[BoxedNode], logs: Path, bug_line: str, note: Note, on_event: Callable[[int, str, int], None]
-    ) -> None:
-        """Start the supervisor. ``on_event(node, kind, number)`` gets the events that a trigger may wait for."""
+    def __init__(self, nodes: list[BoxedNode], logs: Path, bug_line: str, note: Note, on_event: OnEvent) -> None:
+        """Start the supervisor."""
         self._nodes = nodes
         self._logs = logs
         self._bug_line = bug_line
@@ -60,12 +64,12 @@ class BoxHost:
                 case messages.Started() | messages.Ended() | messages.Exited():
                     self._on_process_notice(notice, pid)
                 case messages.LogEvent():
-                    self._on_event(notice.number, f"said:{notice.event}", 0)
+                    self._on_event(notice.number, f"said:{notice.event}")
                 case messages.SiteReached():
-                    self._on_event(notice.number, notice.site, 0)
+                    self._on_event(notice.number, notice.site)
                 case messages.SitesListed():
                     self.sightings = notice.sightings
-                case messages.Failed() if notice.number < 0:
+                case messages.Failed() if notice.number == messages.NO_NODE:
                     raise BackendError(notice.text)
                 case messages.Failed():
                     self._nodes[notice.number].failure = notice.text
@@ -83,7 +87,7 @@ class BoxHost:
             case messages.Exited(role="switch" | "disk"):
                 raise BackendError(f"the {notice.role} died with code {notice.code}; see {self._logs}")
             case _ if notice.incarnation != self._nodes[notice.number].incarnation:
-                pass
+                pass  # a late notice about an earlier incarnation
             case messages.Started():
                 self._on_started(self._nodes[notice.number], notice.process, pid)
             case messages.Ended():
@@ -93,7 +97,7 @@ class BoxHost:
 
     def _on_started(self, node: BoxedNode, process: str, pid: int) -> None:
         try:
-            node.part(process).victim = Tree(node.name, pid)
+            node.target(process).victim = Tree(node.name, pid)
         except psutil.NoSuchProcess:
             return  # it died at once, and its exit notice follows
         if not process:
@@ -102,28 +106,30 @@ class BoxHost:
     def _on_ended(self, node: BoxedNode, notice: messages.Ended) -> None:
         """Handle the exit of a program's initial process.
         Its other processes may still be running (see ``exits.py``)."""
-        part = node.part(notice.process)
-        part.exit_code = notice.code
-        unexpected = not part.expected_to_die and not node.expected_to_die
+        target = node.target(notice.process)
+        target.exit_code = notice.code
+        unexpected = not target.expected_to_die and not node.expected_to_die
         if notice.left and unexpected and not notice.code:
             seen = {"code": notice.code, "processes_left": notice.left}
             self._note("background", (node.name,), self._exit_evidence(node, notice.process) | seen)
-        elif notice.left and part.victim is not None:
-            part.victim.signal(psutil.Process.kill if unexpected else node.ask_to_stop)
+        elif notice.left and target.victim is not None:
+            target.victim.signal(psutil.Process.kill if unexpected else node.ask_to_stop)
 
     def _on_exited(self, node: BoxedNode, notice: messages.Exited) -> None:
         if not node.alive:
             return
-        part = node.part(notice.process)
-        ended = (part,) if notice.process else (node, *node.processes.values())
+        target = node.target(notice.process)
+        ended = (target,) if notice.process else (node, *node.processes.values())
         for gone in ended:
             gone.alive = False
             gone.victim = None
-        if part.exit_code is None:
-            part.exit_code = notice.code
-        if not part.expected_to_die and not node.expected_to_die and not node.failure:
+        if target.exit_code is None:
+            target.exit_code = notice.code
+        if not target.expected_to_die and not node.expected_to_die and not node.failure:
             self._note("exit", (source_name(node.name, notice.process),), self._exit_evidence(node, notice.process))
         node.stop_if_empty()
 
     def _exit_evidence(self, node: BoxedNode, process: str) -> Evidence:
-        return exit_evidence(node.part(process).exit_code, node.last_lines(BUG_LINES, process), self._bug_line, process)
+        return exit_evidence(
+            node.target(process).exit_code, node.last_lines(BUG_LINES, process), self._bug_line, process
+        )

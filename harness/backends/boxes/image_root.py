@@ -10,6 +10,7 @@ import shutil
 import stat
 from collections.abc import Mapping
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from urllib.parse import quote, unquote
 
@@ -25,7 +26,7 @@ ASSERTIONS = Path("/run/torture", assertions.FOLDER)
 NOT_DATA = ("etc", "tmp", "run", "dev", "var/log", "var/run", "var/tmp", "var/cache")
 """Directories without persistent data. Files written here are not reported as data kept outside the node's disk."""
 ROOT = Path("/")
-_MOVE = 8192
+_MS_MOVE = 8192
 _COPIES = "copies"
 """The directory in a node's scratch directory that holds its changes to writable mounts."""
 
@@ -59,22 +60,36 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
         set_read_only(target, False)
     _stage_mounts(root, top, scratch)
     os.chdir(top)
-    mount(".", ROOT, flags=_MOVE)
+    mount(".", ROOT, flags=_MS_MOVE)
     os.chroot(".")
-    _write_texts(root)
+    _stage_texts(root)
+
+
+class _Staging:
+    """Where each mount waits until the volumes are in place: its final path -> a path in the node's /dev.
+
+    The host's files are out of reach after ``chroot``, but a volume that is mounted later would hide any mount below
+    it. So they are mounted here first, and ``mount_volumes`` binds them to their final paths.
+    """
+
+    def __init__(self, root: Root) -> None:
+        free_places = (f"/dev/.mount-{number}" for number in count())
+        self.mounts = {path: next(free_places) for path in root.mounts}
+        self.texts = {path: next(free_places) for path in root.texts}
+        self.shared = {path: next(free_places) for path in root.shared}
 
 
 def _stage_mounts(root: Root, top: Path, scratch: Path) -> None:
-    """Mount the host's files and the shared directories in /dev. ``mount_volumes`` moves them above the volumes."""
-    for number, (path, host_path) in enumerate(root.mounts.items()):
+    staging = _Staging(root)
+    for path, host_path in root.mounts.items():
         source = Path(host_path)
-        target = _mount_point(top, f"/dev/.mount-{number}", source)
+        target = _mount_point(top, staging.mounts[path], source)
         private_files.bind_read_only(source, target)
         if path in root.writable_mounts:
             _cover_with_copy(target, _directory(scratch, _COPIES) / quote(path, safe=""))
-    for number, (path, name) in enumerate(root.shared.items(), len(root.mounts) + len(root.texts)):
+    for path, name in root.shared.items():
         source = _shared_directory(scratch.parent, name, resolve_in(Path(root.files), path))
-        bind(source, _directory(top, f"/dev/.mount-{number}"))
+        bind(source, _directory(top, staging.shared[path]))
 
 
 def _cover_with_copy(target: Path, copy: Path) -> None:
@@ -100,10 +115,11 @@ def _shared_directory(all_scratch: Path, name: str, in_image: Path) -> Path:
     return directory
 
 
-def _write_texts(root: Root) -> None:
-    """They may be secrets, so they exist only in the node's own /dev, which is in memory."""
-    for number, text in enumerate(root.texts.values(), len(root.mounts)):
-        file = Path(f"/dev/.mount-{number}")
+def _stage_texts(root: Root) -> None:
+    """Write the files of ``Image.files``. They may be secrets, so they exist only in the node's /dev, in memory."""
+    staging = _Staging(root)
+    for path, text in root.texts.items():
+        file = Path(staging.texts[path])
         file.unlink(missing_ok=True)
         file.write_bytes(os.fsencode(text))
         file.chmod(0o555 if text.startswith("#!") else 0o444)
@@ -138,9 +154,10 @@ def mount_volumes(root: Root, folder: Path) -> None:
     disk = resolve_in(ROOT, str(folder))
     for volume, place in root.volumes.items():
         bind(_directory(disk, place), _directory(ROOT, volume))
-    mounted = [*root.mounts, *root.texts, *root.shared]
-    sources = {path: resolve_in(ROOT, f"/dev/.mount-{number}") for number, path in enumerate(mounted)}
-    for path, source in sorted(sources.items()):
+    staging = _Staging(root)
+    places = staging.mounts | staging.texts | staging.shared
+    sources = {path: resolve_in(ROOT, place) for path, place in places.items()}
+    for path, source in sorted(sources.items()):  # parents first
         bind(source, _mount_point(ROOT, path, source))
     os.chdir(_directory(ROOT, root.working_directory))
 

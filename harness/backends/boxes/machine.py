@@ -30,7 +30,7 @@ DEBIAN = Path("/proc/sys/kernel/unprivileged_userns_clone")
 
 
 class Abilities(msgspec.Struct, frozen=True):
-    """Each field is empty if its kernel feature works. Otherwise it says what is missing and how to enable it."""
+    """For each kernel feature, why it is missing and how to enable it; "" if it works. For yes or no, use ``has_…``."""
 
     boxes: str = ""
     """Namespaces: without them there are no boxes at all."""
@@ -44,6 +44,18 @@ class Abilities(msgspec.Struct, frozen=True):
     """Read-only mounts: without them a node could change the rest of the host, so no run starts."""
     sync_calls: str = ""
     """Seccomp notifications: without them sync(2) and syncfs(2) do not reach a node's disk."""
+
+    @property
+    def has_network(self) -> bool:
+        return not self.network
+
+    @property
+    def has_disks(self) -> bool:
+        return not self.disks
+
+    @property
+    def has_sync_calls(self) -> bool:
+        return not self.sync_calls
 
 
 @cache
@@ -67,6 +79,7 @@ def why_no_boxes() -> str:
 
 
 def _probe() -> Abilities:
+    """Try each feature. Each ``_try_…`` function returns why its feature does not work, or ""."""
     try:
         unshare_all()
     except OSError as error:
@@ -78,8 +91,8 @@ def _probe() -> Abilities:
             boxes="",
             network=_try_network(),
             disks=_try_disks(),
-            private=_try_files(False),
-            isolation=_try_files(True),
+            private=_try_files(isolated=False),
+            isolation=_try_files(isolated=True),
             sync_calls=_try_sync_calls(),
         )
         os.write(far_end, msgspec.json.encode(available))

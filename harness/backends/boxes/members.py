@@ -1,8 +1,13 @@
-"""The harness's state for each node and its named processes, and the requests that start them."""
+"""The harness's state for each node of the ``boxes`` backend, the requests that start it and the signals that stop it.
+
+A node runs either one program (``System.command``) or several named ones (``System.processes``). A parameter
+``process`` holds such a name, or "" for the whole node. ``real_time.Member`` explains the states that both go through.
+"""
 
 import os
 import signal
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import psutil
@@ -21,6 +26,7 @@ from harness.systems.container import Container
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.port import Evidence
+from nemesis.processes import ProcessFaults, Tree
 
 
 class NamedProcess(Member):
@@ -32,11 +38,21 @@ class NamedProcess(Member):
         self.kept_down = False
         """Whether an active fault has stopped this process and prevents its restart."""
 
+    def kill_and_keep_down(self) -> None:
+        """Send SIGKILL, without waiting for the exit."""
+        self.kept_down = True
+        self.expected_to_die = True
+        if self.victim is not None:
+            self.victim.signal(psutil.Process.kill)
+            with suppress(psutil.NoSuchProcess):
+                self.victim.process.resume()  # its parent must reap it, even on a paused node
+
 
 class BoxedNode(Member):
     def __init__(self, role: str, node: Node, system: System, cluster: Cluster, directory: Path) -> None:
         super().__init__(node.number, node.name, role)
-        self.node = node
+        self.spec = node
+        """The node as the system's hooks see it."""
         self._system = system
         self._cluster = cluster
         self._directory = directory
@@ -51,7 +67,7 @@ class BoxedNode(Member):
         self.boots = 0
         """How many times the node's machine has rebooted."""
 
-    def part(self, process: str) -> Member:
+    def target(self, process: str) -> Member:
         """Return the named process, or the whole node if the name is empty."""
         return self.processes[process] if process else self
 
@@ -62,25 +78,59 @@ class BoxedNode(Member):
     def ask_to_stop(self, process: psutil.Process) -> None:
         process.send_signal(self.stop_signal)
 
-    def name_or_first(self, process: str) -> str:
+    def terminate(self, process: str, faults: ProcessFaults) -> bool:
+        """Send the stop signal, without waiting for the exit. Returns False if the target is not up."""
+        if process:
+            self.processes[process].kept_down = True
+        target = self.target(process)
+        if target.victim is None:
+            return False
+        target.expected_to_die = True
+        faults.resume([target.victim])  # a paused program could not handle the signal
+        programs = [target]
+        if self.processes and not process:
+            programs = list(self.processes.values())
+        for program in programs:
+            if isinstance(program.victim, Tree):
+                program.victim.signal_children(self.ask_to_stop)
+        self.stop_if_empty()
+        return True
+
+    def kill(self) -> None:
+        """Send SIGKILL, without waiting for the exit."""
+        self.expected_to_die = True
+        if self.victim is not None:
+            self.victim.kill()
+
+    def kill_before_power_cut(self) -> None:
+        """Like ``kill``, but also reach the processes that are forked meanwhile, so that none sees its disk fail."""
+        if self.victim is not None:
+            self.victim.signal(psutil.Process.kill)
+        self.kill()
+
+    def exit_code_of(self, process: str) -> int | None:
+        """The exit code of the named process, or else of the first one."""
+        return self.target(self._name_or_first(process)).exit_code
+
+    def _name_or_first(self, process: str) -> str:
         return process or next(iter(self.processes), "")
 
     def log(self, process: str) -> Path:
-        return self._directory / "logs" / f"{source_name(self.name, process)}.{self.part(process).incarnation}.log"
+        return self._directory / "logs" / f"{source_name(self.name, process)}.{self.target(process).incarnation}.log"
 
     def stop_if_empty(self) -> None:
         """Kill the node if all its named processes have exited,
         unless an active fault is going to restart one of them."""
-        expected = (
-            process.alive or (process.kept_down and not self.expected_to_die) for process in self.processes.values()
-        )
-        if self.victim is not None and self.processes and not any(expected):
-            self.expected_to_die = True
-            self.victim.kill()
+        processes = self.processes.values()
+        if not self.up or not processes or any(process.alive for process in processes):
+            return
+        awaits_restart = not self.expected_to_die and any(process.kept_down for process in processes)
+        if not awaits_restart:
+            self.kill()
 
     def last_lines(self, count: int = EXIT_OUTPUT_LINES, process: str = "") -> list[str]:
         """Return the last output of the named process, or else of the first one."""
-        return last_lines(self.log(self.name_or_first(process)), count)
+        return last_lines(self.log(self._name_or_first(process)), count)
 
     def start_evidence(self, began_s: float) -> Evidence:
         seen: Evidence = {"incarnation": self.incarnation, "ms": round((time.monotonic() - began_s) * 1000, 1)}
@@ -95,7 +145,7 @@ class BoxedNode(Member):
             inherited = {} if self.container else os.environ
             return incarnation(
                 self._system,
-                self.node,
+                self.spec,
                 self._cluster,
                 empty_disk=empty_disk,
                 inherited=inherited,
@@ -104,11 +154,11 @@ class BoxedNode(Member):
         except UserError as error:
             raise CannotRun(str(error)) from error
 
-    def start_request(self, seed: int) -> Start:
+    def prepare_start(self, seed: int) -> Start:
         """Begin the next incarnation and return its request. For the first incarnation, the system's files are already
         on the disk, so that they are not counted as writes by the program."""
         self.begin_incarnation()
-        self.node = replace(self.node, incarnation=self.incarnation)
+        self.spec = replace(self.spec, incarnation=self.incarnation)
         described = self.describe(empty_disk=self.wiped or self.incarnation == 1)
         files = described.files if self.wiped else {}
         wiped = self.wiped
@@ -116,29 +166,35 @@ class BoxedNode(Member):
         self.failure = ""
         named = [process.name for process in described.processes if process.name]
         self.processes = {name: self.processes.get(name) or NamedProcess(self.id, name) for name in named}
-        programs = tuple(map(self._program, described.processes))
-        boot = boot_id(seed, self.name, self.boots)
-        account = (described.user, described.group)
         return Start(
-            self.id, self.incarnation, programs, files, *account, boot, described.isolated, described.root, wiped
+            node=self.id,
+            incarnation=self.incarnation,
+            programs=tuple(map(self._prepare_program, described.processes)),
+            files=files,
+            user=described.user,
+            group=described.group,
+            boot_id=boot_id(seed, self.name, self.boots),
+            isolated=described.isolated,
+            root=described.root,
+            wiped=wiped,
         )
 
-    def restart_requests(self) -> list[RestartProcess]:
-        """Return a request for each named process that is down, unless a fault keeps it down."""
+    def prepare_process_restarts(self) -> list[RestartProcess]:
+        """Begin the next incarnation of each named process that is down and may restart, and return the requests."""
         down = {name for name, process in self.processes.items() if not process.alive and not process.kept_down}
         processes = self.describe(empty_disk=False).processes if down else ()
         return [
-            RestartProcess(self.id, self.incarnation, self._program(process))
+            RestartProcess(self.id, self.incarnation, self._prepare_program(process))
             for process in processes
             if process.name in down
         ]
 
-    def _program(self, process: Process) -> Program:
+    def _prepare_program(self, process: Process) -> Program:
         if process.name:
             self.processes[process.name].begin_incarnation()
             self.processes[process.name].kept_down = False
         source = source_name(self.name, process.name)
-        start = self.part(process.name).incarnation
+        start = self.target(process.name).incarnation
         environment = process.environment | assertions.environment(self._directory, source, start)
         if self.container:
             environment[assertions.VARIABLE] = str(ASSERTIONS / Path(environment[assertions.VARIABLE]).name)

@@ -9,6 +9,8 @@ from harness.images.root import Root
 from nemesis.sites import Sighting
 
 Role = Literal["node", "process", "helper", "switch", "disk", "exec"]
+"""The kinds of process below the supervisor. In a notice, ``number`` is that of the helper, or else of the node."""
+NO_NODE = -1
 
 
 class NodeSetup(msgspec.Struct, frozen=True):
@@ -184,10 +186,10 @@ class LogEvent(msgspec.Struct, frozen=True, tag=True):
 
 class Failed(msgspec.Struct, frozen=True, tag=True):
     """A request has failed. ``number`` is the node whose program could not be run,
-    or -1 if the backend itself failed."""
+    or ``NO_NODE`` if the backend itself failed."""
 
     text: str
-    number: int = -1
+    number: int = NO_NODE
     incarnation: int = 0
 
 

@@ -49,8 +49,7 @@ def run_node(
     ``output`` holds the standard input, output and error of each program. ``tell`` sends a notice to the harness.
     ``channel`` exchanges messages about named programs with the supervisor.
     """
-    fds = [os.open(os.devnull, os.O_RDONLY), os.dup(output), output] if isinstance(output, int) else output
-    outputs = [fds[at : at + 3] for at in range(0, len(fds), 3)]
+    all_streams = _streams_by_program(output)
     try:
         _enter_box(setup, order, network)
     except OSError as error:
@@ -58,12 +57,21 @@ def run_node(
         return CANNOT_RUN
     if channel is not None:
         channel.send(messages.encode(messages.Ready()))
-    if order.programs[0].name and channel is not None:
-        return _NamedPrograms(order, channel, tell).run(outputs)
-    return _supervise(order, order.programs[0], outputs[0], tell)
+    has_named_programs = bool(order.programs[0].name)
+    if has_named_programs and channel is not None:
+        return _NamedPrograms(order, channel, tell).run(all_streams)
+    return _supervise(order, order.programs[0], all_streams[0], tell)
+
+
+def _streams_by_program(fds: int | Sequence[int]) -> list[Sequence[int]]:
+    """Group the descriptors as (stdin, stdout, stderr). A single one is all the output of a single program."""
+    if isinstance(fds, int):
+        return [(os.open(os.devnull, os.O_RDONLY), os.dup(fds), fds)]
+    return [fds[first : first + 3] for first in range(0, len(fds), 3)]
 
 
 def _enter_box(setup: Setup, request: Start, network: int) -> None:
+    """Give this process the node's network, host name and file system. Raises OSError."""
     own = setup.nodes[request.node]
     folder = Path(own.folder)
     namespaces.unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
@@ -104,12 +112,13 @@ class _NamedPrograms:
         self._notify = notify
         self._parents: Children[str] = Children()
 
-    def run(self, outputs: Sequence[Sequence[int]]) -> int:
-        for program, output in zip(self._request.programs, outputs, strict=True):
-            self._start(program, output)
+    def run(self, all_streams: Sequence[Sequence[int]]) -> int:
+        for program, streams in zip(self._request.programs, all_streams, strict=True):
+            self._start(program, streams)
         self._notify(messages.Started("node", self._request.node, self._request.incarnation))
         while True:
-            if self._parents.wake in select.select([self._parents.wake, self._channel.fileno()], [], [])[0]:
+            readable, _, _ = select.select([self._parents.wake, self._channel.fileno()], [], [])
+            if self._parents.wake in readable:
                 for _, name, code in self._parents.reap():
                     exited = messages.Exited("process", self._request.node, self._request.incarnation, code, name)
                     self._channel.send(messages.encode(exited))
@@ -163,7 +172,7 @@ def write_files(folder: Path, files: dict[str, str]) -> None:
 
 def _supervise(request: Start, program: Program, streams: Sequence[int], notify: Notify) -> int:
     """Run the program until it and all its descendants have exited, and return its exit code."""
-    read_end, write_end = os.pipe()
+    read_end, write_end = os.pipe()  # carries an error message; a successful exec just closes it
     pid = os.fork()
     if pid == 0:
         try:
@@ -208,8 +217,11 @@ def execute_program(request: Start, program: Program, streams: Sequence[int]) ->
         return f"the program {name!r} cannot be run: {getattr(error, 'strerror', error)}"
 
 
-def _wait_for_all(request: Start, name: str, program: int, notify: Notify) -> int:
-    """Reap until no descendant is left; returns the program's exit code, as a shell would."""
+def _wait_for_all(request: Start, name: str, first_pid: int, notify: Notify) -> int:
+    """Reap until no descendant is left; returns the program's exit code, as a shell would.
+
+    Once the program is in the background (see ``exits.py``), its code is that of a crash or of its last process.
+    """
     code = 0
     in_background = False
     while True:
@@ -217,14 +229,14 @@ def _wait_for_all(request: Start, name: str, program: int, notify: Notify) -> in
             pid, status = os.wait()
         except ChildProcessError:
             return shell_code(code)
-        ended = os.waitstatus_to_exitcode(status)
-        if pid == program or (in_background and (ended in CRASHES or not _children())):
-            code = ended
-            in_background = not ended
-            notify(messages.Ended(request.node, request.incarnation, code, _children(), name))
+        child_code = os.waitstatus_to_exitcode(status)
+        if pid == first_pid or (in_background and (child_code in CRASHES or not _count_children())):
+            code = child_code
+            in_background = code == 0
+            notify(messages.Ended(request.node, request.incarnation, code, _count_children(), name))
 
 
-def _children() -> int:
+def _count_children() -> int:
     """Return the number of children; 1 if there are some but /proc does not list them."""
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)

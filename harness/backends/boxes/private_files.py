@@ -71,6 +71,7 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
         def pin(path: Path) -> Path:
             return stack.enter_context(pinned(path))
 
+        # The mounts below hide these paths, so pin them all first.
         directories = {path: pin(path) for path in _private_directories(isolated)}
         sources = {path: pin(path) for path in shared}
         persistent = pin(scratch)
@@ -81,9 +82,9 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
             make_devices(persistent / "dev")
             bind(persistent / "dev", Path("/dev"))
         for path, source in directories.items():
-            in_memory = any(path == Path(name).resolve() for name in VOLATILE)
-            cover = _PrivateMounts(until_reboot if in_memory else persistent, mounts, [scratch.parent, *shared])
-            cover.directory(path, source, required=path != _home())
+            is_volatile = any(path == Path(name).resolve() for name in VOLATILE)
+            private = _PrivateMounts(until_reboot if is_volatile else persistent, mounts, [scratch.parent, *shared])
+            private.cover_directory(path, source, required=path != _home())
         for path, source in sources.items():
             bind(source, path)
             if isolated:
@@ -117,7 +118,8 @@ def _private_directories(isolated: bool) -> list[Path]:
     home = _home()
     if isolated and home is not None and not _within(home, list(directories)):
         directories.add(home)
-    return sorted(path for path in directories if os.path.isdir(path))  # noqa: PTH112 (Path.is_dir raises without permission)
+    # Path.is_dir would raise without permission.
+    return sorted(path for path in directories if os.path.isdir(path))  # noqa: PTH112
 
 
 def protect_host() -> None:
@@ -152,7 +154,7 @@ class _PrivateMounts:
         self._mounts = mounts
         self._left_out = left_out
 
-    def directory(self, path: Path, source: Path, required: bool = False) -> None:
+    def cover_directory(self, path: Path, source: Path, required: bool = False) -> None:
         """Make a directory private, or else read-only.
         With ``required``, raise OSError instead of making it read-only."""
         below = [other for other in self._mounts if path in other.parents]
@@ -168,11 +170,11 @@ class _PrivateMounts:
             else:
                 bind_read_only(source, path)
             return
-        for other in below:
+        for other in below:  # an overlay hides the mounts below it, so cover the outermost ones in turn
             if not any(outer in other.parents for outer in below):
-                self._entry(other, source / other.relative_to(path))
+                self._cover_entry(other, source / other.relative_to(path))
 
-    def _entry(self, path: Path, host_path: Path) -> None:
+    def _cover_entry(self, path: Path, host_path: Path) -> None:
         with ExitStack() as stack:
             try:
                 source = stack.enter_context(pinned(host_path))
@@ -182,7 +184,7 @@ class _PrivateMounts:
                 if self._mounts.get(path, "").startswith(NEVER_EXAMINED) or not source.is_dir():
                     bind_read_only(source, path)
                 else:
-                    self.directory(path, source)
+                    self.cover_directory(path, source)
 
     def _rebuild(self, path: Path, source: Path, rebuilt: Path, entries: list[os.DirEntry[str]]) -> None:
         """Replace the directory with a private one that has a copy or a mount of each entry,
@@ -195,12 +197,13 @@ class _PrivateMounts:
                 if first_time:
                     target.mkdir()
                 if target.is_dir() and not target.is_symlink() and target not in self._left_out:
-                    self._entry(target, source / entry.name)
+                    self._cover_entry(target, source / entry.name)
             elif entry.is_symlink() or entry.is_file():
                 with suppress(FileNotFoundError):  # removed meanwhile
-                    self._file(target, source / entry.name, first_time)
+                    self._rebuild_file(target, source / entry.name, first_time)
 
-    def _file(self, target: Path, source: Path, first_time: bool) -> None:
+    def _rebuild_file(self, target: Path, source: Path, first_time: bool) -> None:
+        """Copy a small file, and mount any other. After a restart, keep whatever the node has made of it."""
         if target not in self._mounts and (source.is_symlink() or _can_be_copied(source)):
             if first_time:
                 shutil.copy(source, target, follow_symlinks=False)
@@ -208,7 +211,7 @@ class _PrivateMounts:
         if first_time:
             target.touch()
         if target.is_file() and not target.is_symlink():
-            self._entry(target, source)
+            self._cover_entry(target, source)
 
 
 def overlay(path: Path, source: Path, own: Path) -> None:
@@ -271,9 +274,12 @@ def _mounts() -> dict[Path, str]:
     """Mount point -> type of the file system that was mounted there last."""
     mounts = {}
     for line in Path("/proc/self/mountinfo").read_bytes().split(b"\n")[:-1]:
-        words = line.split(b" ")
-        point = re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), words[4])
-        mounts[Path(os.fsdecode(point))] = words[words.index(b"-", 6) + 1].decode()
+        # 36 35 98:0 / /my\040disk rw,noatime master:1 - ext4 /dev/sda1 rw
+        about_mount, _, about_file_system = line.partition(b" - ")
+        _id, _parent, _device, _root, escaped_point, *_ = about_mount.split(b" ")
+        kind, *_ = about_file_system.split(b" ")
+        point = re.sub(rb"\\([0-7]{3})", lambda octal: bytes([int(octal[1], 8)]), escaped_point)
+        mounts[Path(os.fsdecode(point))] = kind.decode()
     return mounts
 
 

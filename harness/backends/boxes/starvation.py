@@ -20,7 +20,7 @@ class StarvationMeter:
         self._before: ThreadTimes = {}
 
     def total_ns(self) -> int:
-        """The starved time so far. Only the difference between two calls has a meaning."""
+        """Take a sample if one is due, and return the starved time. Only differences between results have a meaning."""
         now_ns = time.monotonic_ns()
         elapsed_ns = now_ns - self._sampled_ns
         if elapsed_ns >= SAMPLE_NS:
@@ -41,7 +41,9 @@ def starved_ns(before: ThreadTimes, nodes: list[ThreadTimes], elapsed_ns: int, p
             ran_before, waited_before = before.get(thread, (0, 0))
             ran_ns += ran - ran_before
             waited_ns[index] += waited - waited_before
-    return max(0, int(min(max(waited_ns), elapsed_ns) * (1 - ran_ns / (processors * elapsed_ns))))
+    longest_wait_ns = min(max(waited_ns), elapsed_ns)  # the waits of a node's threads may overlap
+    own_share = ran_ns / (processors * elapsed_ns)
+    return max(0, int(longest_wait_ns * (1 - own_share)))
 
 
 def thread_times(pids: Iterable[int]) -> ThreadTimes:

@@ -16,9 +16,12 @@ def map_subordinate_ids(pid: int, kind: str, own_id: int) -> bool:
         names.add(pwd.getpwuid(os.getuid()).pw_name)
     with suppress(OSError):
         for line in Path(f"/etc/sub{kind}").read_text(errors="replace").splitlines():
-            name, *first_and_count = line.split(":")
+            name, *first_and_count = line.split(":")  # alice:100000:65536
             if name in names:
-                command = [f"new{kind}map", str(pid), "0", str(own_id), "1", "1", *first_and_count]
+                # Each range is: its first id inside, its first id outside, its length.
+                root = ["0", str(own_id), "1"]
+                others = ["1", *first_and_count]
+                command = [f"new{kind}map", str(pid), *root, *others]
                 return subprocess.run(command, capture_output=True).returncode == 0
     return False
 

@@ -52,8 +52,9 @@ OUTPUT_BYTES = 1 << 20
 
 class _Child(msgspec.Struct, frozen=True):
     role: Role
-    number: int
-    incarnation: int
+    number: int = 0
+    """The number of the helper, or else of the node that this process belongs to."""
+    incarnation: int = 1
 
 
 class _Output(msgspec.Struct, frozen=True):
@@ -83,7 +84,7 @@ class _Server:
         self.children: Children[_Child] = Children()
         self.boxes: dict[str, int] = {}
         """Network namespaces by address."""
-        self.processes = os.open("/proc/self/ns/pid", os.O_RDONLY)
+        self.own_pid_namespace = os.open("/proc/self/ns/pid", os.O_RDONLY)
         self.outputs: dict[int, _Output] = {}
         """The nodes' output streams, by descriptor."""
         self.channels: dict[int, _Channel] = {}
@@ -164,7 +165,7 @@ class _Server:
         for number, device in enumerate(devices):
             self._start_disk(number, device, disk_controls[number])
         if detour is not None:
-            self._fork("switch", 0, 1, {switch_queue, detour}, partial(self._run_switch, switch_queue, detour))
+            self._fork(_Child("switch"), {switch_queue, detour}, partial(self._run_switch, switch_queue, detour))
             os.close(detour)
         else:
             addresses = [CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)]
@@ -183,13 +184,13 @@ class _Server:
         node_setup = self._setup.nodes[number]
 
         def run() -> int:
-            self._notify(messages.Started("disk", number, 1))
+            self._notify(messages.Started("disk", number, incarnation=1))
             self.control.close()
             serve(device, Path(node_setup.backing), socket.socket(fileno=os.dup(control)))
             return 0
 
         try:
-            self._fork("disk", number, 1, {device, control, self.control.fileno()}, run)
+            self._fork(_Child("disk", number), {device, control, self.control.fileno()}, run)
         finally:
             os.close(device)
 
@@ -230,15 +231,15 @@ class _Server:
         streams = [fd for program in request.programs for fd in self._open_streams(request, program)]
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         near.setblocking(False)
-        namespaces.unshare(Space.PROCESSES)
+        namespaces.unshare(Space.PROCESSES)  # the next child becomes process 1 of a new pid namespace
         try:
             keep = {box, *streams, far.fileno(), self.control.fileno()}
             run = partial(run_node, self._setup, request, box, streams, self._notify, far)
-            pid = self._fork("node", request.node, request.incarnation, keep, run)
+            pid = self._fork(_Child("node", request.node, request.incarnation), keep, run)
             self.channels[near.fileno()] = _Channel(request, near, os.pidfd_open(pid))
             self.poll.register(near, select.POLLIN)
         finally:
-            namespaces.enter(self.processes, Space.PROCESSES)
+            namespaces.enter(self.own_pid_namespace, Space.PROCESSES)
             far.close()
             for fd in streams:
                 os.close(fd)
@@ -282,18 +283,20 @@ class _Server:
         for channel in self.channels.values():
             if channel.ready and channel.start.node == node:
                 run = partial(run_in_node, self._setup, channel.start, channel.pidfd, call)
-                self._fork("exec", node, channel.start.incarnation, {channel.pidfd, *fds}, run)
+                self._fork(_Child("exec", node, channel.start.incarnation), {channel.pidfd, *fds}, run)
         for fd in fds:
             os.close(fd)
 
     def _open_streams(self, request: Start | RestartProcess, program: Program) -> list[int]:
+        """Start a program's log, and return its standard input, output and error."""
         setup = self._setup
         file = program.environment.get(assertions.VARIABLE)
         if file:
             self.assertion_files.guard(Path(setup.directory, assertions.FOLDER, Path(file).name))
         near, far = open_streams(program.terminal)
+        error_pipe = near[-1]
         with suppress(PermissionError):  # over the user's limit for large pipes; a small pipe is only slower
-            fcntl.fcntl(near[-1], fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
+            fcntl.fcntl(error_pipe, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
         log_file = NodeOutput(near, path, setup.log_events, setup.started_ns)
         log_file.mask = Mask(setup.secrets)
@@ -320,11 +323,9 @@ class _Server:
 
     def _drain_output(self, node: int, process: str | None = None) -> None:
         """Log the remaining output of a program that has exited, before its exit is reported."""
-        for output in [
-            candidate
-            for candidate in self.outputs.values()
-            if candidate.node == node and process in (None, candidate.process)
-        ]:
+        for output in list(self.outputs.values()):
+            if output.node != node or process not in (None, output.process):
+                continue
             while select.select([output.log_file], [], [], 0)[0] and self._read_output(output):
                 pass
 
@@ -339,7 +340,7 @@ class _Server:
             sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
             namespaces.enter(box, Space.NETWORK)
             socket.sethostname(CLIENTS)
-            self._notify(messages.Started("helper", request.number, 1))
+            self._notify(messages.Started("helper", request.number, incarnation=1))
             self.control.close()
             node_exec.connect(partial(send_request, self.exec_callers, b"exec"))
             function, arguments = pickle.loads(request.function)
@@ -347,20 +348,21 @@ class _Server:
             return 0
 
         keep = {box, queue, self.control.fileno(), self.exec_callers.fileno(), *self._client_files.fds}
-        self._fork("helper", request.number, 1, keep, run)
+        self._fork(_Child("helper", request.number), keep, run)
 
-    def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> int:
-        names = {"switch": "switch", "helper": f"{CLIENTS}-{number + 1}"}
-        name = names.get(role, f"{role}-{number + 1}")
-        log = "supervisor" if role in ("node", "exec") else name
+    def _fork(self, child: _Child, keep: set[int], run: Callable[[], int]) -> int:
+        """Call ``run`` in a new process that has only the descriptors in ``keep``. Returns its pid."""
+        names = {"switch": "switch", "helper": f"{CLIENTS}-{child.number + 1}"}
+        name = names.get(child.role, f"{child.role}-{child.number + 1}")
+        log = "supervisor" if child.role in ("node", "exec") else name
 
-        def child() -> int:
+        def run_child() -> int:
             close_all_but(keep)
             namespaces.set_process_name(name)
             print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
             return run()
 
-        return self.children.fork(_Child(role, number, incarnation), child)
+        return self.children.fork(child, run_child)
 
     def _reap(self) -> None:
         for _, child, code in self.children.reap():
@@ -407,7 +409,8 @@ def main() -> None:
     namespaces.die_with_parent()
     if os.getppid() != parent:
         return
-    alive, _outer = os.pipe()
+    # The inner process cannot see its parent's pid. This pipe reaches end of file instead, when the parent exits.
+    alive, outer_end = os.pipe()
     inner = os.fork()
     if inner:
         os.close(control_fd)
@@ -415,7 +418,7 @@ def main() -> None:
         _, status = os.waitpid(inner, 0)
         os._exit(abs(os.waitstatus_to_exitcode(status)))
     namespaces.die_with_parent()
-    os.close(_outer)
+    os.close(outer_end)
     if select.select([alive], [], [], 0)[0]:
         return  # the outer process has already exited
     gc.collect()

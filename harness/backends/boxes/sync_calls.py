@@ -13,15 +13,33 @@ import struct
 import threading
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.backends.boxes.disk.protocol import SYNC_ALL
 
-_CALLS = {"x86_64": (0xC000003E, 317, 162, 306), "aarch64": (0xC00000B7, 277, 81, 267)}
-"""Machine -> its audit architecture, and the numbers of seccomp, sync and syncfs."""
+
+class _Numbers(NamedTuple):
+    """A processor's AUDIT_ARCH constant, and its numbers for three system calls."""
+
+    architecture: int
+    seccomp: int
+    sync: int
+    syncfs: int
+
+
+_NUMBERS = {
+    "x86_64": _Numbers(architecture=0xC000003E, seccomp=317, sync=162, syncfs=306),
+    "aarch64": _Numbers(architecture=0xC00000B7, seccomp=277, sync=81, syncfs=267),
+}
+
+# BPF operations, from linux/filter.h.
 _LOAD = 0x20
 _JUMP_IF_EQUAL = 0x15
 _RETURN = 0x06
 
+# The rest is from linux/seccomp.h. The offsets are those in ``struct seccomp_data``.
+_CALL_OFFSET = 0
+_ARCHITECTURE_OFFSET = 4
 _ALLOW = 0x7FFF0000
 _NOTIFY = 0x7FC00000
 _SET_FILTER = 1
@@ -51,40 +69,49 @@ def forward_syncs(folder: Path) -> None:
 
 def intercept_syncs() -> int:
     """Install the filter; returns the descriptor on which the calls arrive. Raises OSError."""
-    if platform.machine() not in _CALLS:
+    if platform.machine() not in _NUMBERS:
         raise OSError(errno.ENOSYS, f"the system calls of {platform.machine()} are not known")
-    architecture, seccomp, sync, syncfs = _CALLS[platform.machine()]
-    steps = [
-        (_LOAD, 0, 0, 4),
-        (_JUMP_IF_EQUAL, 0, 3, architecture),
-        (_LOAD, 0, 0, 0),
-        (_JUMP_IF_EQUAL, 2, 0, sync),
-        (_JUMP_IF_EQUAL, 1, 0, syncfs),
-        (_RETURN, 0, 0, _ALLOW),
-        (_RETURN, 0, 0, _NOTIFY),
+    numbers = _NUMBERS[platform.machine()]
+    instructions = [
+        _instruction(_LOAD, _ARCHITECTURE_OFFSET),
+        _instruction(_JUMP_IF_EQUAL, numbers.architecture, skip_if_false=3),  # to _ALLOW
+        _instruction(_LOAD, _CALL_OFFSET),
+        _instruction(_JUMP_IF_EQUAL, numbers.sync, skip_if_true=2),  # to _NOTIFY
+        _instruction(_JUMP_IF_EQUAL, numbers.syncfs, skip_if_true=1),  # to _NOTIFY
+        _instruction(_RETURN, _ALLOW),
+        _instruction(_RETURN, _NOTIFY),
     ]
-    code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *step) for step in steps))
-    program = struct.pack("HP", len(steps), ctypes.addressof(code))
-    for since_linux_5_19 in (_ONLY_KILL_INTERRUPTS, 0):
-        listener: int = _libc.syscall(seccomp, _SET_FILTER, _NO_MITIGATIONS | _NEW_LISTENER | since_linux_5_19, program)
+    code = ctypes.create_string_buffer(b"".join(instructions))
+    program = struct.pack("HP", len(instructions), ctypes.addressof(code))
+    required = _NO_MITIGATIONS | _NEW_LISTENER
+    for flags in (required | _ONLY_KILL_INTERRUPTS, required):  # the first needs Linux 5.19
+        listener: int = _libc.syscall(numbers.seccomp, _SET_FILTER, flags, program)
         if listener >= 0:
             return listener
     raise OSError(ctypes.get_errno(), f"seccomp: {os.strerror(ctypes.get_errno())}")
 
 
+def _instruction(operation: int, operand: int, skip_if_true: int = 0, skip_if_false: int = 0) -> bytes:
+    return struct.pack("=HBBI", operation, skip_if_true, skip_if_false, operand)
+
+
+def _response(id_: int, error: int = 0, flags: int = 0) -> bytes:
+    return _RESPONSE.pack(id_, 0, -error, flags)
+
+
 def _serve(listener: int, disk: int) -> None:
-    sync = _CALLS[platform.machine()][2]
+    sync = _NUMBERS[platform.machine()].sync
     while True:
         with suppress(FileNotFoundError, InterruptedError):  # the caller was killed, or the call is restarted
             received = fcntl.ioctl(listener, _RECEIVE, bytes(_NOTIFICATION.size))
             id_, pid, _, call, _, _, fd, *_ = _NOTIFICATION.unpack(received)
             if call == sync:
                 sync_disk(disk)
-                response = _RESPONSE.pack(id_, 0, 0, 0)  # sync(2) reports no errors
+                response = _response(id_)  # sync(2) reports no errors
             elif _is_elsewhere(pid, fd & 0xFFFFFFFF, disk):
-                response = _RESPONSE.pack(id_, 0, 0, _CONTINUE)
+                response = _response(id_, flags=_CONTINUE)  # the kernel runs the call as usual
             else:
-                response = _RESPONSE.pack(id_, 0, -sync_disk(disk), 0)
+                response = _response(id_, error=sync_disk(disk))
             fcntl.ioctl(listener, _SEND, response)
 
 

@@ -15,11 +15,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self
 
+import msgspec
 import psutil
 
 from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.contract import BackendError, BlackBoxBackend, Note
 from harness.backends.link_proxy import ProxyConnection
+from harness.backends.maelstrom import notices
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import last_output
 from harness.backends.maelstrom.silence import IdleDetector, why_silent
@@ -57,6 +59,8 @@ SILENT = "it has not answered init with init_ok"
 
 
 class ProcessGroup(Tree):
+    """A program and its descendants. Unlike in a box, the root is the program itself, so faults affect it too."""
+
     def members(self) -> list[psutil.Process]:
         return [self.process, *super().members()]
 
@@ -72,10 +76,12 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self.plan = plan
         self.system = system
         self._socket_directory = Path(tempfile.mkdtemp(prefix="torture-"))  # the path of a socket must be short
-        clients = str(self._socket_directory / "clients")
+        # Clients reach every node through the host's socket, so its path serves as the address of all nodes.
+        self._address = str(self._socket_directory / "clients")
         names = members(plan.cluster)
-        self.cluster = Cluster(tuple(Node(name, number, clients, data) for number, (name, _) in enumerate(names)))
-        super().__init__(directory.resolve(), [Member(place, *who) for place, who in enumerate(names)], note)
+        nodes = [Member(number, name, role) for number, (name, role) in enumerate(names)]
+        self.cluster = Cluster(tuple(Node(node.name, node.id, self._address, data) for node in nodes))
+        super().__init__(directory.resolve(), nodes, note)
         setting = read_setting(system.arguments)
         self._strict = setting.one_mistake
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
@@ -114,10 +120,9 @@ class MaelstromBackend(RealTimeBackend[Member]):
         far_load.close()
         self._proxy = ProxyConnection(near)
         self.clients.load = Helper(0, load)
-        clients = self.cluster.nodes[0].address
-        setup = Setup(encode_plan(self.plan), str(self.directory), clients, self.cluster, self.started_ns)
+        setup = Setup(encode_plan(self.plan), str(self.directory), self._address, self.cluster, self.started_ns)
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
-        evidence = self.restart([member.id for member in self._members])
+        evidence = self.restart([node.id for node in self._members])
         for seen in evidence.values():
             if "error" in seen:
                 raise BackendError(seen["error"])
@@ -134,15 +139,11 @@ class MaelstromBackend(RealTimeBackend[Member]):
                 if state not in ("ready", SILENT):
                     raise BackendError(f"{name}: {state}")
             waited_s = time.monotonic() - began_s
-            silent = next(member for member in self._members if self.clients.nodes[member.name] != "ready")
+            silent = next(node for node in self._members if self.clients.nodes[node.name] != "ready")
             idle = isinstance(silent.victim, ProcessGroup) and detector.poll(silent.name, silent.victim.members())
             if idle and not diagnosed:
                 diagnosed = True
-                command = self.system.command(self.cluster.nodes[silent.id], self.cluster)
-                names = [member.name for member in self._members]
-                init = line_of(0, HOST, silent.name, init_body(silent.name, names))
-                if why := why_silent(command, init, waited_s - detector.idle_s):
-                    raise BackendError(f"{silent.name}: {why}")
+                self._diagnose_silence(silent, start_took_s=waited_s - detector.idle_s)
             busy = detector.used_s > self.system.start_timeout_s or waited_s > START_MAX_S
             if busy or detector.idle_s > IDLE_MAX_S:
                 does = "is still busy" if busy else "is idle; it may not have flushed its reply"
@@ -150,6 +151,15 @@ class MaelstromBackend(RealTimeBackend[Member]):
                     f"{silent.name}: {waited_s:.0f} s after its start {SILENT} and {does}; see "
                     f"{self.directory / 'logs'}"
                 )
+
+    def _diagnose_silence(self, silent: Member, start_took_s: float) -> None:
+        """Raises BackendError if a second copy of the program shows why it does not answer."""
+        command = self.system.command(self.cluster.nodes[silent.id], self.cluster)
+        names = [node.name for node in self._members]
+        init = line_of(0, HOST, silent.name, init_body(silent.name, names))
+        why = why_silent(command, init, start_took_s)
+        if why:
+            raise BackendError(f"{silent.name}: {why}")
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
         """Heal, then wait for restarted nodes to be ready.
@@ -160,14 +170,14 @@ class MaelstromBackend(RealTimeBackend[Member]):
         return evidence
 
     def _all_ready_or_exited(self) -> bool:
-        return set(self.clients.nodes.values()) == {"ready"} or not all(member.alive for member in self._members)
+        return set(self.clients.nodes.values()) == {"ready"} or not all(node.alive for node in self._members)
 
     def close(self) -> None:
         """Kill what is left and wait until everything is gone. Idempotent."""
         self._faults.heal()
-        for member in self._members:
-            if member.victim is not None:
-                member.victim.kill()
+        for node in self._members:
+            if node.victim is not None:
+                node.victim.kill()
         self._close_proxy()  # this ends the host and its children
         if self.clients.load is not None:
             self.clients.load.queue.close()
@@ -195,7 +205,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     def stop_agents(self) -> None:
         """Kill all nodes. Maelstrom has no graceful shutdown other than closing a program's input."""
-        self.kill([member.id for member in self._members])
+        self.kill([node.id for node in self._members])
 
     def _announce_start(self) -> None:
         if self._proxy is not None:
@@ -216,47 +226,53 @@ class MaelstromBackend(RealTimeBackend[Member]):
             raise BackendError(f"the process that delivers the nodes' messages died; see {log}") from None
         while self._proxy.pending:
             _, _, notice = self._proxy.pending.popleft()
-            self._on_notice(*notice)
+            self._on_notice(msgspec.convert(notice, notices.Notice))
         if self.clients.poll_load():
             self.silent_probes = 0
 
-    def _on_notice(self, word: str, number: int, incarnation: int, *rest: Any) -> None:
-        """Handle a report of the host. ``number`` is the node's, or for ``load_ended`` the clients' exit code."""
-        if word == "load_ended":
+    def _on_notice(self, notice: notices.Notice) -> None:
+        if isinstance(notice, notices.LoadEnded):
             assert self.clients.load is not None
-            self.clients.load.exit_code = number
+            self.clients.load.exit_code = notice.code
             return
-        member = self._members[number]
-        if incarnation != member.incarnation:
+        node = self._members[notice.node]
+        if notice.incarnation != node.incarnation:
             return
-        if word == "started":
-            try:
-                member.victim = ProcessGroup(member.name, rest[0])
-            except psutil.NoSuchProcess:
-                return  # it exited at once, and its exit notice follows
-            self._on_event(number, "started", incarnation)
-        elif word == "failed":
-            member.alive = False
-            self.clients.nodes[member.name] = rest[0]
-        elif word == "ready":
-            self.clients.nodes[member.name] = "ready"
-        elif word == "mistake":
-            self._on_mistake(member, *rest)
-        elif word == "exited":
-            member.alive = False
-            member.victim = None
-            member.exit_code = rest[0]
-            self.clients.nodes[member.name] = SILENT
-            if not member.expected_to_die:
-                output = last_output(self.directory / "logs" / f"{member.name}.{incarnation}.log")
-                self.note("exit", (member.name,), {"code": member.exit_code, "said": "\n".join(output)})
+        match notice:
+            case notices.Started():
+                self._on_started(node, notice.pid)
+            case notices.NotStarted():
+                node.alive = False
+                self.clients.nodes[node.name] = notice.reason
+            case notices.Ready():
+                self.clients.nodes[node.name] = "ready"
+            case notices.Mistake():
+                self._on_mistake(node, notice.kind, notice.text)
+            case notices.Exited():
+                self._on_exited(node, notice.code)
 
-    def _on_mistake(self, member: Member, kind: str, text: str) -> None:
+    def _on_started(self, node: Member, pid: int) -> None:
+        try:
+            node.victim = ProcessGroup(node.name, pid)
+        except psutil.NoSuchProcess:
+            return  # it exited at once, and its exit notice follows
+        self._on_event(node.id, "started", node.incarnation)
+
+    def _on_exited(self, node: Member, code: int) -> None:
+        node.alive = False
+        node.victim = None
+        node.exit_code = code
+        self.clients.nodes[node.name] = SILENT
+        if not node.expected_to_die:
+            output = last_output(self.directory / "logs" / f"{node.name}.{node.incarnation}.log")
+            self.note("exit", (node.name,), {"code": code, "said": "\n".join(output)})
+
+    def _on_mistake(self, node: Member, kind: str, text: str) -> None:
         """Record a breach of the protocol. If it keeps the node from getting ready, it becomes the node's state."""
-        self.note("mistake", (member.name,), {"kind": kind, "text": text})
-        ignored = self._strict and kind in BAD_LINES and self.clients.nodes[member.name] != "ready"
+        self.note("mistake", (node.name,), {"kind": kind, "text": text})
+        ignored = self._strict and kind in BAD_LINES and self.clients.nodes[node.name] != "ready"
         if kind == "init" or ignored:
-            self.clients.nodes[member.name] = text
+            self.clients.nodes[node.name] = text
 
     # -- faults -------------------------------------------------------------------------------------------------------
 
@@ -265,18 +281,18 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     def restart(self, agents: list[int]) -> Evidence:
         """Each new incarnation starts without state, and gets ``init`` again."""
-        down = [member for member in self._select(agents) if not member.alive]
-        for member in down:
-            member.begin_incarnation()
-            self._call("start", member.id, member.incarnation, self.started_ns)
-        self._wait(lambda: not any(member.alive and member.victim is None for member in down), STARTED_S)
+        down = [node for node in self._select(agents) if not node.alive]
+        for node in down:
+            node.begin_incarnation()
+            self._call("start", node.id, node.incarnation, self.started_ns)
+        self._wait(lambda: not any(node.starting for node in down), STARTED_S)
         evidence: Evidence = {}
-        for member in down:
-            evidence[member.name] = {"incarnation": member.incarnation}
-            if member.victim:
-                evidence[member.name]["pid"] = member.victim.process.pid
+        for node in down:
+            evidence[node.name] = {"incarnation": node.incarnation}
+            if node.victim:
+                evidence[node.name]["pid"] = node.victim.process.pid
             else:
-                evidence[member.name]["error"] = self.clients.nodes[member.name]
+                evidence[node.name]["error"] = self.clients.nodes[node.name]
         return evidence
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:

@@ -8,7 +8,7 @@
 * Each kind of protocol violation (*mistake*) is reported once per node, and the run continues.
 
 The harness sends commands ``[name, request id, …]`` and gets ``["answer", request id, result]``. The host also sends
-notices ``[name, node, incarnation, …]``: started, failed, ready, exited, mistake.
+the notices of ``notices.py``.
 """
 
 import errno
@@ -34,7 +34,8 @@ import msgspec
 
 from harness.backends.boxes.namespaces import die_with_parent, set_process_name
 from harness.backends.link_proxy import LinkProxy, answer_frames
-from harness.backends.maelstrom.program import FINAL_READS, Program
+from harness.backends.maelstrom import notices
+from harness.backends.maelstrom.program import FINAL_READS, PeerMessage, Program
 from harness.clients.processes import run_load
 from harness.ipc.children import print_to
 from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
@@ -83,6 +84,7 @@ class Setup(msgspec.Struct, frozen=True):
     plan: bytes
     directory: str
     clients: str
+    """The path of the socket to which clients connect."""
     cluster: Cluster
     started_ns: int
 
@@ -101,8 +103,9 @@ class Client:
     def __init__(self, connection: socket.socket, name: str) -> None:
         self.connection = connection
         self.name = name
-        self.node = -1
+        self.node: int | None = None
         self.rest = b""
+        """The incomplete last line."""
 
 
 class HostDelay:
@@ -147,6 +150,45 @@ class Latencies:
         return int(self.mean_ns * (2 * sample if self._distribution == "uniform" else -math.log(1 - sample)))
 
 
+class MessageTrace:
+    """Records the first ``MESSAGES_KEPT`` messages between nodes, for the report."""
+
+    def __init__(self, path: Path, names: list[str]) -> None:
+        self._writer = RowWriter(path)
+        self._names = names
+        self._rows: list[AgentEvent] = []
+        self._rows_left = MESSAGES_KEPT
+
+    def record(self, message: PeerMessage, time_ns: int, fate: str) -> None:
+        if self._rows_left <= 0:
+            return
+        self._rows_left -= 1
+        extra = {
+            "name": message.kind,
+            "source": self._names[message.source],
+            "target": self._names[message.target],
+            "sent_ns": message.sent_ns,
+            "fate": fate,
+        }
+        self._rows.append(AgentEvent(time_ns, "message", extra=extra))
+        if not self._rows_left:
+            self._rows.append(AgentEvent(time_ns, "bounded", extra=MESSAGES_KEPT))
+        if len(self._rows) >= ROWS_AT_ONCE:
+            self.flush()
+
+    def flush(self) -> None:
+        self._writer.write(self._rows)
+        self._rows.clear()
+
+
+class _Timer(msgspec.Struct, order=True):
+    due_ns: int
+    serial: int
+    """Keeps timers with the same due time in order."""
+    action: Callable[..., None]
+    arguments: tuple[Any, ...]
+
+
 class Host:
     """``line`` is the queue to the harness."""
 
@@ -173,16 +215,16 @@ class Host:
         self.counts = {"between_nodes": 0, "with_services": 0, "with_clients": 0, "lost": 0, "undeliverable": 0}
         self._reported: set[tuple[int, str]] = set()
         """The (node, kind) of the mistakes that have been reported."""
-        self._timers: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
-        self._number = 0
-        self._client_number = 0
-        self._messages = 0
+        self._timers: list[_Timer] = []
+        self._timer_count = 0
+        self._client_count = 0
+        self._message_count = 0
         self._log_sent = self.setting.log_net in ("send", "both")
         self._log_received = self.setting.log_net in ("recv", "both")
-        self._polled_ns = self._arrived_ns = time.monotonic_ns()
-        self._rows: list[AgentEvent] = []
-        self._rows_left = MESSAGES_KEPT
-        self._trace = RowWriter(Path(setup.directory) / "trace" / "network.1.rows")
+        self._polled_ns = time.monotonic_ns()
+        self._arrived_ns = self._polled_ns
+        """The earliest time at which the current input may have arrived. Latencies count from here."""
+        self._trace = MessageTrace(Path(setup.directory) / "trace" / "network.1.rows", self.names)
         self._epoll = select.epoll()
         self._handlers: dict[int, Callable[[], None]] = {}
         self._listener = socket.socket(socket.AF_UNIX)
@@ -193,22 +235,22 @@ class Host:
         self._watch(line.fileno(), self._on_command)
 
     def run(self) -> None:
-        poll = self._epoll.poll
-        on = self._handlers
-        due = self._timers
-        clock = time.monotonic_ns
+        """Handle input and timers. Raises EOFError when the harness closes its queue."""
+        handlers = self._handlers
+        timers = self._timers
         while True:
-            before_ns = clock()
-            events = poll(max(0.0, (due[0][0] - before_ns) / 1e9) if due else -1, EVENTS_AT_ONCE)
-            now_ns = clock()
+            before_ns = time.monotonic_ns()
+            timeout_s = max(0.0, (timers[0].due_ns - before_ns) / 1e9) if timers else None
+            events = self._epoll.poll(timeout_s, EVENTS_AT_ONCE)
+            now_ns = time.monotonic_ns()
             self._arrived_ns = now_ns if now_ns - before_ns > BLOCKED_NS else self._polled_ns
             self._polled_ns = now_ns
             for fd, _ in events:
-                if fd in on:
-                    on[fd]()
-            while due and due[0][0] <= clock():
-                _, _, action, arguments = heapq.heappop(due)
-                action(*arguments)
+                if fd in handlers:  # an earlier handler may have closed it
+                    handlers[fd]()
+            while timers and timers[0].due_ns <= time.monotonic_ns():
+                timer = heapq.heappop(timers)
+                timer.action(*timer.arguments)
 
     def watch_load(self, load_pid: int) -> None:
         """Report the exit of the load process."""
@@ -217,7 +259,7 @@ class Host:
         def on_end() -> None:
             self._unwatch(ended)
             _, status = os.waitpid(load_pid, 0)
-            self._notify("load_ended", os.waitstatus_to_exitcode(status), 0)
+            self._notify(notices.LoadEnded(os.waitstatus_to_exitcode(status)))
 
         self._watch(ended, on_end)
 
@@ -225,7 +267,7 @@ class Host:
         for program in self.nodes.values():
             with suppress(ProcessLookupError):
                 os.killpg(program.process.pid, signal.SIGKILL)
-        self._trace.write(self._rows)
+        self._trace.flush()
 
     def _watch(self, fd: int, action: Callable[[], None]) -> None:
         self._handlers[fd] = action
@@ -236,19 +278,20 @@ class Host:
             self._epoll.unregister(fd)
 
     def _schedule(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None:
-        self._number += 1
-        heapq.heappush(self._timers, (time_ns, self._number, action, arguments))
+        self._timer_count += 1
+        heapq.heappush(self._timers, _Timer(time_ns, self._timer_count, action, arguments))
 
     # -- commands ------------------------------------------------------------------------------------------------------
 
-    def _notify(self, *notice: Any) -> None:
-        for frame in encode_frames(0, 0, (CONTROL_ADDRESS,), notice):
+    def _notify(self, notice: notices.Notice) -> None:
+        source = incarnation = 0  # the backend reads these from the notice, not from its frame
+        for frame in encode_frames(source, incarnation, (CONTROL_ADDRESS,), msgspec.to_builtins(notice)):
             self.control.put(frame)
 
     def _on_command(self) -> None:
         word, number, *rest = decode_control(self.control.get())
         result = self._proxy.execute(word, *rest)
-        if "untouched" in result and not self.counts["between_nodes"]:
+        if "untouched" in result and not self.counts["between_nodes"]:  # say why a link fault had no effect
             result[NOBODY_TALKS] = "the nodes have not sent each other any message yet"
         for frame in answer_frames(number, result):
             self.control.put(frame)
@@ -271,14 +314,16 @@ class Host:
         except OSError as error:
             foreign = "it was built for another operating system or processor"
             reason = foreign if error.errno == errno.ENOEXEC else error.strerror
-            self._notify("failed", number, incarnation, f"{self.setting.command[0]} cannot be started: {reason}")
+            self._notify(
+                notices.NotStarted(number, incarnation, f"{self.setting.command[0]} cannot be started: {reason}")
+            )
             return
         self.nodes[number] = program
         self._watch(program.output, lambda: self._on_output(program))
         self._watch(program.log.fileno(), lambda: self._on_log(program))
         self._watch(program.ended, lambda: self._on_end(program))
-        self._notify("started", number, incarnation, program.process.pid)
-        self._send_line(program, self._encode_message(HOST, name, init_body(name, self.names)))
+        self._notify(notices.Started(number, incarnation, program.process.pid))
+        self._send_line(program, self._new_message(HOST, name, init_body(name, self.names)))
         self._await_reading(program)
 
     def _on_log(self, program: Program) -> None:
@@ -297,7 +342,7 @@ class Host:
             del self.nodes[program.number]
         for client in [candidate for candidate in self.clients.values() if candidate.node == program.number]:
             self._hang_up(client)  # waiting clients learn that no answer will come
-        self._notify("exited", program.number, program.incarnation, program.process.returncode)
+        self._notify(notices.Exited(program.number, program.incarnation, program.process.returncode))
 
     def _report_mistake(self, program: Program, kind: str, text: str) -> None:
         if self.setting.one_mistake and kind in messages.BAD_LINES:
@@ -305,7 +350,7 @@ class Host:
         if (program.number, kind) not in self._reported:
             self._reported.add((program.number, kind))
             program.log_note(f"host: mistake: {text}")
-            self._notify("mistake", program.number, program.incarnation, kind, text)
+            self._notify(notices.Mistake(program.number, program.incarnation, kind, text))
 
     def _send_line(self, program: Program, line: bytes) -> None:
         if self._log_received:
@@ -319,9 +364,10 @@ class Host:
 
     # -- messages -----------------------------------------------------------------------------------------------------
 
-    def _encode_message(self, source: str, dest: str, body: bytes | msgspec.Raw) -> bytes:
-        self._messages += 1
-        line = line_of(self._messages, source, dest, body)
+    def _new_message(self, source: str, dest: str, body: bytes | msgspec.Raw) -> bytes:
+        """Give the message the next id, log it as sent, and return its line."""
+        self._message_count += 1
+        line = line_of(self._message_count, source, dest, body)
         if self._log_sent:
             self._log("send", line)
         return line
@@ -329,7 +375,7 @@ class Host:
     def _log_arrived(self, message: Envelope) -> None:
         """Log a message from a client or service as both sent and received."""
         if self._log_sent or self._log_received:
-            line = self._encode_message(message.src, message.dest, message.body)
+            line = self._new_message(message.src, message.dest, message.body)
             if self._log_received:
                 self._log("recv", line)
 
@@ -365,7 +411,7 @@ class Host:
             self._report_mistake(program, "src", f"src is {message.src!r}; it must be the node's own name, {source!r}")
         if dest in self.numbers:
             self.counts["between_nodes"] += 1
-            line = self._encode_message(message.src, dest, message.body)
+            line = self._new_message(message.src, dest, message.body)
             self._route(program.number, self.numbers[dest], kind, line)
         elif dest in SERVICES:
             self.counts["with_services"] += 1
@@ -379,38 +425,40 @@ class Host:
             self._answer(self.clients[dest], bytes(message.body))
             self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
         elif dest == HOST:
-            self._on_answer(program, kind, in_reply_to, message.body)
+            self._on_handshake_reply(program, kind, in_reply_to, message.body)
         elif not is_client(dest):  # a reply to a client that gave up is legal
             hint = f"valid destinations are {', '.join((*self.names, *SERVICES))} and clients"
             self._report_mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {hint}")
 
     def _route(self, source: int, target: int, kind: str, line: bytes) -> None:
+        """Apply the link's latency and faults. A message's *fate* lists the extra delay of each copy that arrives."""
         sent_ns = self._arrived_ns
+        message = PeerMessage(source, target, kind, line, sent_ns)
         latency_ns = self.latencies.next_ns(self.names[source], self.names[target])
         fate = self.links.fate(source, target, sent_ns) if source != target else UNTOUCHED
         if not fate:
             self.counts["lost"] += 1
-            self._record(source, target, kind, sent_ns, sent_ns + latency_ns, "lost")
+            self._trace.record(message, sent_ns + latency_ns, "lost")
         for extra_ns in fate:
             due_ns = sent_ns + latency_ns + extra_ns
             if due_ns > self._polled_ns:
-                self._schedule(due_ns, self._deliver, source, target, kind, line, sent_ns, due_ns)
+                self._schedule(due_ns, self._deliver, message, due_ns)
             else:
-                self._deliver(source, target, kind, line, sent_ns, due_ns)
+                self._deliver(message, due_ns)
 
-    def _deliver(self, source: int, target: int, kind: str, line: bytes, sent_ns: int, due_ns: int) -> None:
-        program = self.nodes.get(target)
+    def _deliver(self, message: PeerMessage, due_ns: int) -> None:
+        program = self.nodes.get(message.target)
         if program is None:
             self.counts["undeliverable"] += 1
-            self._record(source, target, kind, sent_ns, due_ns, "lost")
+            self._trace.record(message, due_ns, "lost")
             return
         if program.held is not None:
-            program.held.append((source, target, kind, line, sent_ns))
+            program.held.append(message)
             return
-        self._send_line(program, line)
+        self._send_line(program, message.line)
         now_ns = time.monotonic_ns()
         self.own_delay.add(now_ns - due_ns)
-        self._record(source, target, kind, sent_ns, now_ns, "delivered")
+        self._trace.record(message, now_ns, "delivered")
 
     def _await_reading(self, program: Program) -> None:
         """Once the node has read ``init``,
@@ -427,20 +475,7 @@ class Host:
         program.held = None
         now_ns = time.monotonic_ns()
         for message in held:
-            self._deliver(*message, now_ns)
-
-    def _record(self, source: int, target: int, kind: str, sent_ns: int, time_ns: int, fate: str) -> None:
-        if self._rows_left <= 0:
-            return
-        self._rows_left -= 1
-        names = self.names
-        extra = {"name": kind, "source": names[source], "target": names[target], "sent_ns": sent_ns, "fate": fate}
-        self._rows.append(AgentEvent(time_ns, "message", extra=extra))
-        if not self._rows_left:
-            self._rows.append(AgentEvent(time_ns, "bounded", extra=MESSAGES_KEPT))
-        if len(self._rows) >= ROWS_AT_ONCE:
-            self._trace.write(self._rows)
-            self._rows.clear()
+            self._deliver(message, now_ns)
 
     def _call_service(self, caller: str, service: str, body: msgspec.Raw) -> None:
         asked = json.loads(bytes(body).decode(errors="replace"))
@@ -451,14 +486,14 @@ class Host:
                 self._answer(self.clients[caller], json.dumps(answer).encode())
             return
         due_ns = time.monotonic_ns() + self.latencies.next_ns(service, caller)
-        line = self._encode_message(service, caller, json.dumps(answer, separators=(",", ":")).encode())
+        line = self._new_message(service, caller, json.dumps(answer, separators=(",", ":")).encode())
         self._schedule(due_ns, self._deliver_reply, self.numbers[caller], line)
 
     def _deliver_reply(self, target: int, line: bytes) -> None:
         if target in self.nodes:
             self._send_line(self.nodes[target], line)
 
-    def _on_answer(self, program: Program, kind: str, in_reply_to: Any, body: msgspec.Raw) -> None:
+    def _on_handshake_reply(self, program: Program, kind: str, in_reply_to: Any, body: msgspec.Raw) -> None:
         """Handle a reply to the host's ``init`` or ``topology``."""
         if program.ready or (program.initialized and (kind, in_reply_to) == ("init_ok", INIT_ID)):
             if kind in ("init_ok", "topology_ok"):
@@ -475,17 +510,17 @@ class Host:
         program.initialized = True
         if asked == "init" and self.setting.workload == "broadcast":
             request = encode({"type": "topology", "msg_id": TOPOLOGY_ID, "topology": self.neighbours})
-            self._send_line(program, self._encode_message(HOST, program.name, request))
+            self._send_line(program, self._new_message(HOST, program.name, request))
             return
         program.ready = True
-        self._notify("ready", program.number, program.incarnation)
+        self._notify(notices.Ready(program.number, program.incarnation))
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
     def _on_connection(self) -> None:
         connection, _ = self._listener.accept()
-        self._client_number += 1
-        client = Client(connection, f"c{self._client_number}")
+        self._client_count += 1
+        client = Client(connection, f"c{self._client_count}")
         self.clients[client.name] = client
         self._watch(connection.fileno(), lambda: self._on_client(client))
 
@@ -501,7 +536,7 @@ class Host:
             return
         *lines, client.rest = (client.rest + data).split(b"\n")
         for line in lines:
-            if client.node < 0:
+            if client.node is None:
                 client.node = int(line)
                 continue
             program = self.nodes.get(client.node)
@@ -515,7 +550,7 @@ class Host:
                 asked = read_head(line).msg_id
                 self._answer(client, encode({"type": "error", "in_reply_to": asked, "code": code, "text": why}))
                 continue
-            self._send_line(program, self._encode_message(client.name, program.name, line))
+            self._send_line(program, self._new_message(client.name, program.name, line))
             self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
 
     def _answer(self, client: Client, body: bytes) -> None:

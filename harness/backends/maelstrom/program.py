@@ -13,6 +13,8 @@ import termios
 from collections import deque
 from pathlib import Path
 
+import msgspec
+
 from harness.backends.boxes.namespaces import die_with_parent
 from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.backends.output import NodeOutput
@@ -33,6 +35,16 @@ _EMPTY = bytes(struct.calcsize("i"))
 """The result of FIONREAD for an empty pipe."""
 
 
+class PeerMessage(msgspec.Struct, frozen=True):
+    """A message on its way from one node to another."""
+
+    source: int
+    target: int
+    kind: str
+    line: bytes
+    sent_ns: int
+
+
 class Program:
     """One incarnation of a node. Raises OSError if it cannot be started."""
 
@@ -46,7 +58,7 @@ class Program:
         """Whether the node has answered ``init``."""
         self.ready = False
         """Whether the node has answered ``init`` and, if it was sent, ``topology``."""
-        self.held: list[tuple[int, int, str, bytes, int]] | None = []
+        self.held: list[PeerMessage] | None = []
         """Peer messages that are held until the node's first output; None afterwards."""
         self.ignored = False
         """Whether the node's output is ignored from now on."""
@@ -68,48 +80,51 @@ class Program:
         finally:
             os.close(log_write)
         assert self.process.stdin is not None and self.process.stdout is not None
-        self.input, self.output = self.process.stdin.fileno(), self.process.stdout.fileno()
+        self.input = self.process.stdin.fileno()
+        self.output = self.process.stdout.fileno()
         os.set_blocking(self.input, False)
         os.set_blocking(self.output, False)
         self.log = NodeOutput(log_read, log, {}, since_ns)
         self.ended = os.pidfd_open(self.process.pid)
+        """Becomes readable when the process exits."""
         self.rest = b""
         """The incomplete last line."""
-        self.waiting: deque[bytes] = deque()
+        self.backlog: deque[bytes] = deque()
         self.poll_ns = 0
         """The delay until its input pipe is polled again."""
         self.overflowed = 0
+        """The number of lines that were dropped because the backlog was full."""
 
     def send(self, line: bytes) -> bool:
         """Write or buffer a line. Returns whether ``send_backlog`` must be called after ``poll_ns``."""
-        if self.waiting:
-            if len(self.waiting) < MAX_BACKLOG:
-                self.waiting.append(line)
+        if self.backlog:
+            if len(self.backlog) < MAX_BACKLOG:
+                self.backlog.append(line)
             else:
                 self.overflowed += 1
             return False
         rest = self._write(line) if self.has_read() else line
         if not rest:
             return False
-        self.waiting.append(rest)
+        self.backlog.append(rest)
         self.poll_ns = FIRST_POLL_NS
         return True
 
     def send_backlog(self) -> bool:
         """Write more of the buffered input. Returns whether this must be called again after ``poll_ns``."""
-        waiting = self.waiting
-        if not self.has_read() and len(waiting) <= FAR_BEHIND:
+        backlog = self.backlog
+        if not self.has_read() and len(backlog) <= FAR_BEHIND:
             self.poll_ns = min(2 * self.poll_ns, LONGEST_POLL_NS)
             return True
         self.poll_ns = FIRST_POLL_NS
-        while waiting:
-            waiting[0] = self._write(waiting[0])
-            if waiting[0]:
+        while backlog:
+            backlog[0] = self._write(backlog[0])
+            if backlog[0]:
                 break
-            waiting.popleft()
-            if len(waiting) <= FAR_BEHIND:
+            backlog.popleft()
+            if len(backlog) <= FAR_BEHIND:
                 break
-        return bool(waiting)
+        return bool(backlog)
 
     def lines(self) -> list[bytes] | None:
         """Return its new output lines, or None at the end of its output."""
@@ -136,6 +151,7 @@ class Program:
         self.log.note(text)
 
     def has_read(self) -> bool:
+        """Whether the program has emptied its input pipe."""
         try:
             return fcntl.ioctl(self.input, termios.FIONREAD, _EMPTY) == _EMPTY
         except OSError:

@@ -30,8 +30,8 @@ class IdleDetector:
 
     def __init__(self) -> None:
         self._who = ""
-        self._since_s = 0.0
-        self._used_s = 0.0
+        self._idle_since_s = 0.0
+        self._used_before_idle_s = 0.0
         self.idle_s = 0.0
         """How long the last polled program has been idle."""
         self.used_s = 0.0
@@ -40,18 +40,20 @@ class IdleDetector:
     def poll(self, who: str, processes: Iterable[psutil.Process]) -> bool:
         """Poll a program. Returns True once it has been idle for ``IDLE_S``."""
         used_s = 0.0
-        busy = who != self._who
+        busy = who != self._who  # start anew for another program
         for process in processes:
             with suppress(psutil.Error):
                 times = process.cpu_times()
                 used_s += times.user + times.system
                 busy |= is_busy(process.pid)
         now_s = time.monotonic()
-        if busy or used_s - self._used_s > BUSY_SHARE * max(now_s - self._since_s, IDLE_S):
+        allowance_s = BUSY_SHARE * max(now_s - self._idle_since_s, IDLE_S)
+        if busy or used_s - self._used_before_idle_s > allowance_s:
             self._who = who
-            self._since_s = now_s
-            self._used_s = used_s
-        self.used_s, self.idle_s = used_s, now_s - self._since_s
+            self._idle_since_s = now_s
+            self._used_before_idle_s = used_s
+        self.used_s = used_s
+        self.idle_s = now_s - self._idle_since_s
         return self.idle_s > IDLE_S
 
 
@@ -60,7 +62,9 @@ def is_busy(pid: int) -> bool:
     Check them all, since a JVM's first thread always sleeps."""
     for thread in Path(f"/proc/{pid}/task").glob("*/stat"):
         with suppress(OSError):  # it has ended
-            if thread.read_text(errors="replace").rpartition(")")[2].split()[0] in ("R", "D"):
+            _, _, after_name = thread.read_text(errors="replace").rpartition(")")  # 4711 (java) S 1 …
+            state, *_ = after_name.split()
+            if state in ("R", "D"):
                 return True
     return False
 

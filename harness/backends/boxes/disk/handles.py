@@ -21,9 +21,13 @@ class Handles:
     def close(self, inode: Inode, handle: int) -> bool:
         """Return whether it was the file's last handle. If so, the caller must call ``Volume.evict``."""
         self._pending_errors.discard(handle)
-        handles = self._open.get(inode, set())
-        handles.discard(handle)
-        return not handles and self._open.pop(inode, None) is not None
+        if inode not in self._open:  # it was opened before a power cut
+            return False
+        self._open[inode].discard(handle)
+        if self._open[inode]:
+            return False
+        del self._open[inode]
+        return True
 
     def close_all(self) -> None:
         self._open.clear()

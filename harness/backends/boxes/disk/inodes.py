@@ -54,9 +54,10 @@ class Inode:
     """The change that extended the file, if a failed sync has lost the appended bytes."""
     unsynced: list[Change] = field(default_factory=list)
     fd: int = -1
-    """The descriptor of its backing file, while open."""
+    """The descriptor of its backing file, or -1 while that is closed."""
     failed_pages: FailedPages = field(default_factory=FailedPages)
     durable_mode: int = 0
+    """The mode that it has after a power cut."""
     named_seq: int = 0
     named_ns: int = 0
     """The sequence number and the time of the change that gave it its latest name."""
@@ -94,6 +95,8 @@ class NameChange(msgspec.Struct):
 
     number: int
     before: list[tuple[Inode, bytes, Inode | None]]
+    """For each changed entry: its folder, its name, and the inode that it led to, if any."""
     removed_bytes: int
+    """The size of the files that have lost their last name. They are kept while the change can be undone."""
     time_ns: int
     chmod: ModeChange | None = None

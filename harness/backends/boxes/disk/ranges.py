@@ -26,9 +26,15 @@ def merge(ranges: list[tuple[int, int]]) -> list[tuple[int, int]]:
 
 def gaps(ranges: list[tuple[int, int]], start: int, end: int) -> list[tuple[int, int]]:
     """The parts from ``start`` to ``end`` that none of the ranges covers."""
-    edges = [start, *(edge for part in merge(ranges) for edge in part), end]
-    parts = ((max(low, start), min(high, end)) for low, high in zip(edges[::2], edges[1::2], strict=True))
-    return [(low, high) for low, high in parts if low < high]
+    uncovered = []
+    position = start
+    for low, high in merge(ranges):
+        if position < min(low, end):
+            uncovered.append((position, min(low, end)))
+        position = max(position, high)
+    if position < end:
+        uncovered.append((position, end))
+    return uncovered
 
 
 def written_ranges(fd: int, until: int, since: int = 0) -> list[tuple[int, int]]:

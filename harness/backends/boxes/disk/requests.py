@@ -1,6 +1,7 @@
 """Handle the kernel's FUSE requests, except for writes and syncs, which can fire triggers (see ``server.py``).
 
 The kernel holds a reference to each open file, so an unlinked file lives until that reference is released.
+Here a *node* is FUSE's id for an inode. ``protocol.py`` lists the fields of each message.
 """
 
 import errno
@@ -23,6 +24,7 @@ A power cut, which changes them, invalidates the cache explicitly."""
 _ABILITIES = sum(Ability) - Ability.ASYNC_DIO
 """ASYNC_DIO is off: with it, ``io_submit`` on an O_DSYNC file sends no sync request,
 so sync faults could not affect it."""
+_NO_NODE = 0
 _ENTRY_BYTES = protocol.ENTRY.size + protocol.ATTRIBUTES.size
 
 Reply = bytes | None
@@ -33,10 +35,12 @@ class Requests:
     def __init__(self, volume: Volume) -> None:
         self.volume = volume
         self.uid = self.gid = 0
+        """The caller of the current request. The server sets them."""
         self.nodes: dict[int, Inode] = {ROOT_NODE: volume.top}
         """The inodes that the kernel knows, by node id. Ids are never reused."""
         self.last_node = ROOT_NODE
         self.listings: dict[int, list[tuple[bytes, Inode | None]]] = {}
+        """The entries of each open directory, by handle. ``.`` and ``..`` have no inode."""
         self.last_listing = 0
         self.handles = Handles()
         self.handlers: dict[int, Callable[[Inode, memoryview], Reply]] = {
@@ -87,8 +91,8 @@ class Requests:
 
     def look_up(self, folder: Inode, body: memoryview) -> Reply:
         inode = folder.entries.get(_name(body))
-        if inode is None:  # node 0 makes the kernel cache the negative result
-            return protocol.ENTRY.pack(0, 0, VALID_S, VALID_S, 0, 0) + _attributes(folder)
+        if inode is None:  # unlike ENOENT, this answer is cached; its attributes are ignored
+            return _entry(_NO_NODE, folder)
         return self.entry(inode)
 
     def entry(self, inode: Inode) -> bytes:
@@ -98,11 +102,12 @@ class Requests:
             inode.node = self.last_node
             self.nodes[inode.node] = inode
         inode.lookups += 1
-        return protocol.ENTRY.pack(inode.node, 0, VALID_S, VALID_S, 0, 0) + _attributes(inode)
+        return _entry(inode.node, inode)
 
     def forget(self, operation: int, node: int, body: memoryview) -> None:
         if operation == Operation.FORGET:
-            self._forget_one(node, protocol.FORGET.unpack_from(body)[0])
+            (lookups,) = protocol.FORGET.unpack_from(body)
+            self._forget_one(node, lookups)
         elif operation == Operation.BATCH_FORGET:
             count, _ = protocol.BATCH_FORGET.unpack_from(body)
             start = protocol.BATCH_FORGET.size
@@ -166,7 +171,8 @@ class Requests:
         return b""
 
     def link(self, folder: Inode, body: memoryview) -> Reply:
-        inode = self.known(protocol.LINK.unpack_from(body)[0])
+        (node,) = protocol.LINK.unpack_from(body)
+        inode = self.known(node)
         self.volume.link(inode, folder, _name(body, protocol.LINK.size))
         return self.entry(inode)
 
@@ -181,7 +187,8 @@ class Requests:
         return protocol.OPENED.pack(self.last_listing, 0, 0)
 
     def close_folder(self, folder: Inode, body: memoryview) -> Reply:
-        self.listings.pop(protocol.OPENED.unpack_from(body)[0], None)
+        handle, _, _ = protocol.OPENED.unpack_from(body)
+        self.listings.pop(handle, None)
         return b""
 
     def list_names(self, folder: Inode, body: memoryview) -> Reply:
@@ -209,7 +216,8 @@ class Requests:
             if with_attributes:
                 answer += self.entry(inode) if inode is not None else bytes(_ENTRY_BYTES)
             shown = inode or folder
-            head = protocol.DIRECTORY_ENTRY.pack(shown.number, index + 1, len(name), shown.mode >> 12)
+            file_type = shown.mode >> 12
+            head = protocol.DIRECTORY_ENTRY.pack(shown.number, index + 1, len(name), file_type)
             answer += (head + name).ljust(length, b"\0")
         return bytes(answer)
 
@@ -261,7 +269,8 @@ class Requests:
         return protocol.OPENED.pack(self.handles.open(inode), protocol.KEEP_CACHE, 0)
 
     def release(self, inode: Inode, body: memoryview) -> Reply:
-        if self.handles.close(inode, protocol.OPENED.unpack_from(body)[0]):
+        handle, _, _ = protocol.OPENED.unpack_from(body)
+        if self.handles.close(inode, handle):
             self.volume.evict(inode)
         return b""
 
@@ -269,14 +278,21 @@ class Requests:
 
     def begin(self, inode: Inode, body: memoryview) -> Reply:
         _, _, readahead, offered = protocol.INIT.unpack_from(body)
-        return protocol.INIT_ANSWER.pack(
-            *protocol.VERSION, readahead, offered & _ABILITIES, 64, 48, WRITE_BYTES_MAX, 1, PAGES_MAX, 0, 0
-        )
+        max_background = 64
+        congestion_threshold = 48
+        time_granularity_ns = 1
+        map_alignment = more_flags = 0
+        limits = (max_background, congestion_threshold, WRITE_BYTES_MAX, time_granularity_ns, PAGES_MAX)
+        flags = offered & _ABILITIES
+        return protocol.INIT_ANSWER.pack(*protocol.VERSION, readahead, flags, *limits, map_alignment, more_flags)
 
     def report_space(self, inode: Inode, body: memoryview) -> Reply:
         space = os.statvfs(self.volume.store)
-        self.volume.refused += self.volume.full  # a program may stop because it sees no free space
-        free, available = (0, 0) if self.volume.full else (space.f_bfree, space.f_bavail)
+        free = space.f_bfree
+        available = space.f_bavail
+        if self.volume.full:
+            free = available = 0
+            self.volume.refused += 1  # the fault took effect: a program may stop because it sees no free space
         sizes = (space.f_bsize, NAME_BYTES_MAX, space.f_frsize)
         return protocol.FILE_SYSTEM.pack(space.f_blocks, free, available, space.f_files, space.f_ffree, *sizes, 0)
 
@@ -286,12 +302,17 @@ def _name(body: memoryview, start: int = 0) -> bytes:
     return bytes(body[start:]).partition(b"\0")[0]
 
 
+def _entry(node: int, inode: Inode) -> bytes:
+    generation = valid_ns = 0
+    return protocol.ENTRY.pack(node, generation, VALID_S, VALID_S, valid_ns, valid_ns) + _attributes(inode)
+
+
 def _attributes(inode: Inode) -> bytes:
     atime, atime_ns = divmod(inode.atime_ns, 10**9)
     mtime, mtime_ns = divmod(inode.mtime_ns, 10**9)
     ctime, ctime_ns = divmod(inode.ctime_ns, 10**9)
     times = (atime, mtime, ctime, atime_ns, mtime_ns, ctime_ns)
-    blocks = -(-inode.size // 512)
+    blocks = (inode.size + 511) // 512
     links = 2 if inode.is_folder and inode.links else inode.links
     return protocol.ATTRIBUTES.pack(
         inode.number, inode.size, blocks, *times, inode.mode, links, inode.uid, inode.gid, inode.device, 4096, 0

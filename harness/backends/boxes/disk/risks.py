@@ -20,7 +20,8 @@ class Moment(NamedTuple):
     names: int
 
 
-_NOW = Moment(1 << 63, 1 << 63)
+_NOW = Moment(data=1 << 63, names=1 << 63)
+"""Later than every change."""
 
 
 class RiskFinder:
@@ -30,7 +31,7 @@ class RiskFinder:
         self._journal = journal
         self._now_ns = now_ns
         self._report = report
-        self._restart = Moment(0, 0)
+        self._restart = Moment(data=0, names=0)
         # Ordered sets. They may still hold files that have been synced since.
         self._changed: dict[Inode, None] = {}
         self._changed_since_send: dict[Inode, None] = {}
@@ -61,7 +62,7 @@ class RiskFinder:
     def sent(self) -> None:
         """The node has sent a message. Only the first message after each change is reported."""
         if self._changed_since_send:
-            for inode in self._still_unsynced(self._changed_since_send, _NOW):
+            for inode in self._prune_and_list_unsynced(self._changed_since_send, _NOW):
                 self._report(disk_risks.SEND_UNSYNCED, inode)
             self._changed_since_send.clear()
 
@@ -76,11 +77,11 @@ class RiskFinder:
 
     def synced(self, inode: Inode, modified: Moment) -> None:
         """A sync has made changes of the inode durable, the last of which happened at ``modified``."""
-        inherited = self._still_unsynced(self.inherited, self._restart)
+        inherited = self._prune_and_list_unsynced(self.inherited, self._restart)
         for other in inherited:
             if other is not inode:
                 self._report(disk_risks.SYNC_OVER_INHERITED, other, inode)
-        for other in self._still_unsynced(self._changed, _NOW):
+        for other in self._prune_and_list_unsynced(self._changed, _NOW):
             if other is not inode and other not in inherited and self._is_unsynced(other, modified):
                 self._report(disk_risks.SYNC_OUT_OF_ORDER, other, inode)
 
@@ -91,13 +92,15 @@ class RiskFinder:
         self._failed.clear()
 
     def has_unsynced_data(self, inode: Inode, until: Moment = _NOW) -> bool:
+        """Changes expire in order, so it is enough to look at the newest one up to that moment."""
         count = bisect_right(inode.unsynced, until.data, key=lambda change: change.number)
         return count > 0 and self._is_recent(inode.unsynced[count - 1].time_ns)
 
     def _has_unsynced_name(self, inode: Inode, until: Moment) -> bool:
         if not self._journal:
             return False
-        return self._journal[0].number <= inode.named_seq <= until.names and self._is_recent(inode.named_ns)
+        first_uncommitted = self._journal[0].number
+        return first_uncommitted <= inode.named_seq <= until.names and self._is_recent(inode.named_ns)
 
     def _is_unsynced(self, inode: Inode, until: Moment) -> bool:
         """Whether a power cut could undo a change of the inode that was made up to that moment."""
@@ -106,7 +109,7 @@ class RiskFinder:
     def _is_recent(self, time_ns: int) -> bool:
         return time_ns >= self._now_ns() - EXPIRE_NS
 
-    def _still_unsynced(self, files: dict[Inode, None], until: Moment) -> list[Inode]:
+    def _prune_and_list_unsynced(self, files: dict[Inode, None], until: Moment) -> list[Inode]:
         """Check the newest of ``files``. Return the unsynced ones, and remove the others."""
         unsynced = []
         for inode in list(islice(reversed(files), FILES_MAX)):

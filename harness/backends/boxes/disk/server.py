@@ -38,8 +38,9 @@ HOLD_S = 2.0
 COUNTERS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed", "holds_expired")
 HOST_FAILURES = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 CHANGES = frozenset(
-    Operation[name]
-    for name in "WRITE FALLOCATE CREATE TMPFILE MKNOD MKDIR SYMLINK LINK RENAME RENAME2 UNLINK RMDIR".split()  # noqa: SIM905
+    {Operation.WRITE, Operation.FALLOCATE}
+    | {Operation.CREATE, Operation.TMPFILE, Operation.MKNOD, Operation.MKDIR, Operation.SYMLINK, Operation.LINK}
+    | {Operation.RENAME, Operation.RENAME2, Operation.UNLINK, Operation.RMDIR}
 )
 """The requests that the fault ``io_error`` fails, besides syncs and truncations."""
 
@@ -50,6 +51,11 @@ class _Sync(NamedTuple):
     coverage: Coverage
     handle: int = 0
     whole_disk: bool = False
+
+
+class _SlowSync(NamedTuple):
+    until_ns: int
+    sync: _Sync
 
 
 class _Held(NamedTuple):
@@ -80,24 +86,24 @@ class Server:
         self.control = control
         self.volume = import_folder(backing, uid, gid)
         self.unique = 0
-        """The id of the current request."""
+        """The id of the current request. FUSE calls a request id ``unique``."""
         self.counts = dict.fromkeys(COUNTERS, 0)
         self.watched: frozenset[str] = frozenset()
         self.held: _Held | None = None
         """The request that is held for a trigger. No other request is handled meanwhile."""
         self.harness_responds = True
         """False after a hold has expired, until the next command from the harness."""
-        self.slow_syncs: list[tuple[int, _Sync]] = []
-        """The (end time, sync) of each slow sync, in order of arrival."""
+        self.slow_syncs: list[_SlowSync] = []
+        """In order of arrival."""
         self.slow_sync_ns = 0
-        self.fail_sync = False
+        self.fail_next_sync = False
         self.power = True
         self.ended = self.close_requested = False
         self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))
         self._sites = SiteWatcher()
         self._reached: list[str] = []
         """The watched sites (trigger patterns, see ``nemesis.sites``) that the current operation has matched."""
-        self.volume.observer = lambda *operation: self._reached.extend(self._sites.file_operation(0, *operation))
+        self.volume.observer = self._on_file_operation
         self.requests = Requests(self.volume)
         self.handlers = self.requests.handlers | {
             Operation.WRITE: self.write,
@@ -107,6 +113,10 @@ class Server:
             Operation.RELEASE: self.release,
         }
 
+    def _on_file_operation(self, operation: str, *paths: str) -> None:
+        any_node = 0  # this server has one disk, and the harness knows whose it is
+        self._reached.extend(self._sites.file_operation(any_node, operation, *paths))
+
     # -- the loop -----------------------------------------------------------------------------------------------------
 
     def run(self) -> None:
@@ -115,8 +125,9 @@ class Server:
         poll.register(self.fuse_fd, select.POLLIN)
         mounted = listening = True
         while not self.ended:
-            if mounted and listening != (self.held is None):
-                listening = not listening
+            should_listen = self.held is None  # during a hold, the kernel's requests wait in its queue
+            if mounted and listening != should_listen:
+                listening = should_listen
                 poll.modify(self.fuse_fd, select.POLLIN if listening else 0)
             for fd, events in poll.poll(self._timeout_ms()):
                 if fd != self.fuse_fd:
@@ -133,7 +144,7 @@ class Server:
     def _timeout_ms(self) -> float | None:
         if self.held is None and not self.slow_syncs:
             return None
-        due_ns = self.slow_syncs[0][0] if self.held is None else self.held.until_ns
+        due_ns = self.slow_syncs[0].until_ns if self.held is None else self.held.until_ns
         return max(0.0, (due_ns - time.monotonic_ns()) / 1e6)
 
     def _on_timeout(self) -> None:
@@ -145,6 +156,7 @@ class Server:
         self.release_hold()
 
     def answer_kernel(self) -> None:
+        """Read one request and handle it. A handler that returns None answers later."""
         try:
             length = os.readv(self.fuse_fd, [self.buffer])
         except OSError as error:
@@ -159,15 +171,15 @@ class Server:
         if operation in (Operation.FORGET, Operation.BATCH_FORGET, Operation.INTERRUPT):
             requests.forget(operation, node, body)
             return
-        answer = self.handlers.get(operation)
+        handler = self.handlers.get(operation)
         try:
-            if answer is None:
+            if handler is None:
                 raise OSError(errno.ENOSYS, "not needed")
             if not self.power and operation != Operation.INIT:
                 raise OSError(errno.EIO, "the power is off")
             if operation in CHANGES:
                 self.volume.check_io(requests.known(node) if operation == Operation.WRITE else None)
-            reply = answer(self.volume.top if operation == Operation.INIT else requests.known(node), body)
+            reply = handler(self.volume.top if operation == Operation.INIT else requests.known(node), body)
         except OSError as error:
             self._refuse(self.unique, error)
             return
@@ -207,7 +219,7 @@ class Server:
             written = self.volume.write(inode, offset, data)
         self.counts["writes"] += 1
         self.counts["written_bytes"] += written
-        synced = flags & os.O_DSYNC and not self.fail_sync
+        synced = flags & os.O_DSYNC and not self.fail_next_sync
         # For O_DSYNC the kernel also sends a sync request, and that is the one that fails or is slow.
         reply = protocol.WRITTEN.pack(written, 0)
         if write_flags & protocol.WRITE_FROM_MAPPING:  # holding it would keep a page locked
@@ -224,19 +236,20 @@ class Server:
         return self._begin_sync(_Sync(self.unique, inode, coverage, handle))
 
     def sync_all(self, inode: Inode, body: memoryview) -> Reply:
-        if protocol.IOCTL.unpack_from(body)[2] != protocol.SYNC_ALL:
+        _, _, command = protocol.IOCTL.unpack_from(body)
+        if command != protocol.SYNC_ALL:
             raise OSError(errno.ENOTTY, "unknown ioctl")
         return self._begin_sync(_Sync(self.unique, inode, self.volume.begin_sync(None), whole_disk=True))
 
     def _begin_sync(self, sync: _Sync) -> Reply:
         if self.slow_sync_ns:
             self.counts["syncs_slowed"] += 1
-            self.slow_syncs.append((time.monotonic_ns() + self.slow_sync_ns, sync))
+            self.slow_syncs.append(_SlowSync(time.monotonic_ns() + self.slow_sync_ns, sync))
             return None
         return self._sync(sync)
 
     def _sync(self, sync: _Sync) -> Reply:
-        if self.volume.take_failure() or self.fail_sync:
+        if self.volume.take_failure() or self.fail_next_sync:
             self._fail(sync)
             raise OSError(errno.EIO, "writeback failed")
         self.volume.end_sync(sync.coverage)
@@ -249,12 +262,12 @@ class Server:
         return reply
 
     def _fail(self, sync: _Sync) -> None:
-        self.fail_sync = False
+        self.fail_next_sync = False
         self.counts["syncs_failed"] += 1
         for inode in sync.coverage.files:
             self.volume.fail_sync(inode)
             self.requests.handles.writeback_failed(inode)
-        if not sync.inode.is_folder:
+        if not sync.inode.is_folder:  # this descriptor gets its error now, and must not get it again
             self.requests.handles.take_error(sync.handle)
 
     def _end_slow_sync(self) -> None:
@@ -404,7 +417,7 @@ class Server:
         self.volume.full = bool(on)
 
     def sync_error(self, on: bool) -> None:
-        self.fail_sync = bool(on)
+        self.fail_next_sync = bool(on)
 
     def slow_sync(self, delay_ns: int) -> None:
         self.slow_sync_ns = delay_ns

@@ -25,9 +25,12 @@ PIECES_MAX = 1 << 14
 
 
 class Change:
-    """One change of a file since its last sync: a write, several consecutive appends, or a new size."""
+    """One change of a file since its last sync: a write, several consecutive appends, or a resize to ``offset`` bytes.
 
-    __slots__ = ("last", "last_name", "length", "number", "offset", "old", "size", "time_ns")
+    The file already has the change. This record holds what is needed to undo it.
+    """
+
+    __slots__ = ("last_name", "last_write_offset", "length", "number", "offset", "old", "size", "time_ns")
 
     def __init__(self, offset: int, length: int, old: bytes, size: int, time_ns: int) -> None:
         self.number = 0
@@ -43,9 +46,13 @@ class Change:
         The rest of the changed range was zeros or beyond the end of the file."""
         self.size = size
         """The file's size before the change."""
-        self.last = offset
+        self.last_write_offset = offset
         """The offset of the last write, if several appends were merged into this change."""
         self.time_ns = time_ns
+
+    @property
+    def is_resize(self) -> bool:
+        return self.length == 0
 
     @property
     def is_append(self) -> bool:
@@ -64,6 +71,8 @@ class Change:
 
 
 class Loss:
+    """The outcome of a power cut for one file: its new size, and how many bytes were lost and garbled."""
+
     def __init__(self, size: int, lost: int = 0, garbled: int = 0) -> None:
         self.size = size
         self.lost = lost
@@ -72,58 +81,80 @@ class Loss:
 
 def cut(fd: int, size: int, changes: list[Change], unsynced: str, draw: Draw) -> Loss:
     """Apply a power cut in the mode ``unsynced`` to a file whose current size is ``size``."""
-    written = sum(change.length for change in changes)
     if unsynced == "kept" or not changes:
         return Loss(size)
     if unsynced == "lost":
         undo(fd, changes)
-        return Loss(changes[0].size, written)
+        return Loss(changes[0].size, lost=written_bytes(changes))
     if unsynced == "scattered":
         return _scatter(fd, size, changes, draw)
-    left = below(draw, sum(max(1, change.length) for change in changes) + 1)
-    for number, change in enumerate(changes):
-        if left < max(1, change.length):
-            undo(fd, changes[number + 1 :])
-            kept = _whole_sectors(change, left)
-            _undo_after(fd, change, kept)
-            garbled = _garble(fd, change, kept, draw) if unsynced == "garbled" else 0
-            lost = change.length - kept + sum(later.length for later in changes[number + 1 :])
-            return Loss(os.fstat(fd).st_size, lost, garbled)
-        left -= max(1, change.length)
+    return _tear(fd, size, changes, draw, garble=unsynced == "garbled")
+
+
+def _tear(fd: int, size: int, changes: list[Change], draw: Draw, garble: bool) -> Loss:
+    """Keep the changes up to a random point. Each written byte is one step, and so is each resize."""
+    steps = [1 if change.is_resize else change.length for change in changes]
+    steps_to_keep = below(draw, sum(steps) + 1)
+    for index, change in enumerate(changes):
+        if steps_to_keep >= steps[index]:
+            steps_to_keep -= steps[index]
+            continue
+        later = changes[index + 1 :]
+        undo(fd, later)
+        kept = _whole_sectors(change, steps_to_keep)
+        _undo_after(fd, change, kept)
+        garbled = _garble(fd, change, kept, draw) if garble else 0
+        return Loss(os.fstat(fd).st_size, change.length - kept + written_bytes(later), garbled)
     return Loss(size)
+
+
+def written_bytes(changes: list[Change]) -> int:
+    return sum(change.length for change in changes)
+
+
+def after_last_resize(changes: list[Change]) -> int:
+    """The index from which all changes are writes."""
+    return max((index + 1 for index, change in enumerate(changes) if change.is_resize), default=0)
 
 
 def undo(fd: int, changes: list[Change]) -> None:
     for change in reversed(changes):
-        _undo_after(fd, change, 0)
+        _undo_after(fd, change, kept=0)
 
 
 def outside(changes: list[Change], start: int, end: int) -> list[Change]:
     """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``. Such a sync also commits
     truncations, and any growth of the file that is needed to hold those bytes."""
-    first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
-    size = changes[first - 1].offset if first else 0
-    for change in changes[first:]:
-        if change.offset < end and start < change.end:
-            size = max(size, min(end, change.end))
-    left = []
-    limit = END_OF_FILE
+    first_write = after_last_resize(changes)
+    durable_size = changes[first_write - 1].offset if first_write else 0
+    for write in changes[first_write:]:
+        if write.offset < end and start < write.end:
+            durable_size = max(durable_size, min(end, write.end))
+    # Go from the newest change to the oldest, because a truncation cuts off the writes before it.
+    remaining = []
+    truncated_at = END_OF_FILE
     for index, change in reversed(list(enumerate(changes))):
-        if not change.length:
-            limit = min(limit, change.offset)
-        stop = min(change.end, limit)
-        for low, high in ((max(change.offset, end), stop), (change.offset, min(stop, start))):
+        if change.is_resize:
+            truncated_at = min(truncated_at, change.offset)
+            continue
+        write_end = min(change.end, truncated_at)
+        above_synced = (max(change.offset, end), write_end)
+        below_synced = (change.offset, min(write_end, start))
+        for low, high in (above_synced, below_synced):
             if low < high:
                 part = change.part(low, high)
-                part.size = size if index < first else max(size, change.size)
-                left.append(part)
-    return left[::-1]
+                # Undoing the part restores this size, which must not take back what the sync has committed.
+                part.size = durable_size if index < first_write else max(durable_size, change.size)
+                remaining.append(part)
+    remaining.reverse()
+    return remaining
 
 
 def _undo_after(fd: int, change: Change, kept: int) -> None:
     """Undo a change except for its first ``kept`` bytes."""
     os.ftruncate(fd, max(change.size, change.offset + kept) if kept else change.size)
-    stop = min(change.size, change.offset + (change.length or len(change.old)))
+    affected_bytes = len(change.old) if change.is_resize else change.length
+    stop = min(change.size, change.offset + affected_bytes)
     if stop > change.offset + kept:
         restore(fd, change, change.offset + kept, stop)
 
@@ -137,7 +168,8 @@ def _whole_sectors(change: Change, kept: int) -> int:
 
 
 def _garble(fd: int, change: Change, kept: int, draw: Draw) -> int:
-    if not change.length:
+    """Overwrite some bytes of a torn write with noise, starting within its kept part. Returns their number."""
+    if change.is_resize:
         return 0
     start = below(draw, min(kept + 1, change.length))
     noise = bytes(below(draw, 256) for _ in range(min(GARBAGE_BYTES_MAX, change.length - start)))
@@ -149,31 +181,36 @@ def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
     """Keep a random version of each sector. Truncated blocks cannot reappear, so first pick a random point in the
     changes, and scatter only the writes between the two size changes that surround that point."""
     moment = below(draw, len(changes) + 1)
-    resized = [number for number, change in enumerate(changes) if not change.length]
-    first = max((number + 1 for number in resized if number < moment), default=0)
-    end = min((number for number in resized if number >= moment), default=len(changes))
-    undo(fd, changes[end:])
-    lost = sum(change.length for change in changes[end:])
+    first = after_last_resize(changes[:moment])
+    end = next((index for index in range(moment, len(changes)) if changes[index].is_resize), len(changes))
     writes = changes[first:end]
+    later = changes[end:]
+    undo(fd, later)
     if not writes:
-        return Loss(changes[end].size if end < len(changes) else size, lost)
-    piece = _piece_bytes(writes)
-    bias = 4 ** (2 * draw() - 1)
-    # The bias varies how many of the sectors are old or new.
-    moments: dict[int, int] = {}
+        return Loss(later[0].size if later else size, written_bytes(later))
+    loss = _scatter_writes(fd, writes, draw)
+    return Loss(loss.size, loss.lost + written_bytes(later))
+
+
+def _scatter_writes(fd: int, writes: list[Change], draw: Draw) -> Loss:
+    """Each piece (usually a sector) reached the disk after a random number of the writes. Undo the later ones in it."""
+    piece_bytes = _piece_bytes(writes)
+    bias = 4 ** (2 * draw() - 1)  # from 1/4 (most pieces are new) to 4 (most are old)
+    writes_kept: dict[int, int] = {}  # by piece
     size = writes[0].size
-    for number in range(len(writes) - 1, -1, -1):
-        change = writes[number]
-        start = change.offset
-        change_end = change.end
-        while start < change_end:
-            stop = min(change_end, start - start % piece + piece)
-            if start // piece not in moments:
-                moments[start // piece] = int(draw() ** bias * (len(writes) + 1))
-            if moments[start // piece] > number:
+    lost = 0
+    for index, write in reversed(list(enumerate(writes))):
+        start = write.offset
+        write_end = write.end
+        while start < write_end:
+            piece = start // piece_bytes
+            stop = min(write_end, (piece + 1) * piece_bytes)
+            if piece not in writes_kept:
+                writes_kept[piece] = int(draw() ** bias * (len(writes) + 1))
+            if index < writes_kept[piece]:
                 size = max(size, stop)
             else:
-                restore(fd, change, start, stop)
+                restore(fd, write, start, stop)
                 lost += stop - start
             start = stop
     os.ftruncate(fd, size)
@@ -182,7 +219,7 @@ def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
 
 def _piece_bytes(changes: list[Change]) -> int:
     piece = SECTOR_BYTES
-    while sum(change.length for change in changes) > piece * PIECES_MAX:
+    while written_bytes(changes) > piece * PIECES_MAX:
         piece *= 2
     return piece
 

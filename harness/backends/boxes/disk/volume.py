@@ -17,6 +17,8 @@ A change becomes durable as on ext4 and xfs; POSIX promises less:
   the old size.
 
 A file's data is stored in the backing directory under its inode number. Names, sizes and modes are kept in memory.
+Every change is applied at once, and recorded in one of two undo logs: the disk's *journal* for names and modes, or the
+file's ``Inode.unsynced`` for data. Each has its own sequence numbers. A sync drops records; a power cut undoes them.
 """
 
 from __future__ import annotations
@@ -69,6 +71,7 @@ class Coverage(msgspec.Struct):
     files: list[Inode]
     last_change: int
     last_name: int
+    """The sequence numbers of the last data change and of the last journal entry that are covered."""
     start: int = 0
     end: int = END_OF_FILE
 
@@ -88,24 +91,25 @@ class Volume:
         self.full = False
         self.refused = 0
         """The number of changes refused because the disk was full."""
-        self.failures_left = self.operations_failed = self._failures_requested = 0
-        """Injected EIO failures: how many remain, how many have happened,
-        and the total that the active faults request."""
+        self.failures_left = 0
+        """How many more operations must fail with an injected EIO."""
+        self.operations_failed = 0
+        self._failures_requested = 0
         self.written_back = 0
         """The number of changes that became durable without a sync, because too much was unsynced."""
         self._last_inode = TOP
-        self._names: deque[NameChange] = deque()
+        self._journal: deque[NameChange] = deque()
         self._name_seq = 0
-        self._last_change = self._last_covered = 0
-        """The sequence numbers of the latest file change, and of the latest change made before a sync began."""
+        self._data_seq = 0
+        self._data_seq_at_last_sync = 0
         self._removed_bytes = 0
         self._old_bytes = 0
-        self._unsynced: dict[Inode, None] = {}
+        self._dirty_files: dict[Inode, None] = {}
         """Files with unsynced changes, the oldest first."""
         self._open: dict[Inode, None] = {}
-        self._newest: tuple[Inode, int, int] | None = None
+        self._last_synced_write: tuple[Inode, int, int] | None = None
         """File, start and end of the write that was synced last."""
-        self.risks = RiskFinder(self._names, self.now_ns, self._observe)
+        self.risks = RiskFinder(self._journal, self.now_ns, self._observe)
 
     def _observe(self, operation: str, *inodes: Inode) -> None:
         if self.observer is not None:
@@ -122,7 +126,7 @@ class Volume:
 
     def program_starts(self) -> None:
         """Whatever is unsynced now was left by an earlier incarnation."""
-        self.risks.restarted(Moment(self._last_change, self._name_seq))
+        self.risks.restarted(Moment(self._data_seq, self._name_seq))
 
     # -- names --------------------------------------------------------------------------------------------------------
 
@@ -185,7 +189,8 @@ class Volume:
         self._name_seq += 1
         inode.mode = mode
         inode.fsync_seq = self._name_seq
-        self._add_to_journal(NameChange(self._name_seq, [], 0, self.now_ns(), ModeChange(inode, mode)))
+        chmod = ModeChange(inode, mode)
+        self._add_to_journal(NameChange(self._name_seq, before=[], removed_bytes=0, time_ns=self.now_ns(), chmod=chmod))
 
     def _check_name_is_free(self, folder: Inode, name: bytes) -> None:
         if name in folder.entries:
@@ -219,11 +224,11 @@ class Volume:
         self._add_to_journal(NameChange(self._name_seq, before, removed, now))
 
     def _add_to_journal(self, change: NameChange) -> None:
-        self._names.append(change)
+        self._journal.append(change)
         self._removed_bytes += change.removed_bytes
-        while len(self._names) > NAMES_MAX or self._removed_bytes > REMOVED_BYTES_MAX:
+        while len(self._journal) > NAMES_MAX or self._removed_bytes > REMOVED_BYTES_MAX:
             self.written_back += 1
-            self._sync_names(self._names[0].number)
+            self._commit_journal(self._journal[0].number)
 
     def _set_name(self, folder: Inode, name: bytes, inode: Inode | None) -> None:
         self._paths.clear()
@@ -237,9 +242,9 @@ class Volume:
         if inode is not None:
             folder.entries[name] = inode
 
-    def _sync_names(self, until: int) -> None:
+    def _commit_journal(self, until: int) -> None:
         """Commit the name changes up to this number."""
-        names = self._names
+        names = self._journal
         while names and names[0].number <= until:
             change = names.popleft()
             if change.chmod is not None:
@@ -251,7 +256,7 @@ class Volume:
                     self._discard_unused(previous)
 
     def _undo_name_change(self) -> None:
-        change = self._names.pop()
+        change = self._journal.pop()
         self._removed_bytes -= change.removed_bytes
         for folder, name, previous in reversed(change.before):
             existing = folder.entries.get(name)
@@ -306,6 +311,7 @@ class Volume:
         fd = inode.fd if inode.fd >= 0 else self._open_backing(inode)
         size = inode.size
         end = offset + len(data)
+        # A write that extends the file or fills a hole needs new blocks, so even fdatasync must commit the journal.
         if inode.fdatasync_seq < self._name_seq and (end > size or os.lseek(fd, offset, os.SEEK_HOLE) < end):
             inode.fdatasync_seq = self._name_seq
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
@@ -321,9 +327,15 @@ class Volume:
         if inode.failed_pages:
             self._make_dirty_again(inode, offset, offset + written)
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
-        joins = last and last.is_append and last.number > self._last_covered and last.last_name == inode.fdatasync_seq
-        if last and joins and now - last.time_ns < JOIN_NS:
-            last.last = offset
+        # Join consecutive appends, unless a sync or a name change between them could give them different fates.
+        if (
+            last is not None
+            and last.is_append
+            and last.number > self._data_seq_at_last_sync
+            and last.last_name == inode.fdatasync_seq
+            and now - last.time_ns < JOIN_NS
+        ):
+            last.last_write_offset = offset
             last.length = offset + written - last.offset
         else:
             self._record_change(inode, Change(offset, written, old, size, now))
@@ -352,7 +364,7 @@ class Volume:
             _drop_reservations_beyond(inode, size)
         self.risks.changed(inode)
         inode.fsync_seq = inode.fdatasync_seq = self._name_seq
-        if old is None:
+        if old is None:  # too much to keep for undoing, so the truncation is durable at once
             self._forget_changes(inode)
             self.written_back += 1
         else:
@@ -391,14 +403,16 @@ class Volume:
         return os.lseek(self._open_backing(inode), offset, whence)
 
     def _record_change(self, inode: Inode, change: Change) -> None:
-        self._unsynced[inode] = None
-        change.number = self._last_change = self._last_change + 1
+        self._dirty_files[inode] = None
+        self._data_seq += 1
+        change.number = self._data_seq
         change.last_name = inode.fdatasync_seq
         inode.unsynced.append(change)
         self._old_bytes += len(change.old) + CHANGE_BYTES
         while self._old_bytes > OLD_BYTES_MAX:
-            oldest = next(iter(self._unsynced))
-            self._forget_changes(oldest, (len(oldest.unsynced) + 1) // 2)
+            oldest = next(iter(self._dirty_files))
+            older_half = (len(oldest.unsynced) + 1) // 2
+            self._forget_changes(oldest, end=older_half)
             self.written_back += 1
 
     def _forget_changes(self, inode: Inode, end: int | None = None, start: int = 0) -> None:
@@ -408,7 +422,7 @@ class Volume:
             self._old_bytes -= len(change.old) + CHANGE_BYTES
         del changes[start:end]
         if not changes:
-            self._unsynced.pop(inode, None)
+            self._dirty_files.pop(inode, None)
 
     # -- syncs --------------------------------------------------------------------------------------------------------
 
@@ -421,22 +435,24 @@ class Volume:
     ) -> Coverage:
         """Start an fsync(2) of ``inode``, or a syncfs(2) if it is None. ``data_only`` selects fdatasync(2). ``start``
         and ``end`` limit the sync to those pages, as for msync(2) and O_DSYNC."""
-        self._last_covered = self._last_change
+        self._data_seq_at_last_sync = self._data_seq
         if inode is None:
-            return Coverage(list(self._unsynced), self._last_change, self._name_seq)
+            return Coverage(list(self._dirty_files), self._data_seq, self._name_seq)
         last_name = inode.fdatasync_seq if data_only else inode.fsync_seq
-        return Coverage([inode], self._last_change, last_name, start - start % PAGE, end + -end % PAGE)
+        return Coverage([inode], self._data_seq, last_name, start - start % PAGE, end + -end % PAGE)
 
     def end_sync(self, coverage: Coverage) -> None:
         files = coverage.files
-        uncommitted_names = len(self._names)
+        uncommitted_names = len(self._journal)
         last_synced = [self._sync_data(inode, coverage) for inode in files]
-        self._sync_names(coverage.last_name)
+        self._commit_journal(coverage.last_name)
         if len(files) == 1:
             (inode,) = files
             self._observe("sync", inode)
-            if last_synced[0] or len(self._names) < uncommitted_names:
-                self.risks.synced(inode, Moment(last_synced[0] or coverage.last_change, inode.fsync_seq))
+            (data_seq,) = last_synced
+            committed_names = len(self._journal) < uncommitted_names
+            if data_seq or committed_names:
+                self.risks.synced(inode, Moment(data=data_seq or coverage.last_change, names=inode.fsync_seq))
         elif files:
             self._observe("sync", self.top)
         self.risks.sync_succeeded()
@@ -452,20 +468,20 @@ class Volume:
         if not count:
             return 0
         last = changes[count - 1]
-        if last.length and start <= last.last < end:
-            self._newest = (inode, last.last, min(end, last.end))
+        if last.length and start <= last.last_write_offset < end:
+            self._last_synced_write = (inode, last.last_write_offset, min(end, last.end))
         if start or end < END_OF_FILE:
             left = unsynced.outside(changes[:count], start, end)
-            changes[count:count] = left
+            changes[count:count] = left  # they take the place of the covered changes, which are dropped below
             self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in left)
-        self._forget_changes(inode, count)
+        self._forget_changes(inode, end=count)
         return last.number
 
     def fail_sync(self, inode: Inode) -> None:
         """Fail a writeback: the dirty pages become ``failed_pages``. A later sync still commits the file's new size."""
         self.risks.failed(inode)
         changes = inode.unsynced
-        first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
+        first = unsynced.after_last_resize(changes)
         failed = changes[first:]
         if not failed:
             return
@@ -520,27 +536,20 @@ class Volume:
         """Undo unsynced changes in the mode ``how`` (lost, torn, garbled, scattered or kept; see ``unsynced.py``)."""
         self._expire()
         lost_names = self._count_lost_names(how, draw)
-        last_name = self._names[-lost_names].number - 1 if lost_names else self._name_seq
+        last_name = self._journal[-lost_names].number - 1 if lost_names else self._name_seq
         for _ in range(lost_names):
             self._undo_name_change()
-        self._sync_names(self._name_seq)
+        self.commit_names()
         for inode in self._walk():
             inode.mode = inode.durable_mode
             if inode.failed_pages:
                 inode.failed_pages.evict(self._open_backing(inode))
         unsynced_bytes = lost = garbled = 0
-        for inode in list(self._unsynced):
+        for inode in list(self._dirty_files):
             if inode.links:
-                fd = self._open_backing(inode)
-                changes = inode.unsynced
-                unsynced_bytes += sum(change.length for change in changes)
-                count = sum(change.last_name <= last_name for change in changes)
-                unsynced.undo(fd, changes[count:])
-                loss = unsynced.cut(fd, os.fstat(fd).st_size, changes[:count], how, draw)
-                if loss.size < inode.size:
-                    _drop_reservations_beyond(inode, loss.size)
-                inode.size = loss.size
-                lost += loss.lost + sum(change.length for change in changes[count:])
+                unsynced_bytes += unsynced.written_bytes(inode.unsynced)
+                loss = self._cut_file(inode, last_name, how, draw)
+                lost += loss.lost
                 garbled += loss.garbled
             self._forget_changes(inode)
         evidence = {
@@ -551,24 +560,38 @@ class Volume:
         }
         return evidence | ({"written_back": self.written_back} if self.written_back else {})
 
+    def _cut_file(self, inode: Inode, last_name: int, how: str, draw: Draw) -> unsynced.Loss:
+        """``last_name`` is the last journal entry that survives. Changes that depend on a later one are always lost."""
+        fd = self._open_backing(inode)
+        count = sum(change.last_name <= last_name for change in inode.unsynced)
+        may_survive = inode.unsynced[:count]
+        always_lost = inode.unsynced[count:]
+        unsynced.undo(fd, always_lost)
+        loss = unsynced.cut(fd, os.fstat(fd).st_size, may_survive, how, draw)
+        if loss.size < inode.size:
+            _drop_reservations_beyond(inode, loss.size)
+        inode.size = loss.size
+        loss.lost += unsynced.written_bytes(always_lost)
+        return loss
+
     def _count_lost_names(self, how: str, draw: Draw) -> int:
         if how == "kept":
             return 0
         if how == "lost":
-            return len(self._names)
-        return below(draw, len(self._names) + 1)
+            return len(self._journal)
+        return below(draw, len(self._journal) + 1)
 
     def _expire(self) -> None:
         """Mark as synced what the kernel would have written back by now."""
         until_ns = self.now_ns() - EXPIRE_NS
-        while self._names and self._names[0].time_ns < until_ns:
-            self._sync_names(self._names[0].number)
-        for inode in list(self._unsynced):
+        while self._journal and self._journal[0].time_ns < until_ns:
+            self._commit_journal(self._journal[0].number)
+        for inode in list(self._dirty_files):
             if expired := sum(change.time_ns < until_ns for change in inode.unsynced):
-                self._forget_changes(inode, expired)
+                self._forget_changes(inode, end=expired)
 
     def wipe(self) -> Evidence:
-        self._sync_names(self._name_seq)
+        self.commit_names()
         files = self.files()
         evidence = {"wiped_files": len(files), "wiped_bytes": sum(inode.size for inode in files)}
         folders = [self.top]
@@ -586,19 +609,17 @@ class Volume:
         if not candidates:
             return {"nothing_to_damage": True}
         inode, ranges = choice(draw, candidates)
-        left = below(draw, sum(end - start for start, end in ranges))
-        for start, end in ranges:
-            if left < end - start:
-                break
-            left -= end - start
-        at, fd = start + left, self._open_backing(inode)
-        os.pwrite(fd, bytes([os.pread(fd, 1, at)[0] ^ 1 << below(draw, 8)]), at)
-        return {"file": inode.name.decode(errors="backslashreplace"), "byte": at}
+        offset = _random_offset(draw, ranges)
+        fd = self._open_backing(inode)
+        (byte,) = os.pread(fd, 1, offset)
+        bit = 1 << below(draw, 8)
+        os.pwrite(fd, bytes([byte ^ bit]), offset)
+        return {"file": inode.name.decode(errors="backslashreplace"), "byte": offset}
 
     def _newest_synced(self) -> list[tuple[Inode, list[tuple[int, int]]]]:
-        if self._newest is None:
+        if self._last_synced_write is None:
             return []
-        inode, start, end = self._newest
+        inode, start, end = self._last_synced_write
         end = min(end, inode.size)
         return [(inode, [(start, end)])] if inode.links and start < end else []
 
@@ -628,14 +649,14 @@ class Volume:
     def unsynced_totals(self) -> tuple[int, int]:
         """Return the number of bytes and of name changes that a power cut could undo."""
         self._expire()
-        return sum(change.length for inode in self._unsynced for change in inode.unsynced), len(self._names)
+        return sum(change.length for inode in self._dirty_files for change in inode.unsynced), len(self._journal)
 
     def commit_names(self) -> None:
-        self._sync_names(self._name_seq)
+        self._commit_journal(self._name_seq)
 
     def all_synced(self) -> None:
         self.commit_names()
-        for inode in list(self._unsynced):
+        for inode in list(self._dirty_files):
             self._forget_changes(inode)
 
     def close(self) -> None:
@@ -671,6 +692,16 @@ class Volume:
             os.close(inode.fd)
             inode.fd = -1
             del self._open[inode]
+
+
+def _random_offset(draw: Draw, ranges: list[tuple[int, int]]) -> int:
+    """Choose one of the bytes in these ranges, each with the same probability."""
+    to_skip = below(draw, sum(end - start for start, end in ranges))
+    for start, end in ranges:
+        if to_skip < end - start:
+            break
+        to_skip -= end - start
+    return start + to_skip
 
 
 def _drop_reservations_beyond(inode: Inode, size: int) -> None:

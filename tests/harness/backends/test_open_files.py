@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from harness.backends.startup import listening, written_elsewhere
+from harness.backends.open_files import listening, written_elsewhere
 
 
 def test_sibling_whose_name_extends_the_data_folder_is_outside_it(tmp_path):
