@@ -126,7 +126,8 @@ NAMES: dict[str, dict[str, str]] = {
         "WorldError": "harness.backends.contract:BackendError",
     },
     "harness.backends.startup": {
-        "LISTENS": "TCP_LISTEN",
+        "LISTENS": "harness.backends.open_files:TCP_LISTEN",
+        "listening": "harness.backends.open_files:listening",
         "NOT_THERE": "NOT_FOUND",
     },
     "harness.checkers.blackbox.consistency": {"LATE_COUNTER": "harness._compat.retired:LATE_COUNTER"},
@@ -276,6 +277,8 @@ NAMES: dict[str, dict[str, str]] = {
     "harness.clients.processes": {
         "ASK_S": "POLL_S",
         "carry_load": "run_load",
+        "HANGS_S": "harness.clients.pollers:HANGS_S",
+        "LEADER_S": "harness.clients.pollers:LEADER_S",
         "ask_nodes": "run_probe",
         "opened": "harness._compat.retired:opened",
     },
