@@ -87,7 +87,7 @@ class RealTimeBackend(Generic[AnyMember]):
         self.note = note
         self.events: deque[WatchedEvent] = deque()
         self._started_ns = time.monotonic_ns()
-        self._members = members
+        self._nodes = members
         self._watched: frozenset[str] = frozenset()
         self._faults = ProcessFaults()
         self._links_on: set[int] = set()
@@ -224,7 +224,7 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def agents(self) -> list[AgentView]:
         self.listen()
-        return [AgentView(node.id, node.name, node.role, node.up, self._votes(node)) for node in self._members]
+        return [AgentView(node.id, node.name, node.role, node.up, self._votes(node)) for node in self._nodes]
 
     def _votes(self, node: AnyMember) -> bool:
         """Whether the node counts towards a quorum, if the membership can change."""
@@ -270,14 +270,14 @@ class RealTimeBackend(Generic[AnyMember]):
         return [] if victim is None else [process.pid for process in victim.members()]
 
     def _named(self, name: str) -> AnyMember:
-        return next(node for node in self._members if node.name == name)
+        return next(node for node in self._nodes if node.name == name)
 
     def _select(self, agents: Iterable[int]) -> list[AnyMember]:
-        return [self._members[agent] for agent in agents]
+        return [self._nodes[agent] for agent in agents]
 
     def _victims(self, agents: Iterable[int]) -> list[Victim]:
         self.listen()
-        victims = (self._members[agent].victim for agent in agents)
+        victims = (self._nodes[agent].victim for agent in agents)
         return [victim for victim in victims if victim is not None]
 
     def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
@@ -362,4 +362,4 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def _down(self) -> list[int]:
         self.listen()
-        return [node.id for node in self._members if not node.alive and self._may_restart(node)]
+        return [node.id for node in self._nodes if not node.alive and self._may_restart(node)]

@@ -125,9 +125,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
-        self._folders.make([node.name for node in self._members])
+        self._folders.make([node.name for node in self._nodes])
         in_images = containers(self.plan, self.system, Cluster(tuple(self.machines)))
-        for node in self._members:
+        for node in self._nodes:
             node.container = in_images.get(node.name)
             if node.container:
                 node.container.root.fill(self._folders.backing(node.name))
@@ -136,8 +136,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self._proxy = ProxyConnection(near)
         far_ends: list[SeqQueue | socket.socket] = [far]
         if abilities().has_disks:
-            far_ends += [self.disks.connect(node.id) for node in self._members]
-        self._host = host = BoxHost(self._members, logs, self.system.bug_line, self.note, self._on_event)
+            far_ends += [self.disks.connect(node.id) for node in self._nodes]
+        self._host = host = BoxHost(self._nodes, logs, self.system.bug_line, self.note, self._on_event)
         host.supervisor.tell(self._setup(), tuple(end.fileno() for end in far_ends))
         for end in far_ends:
             end.close()
@@ -158,7 +158,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
                     scratch=str(self._folders.scratch / node.name),
                     hostnames=hostnames(self.system, node.spec),
                 )
-                for node in self._members
+                for node in self._nodes
             ),
             scratch=str(self._folders.scratch),
             network=abilities().has_network,
@@ -173,7 +173,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def stop_agents(self) -> None:
         """Ask all programs to stop, and kill those that do not exit."""
-        everyone = list(range(len(self._members)))
+        everyone = list(range(len(self._nodes)))
         self.terminate(everyone)
         self.await_exit(everyone, int(STOP_S * 1e9))
 
@@ -183,7 +183,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         host = self._host
         self._host = None
         try:
-            for node in self._members:
+            for node in self._nodes:
                 node.kill()
             for node in self._select(self.disks.close()):
                 self.note("disk_not_closed", (node.name,), {"files_by_number_in": f"data/{node.name}/{STORE}"})
@@ -255,7 +255,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return self.clients.report
 
     def leader(self) -> int | None:
-        return next((number for number in self.clients.leaders if self._members[number].up), None)
+        return next((number for number in self.clients.leaders if self._nodes[number].up), None)
 
     def agents(self) -> list[AgentView]:
         without_jobs = super().agents()[: len(self.cluster.nodes)]
@@ -323,20 +323,18 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return node.spec in self.cluster.nodes  # otherwise it is a job
 
     def _down(self) -> list[int]:
-        incomplete = [
-            node.id for node in self._members if not all(process.alive for process in node.processes.values())
-        ]
+        incomplete = [node.id for node in self._nodes if not all(process.alive for process in node.processes.values())]
         return sorted({*super()._down(), *incomplete})
 
     def _replace_wiped(self, nodes: list[BoxedNode]) -> dict[str, Evidence]:
         """Add the nodes whose disk is empty to the cluster as new members, unless all disks are empty."""
         wiped = [node for node in nodes if node.wiped]
-        cluster_survives = not all(self._members[spec.number].wiped for spec in self.cluster.nodes)
+        cluster_survives = not all(self._nodes[spec.number].wiped for spec in self.cluster.nodes)
         for node in wiped:
             node.spec = replace(node.spec, replaces=cluster_survives)
         if not wiped or not cluster_survives or not replaces_nodes(self.system):
             return {}
-        with self._unblocked(self._members):  # the other nodes must be able to write meanwhile
+        with self._unblocked(self._nodes):  # the other nodes must be able to write meanwhile
             failures = {node.name: self._replace(node.spec) for node in wiped}
         return {name: {"not_replaced": failure} for name, failure in failures.items() if failure}
 
@@ -409,7 +407,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             return [node for node in stopping if node.target(process).alive]
 
         if still_alive():
-            with self._unblocked(self._members):  # a node may need its peers to shut down
+            with self._unblocked(self._nodes):  # a node may need its peers to shut down
                 self._wait(lambda: not still_alive(), within_ns / 1e9, for_system=True)
         late = still_alive()
         evidence: Evidence = {node.name: {"exit_code": node.exit_code_of(process)} for node in stopping}
@@ -495,7 +493,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def _heal_devices(self, step: Step) -> None:
         for number, fault in self.disks.active_faults():
-            step(f"disk of {self._members[number].name}", partial(self.heal_disk, fault, kind="", agents=[number]))
+            step(f"disk of {self._nodes[number].name}", partial(self.heal_disk, fault, kind="", agents=[number]))
 
     # -- diagnosis ----------------------------------------------------------------------------------------------------
 
@@ -505,7 +503,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def _thread_times(self) -> list[ThreadTimes]:
         """A disk server counts as a process of its node, which waits for it in every file operation."""
         servers = self._host.disk_pids if self._host else {}
-        return [thread_times([*self.processes(node.name), *servers.get(node.id, ())]) for node in self._members]
+        return [thread_times([*self.processes(node.name), *servers.get(node.id, ())]) for node in self._nodes]
 
     def written_to_image(self, name: str) -> list[str]:
         return written_to_image(self._root_pid(), self._folders.scratch / name)

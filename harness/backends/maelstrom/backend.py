@@ -122,7 +122,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self.clients.load = Helper(0, load)
         setup = Setup(encode_plan(self.plan), str(self.directory), self._address, self.cluster, self.started_ns)
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
-        evidence = self.restart([node.id for node in self._members])
+        evidence = self.restart([node.id for node in self._nodes])
         for seen in evidence.values():
             if "error" in seen:
                 raise BackendError(seen["error"])
@@ -139,7 +139,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
                 if state not in ("ready", SILENT):
                     raise BackendError(f"{name}: {state}")
             waited_s = time.monotonic() - began_s
-            silent = next(node for node in self._members if self.clients.nodes[node.name] != "ready")
+            silent = next(node for node in self._nodes if self.clients.nodes[node.name] != "ready")
             idle = isinstance(silent.victim, ProcessGroup) and detector.poll(silent.name, silent.victim.members())
             if idle and not diagnosed:
                 diagnosed = True
@@ -155,7 +155,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
     def _diagnose_silence(self, silent: Member, start_took_s: float) -> None:
         """Raises BackendError if a second copy of the program shows why it does not answer."""
         command = self.system.command(self.cluster.nodes[silent.id], self.cluster)
-        names = [node.name for node in self._members]
+        names = [node.name for node in self._nodes]
         init = line_of(0, HOST, silent.name, init_body(silent.name, names))
         why = why_silent(command, init, start_took_s)
         if why:
@@ -170,12 +170,12 @@ class MaelstromBackend(RealTimeBackend[Member]):
         return evidence
 
     def _all_ready_or_exited(self) -> bool:
-        return set(self.clients.nodes.values()) == {"ready"} or not all(node.alive for node in self._members)
+        return set(self.clients.nodes.values()) == {"ready"} or not all(node.alive for node in self._nodes)
 
     def close(self) -> None:
         """Kill what is left and wait until everything is gone. Idempotent."""
         self._faults.heal()
-        for node in self._members:
+        for node in self._nodes:
             if node.victim is not None:
                 node.victim.kill()
         self._close_proxy()  # this ends the host and its children
@@ -205,7 +205,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     def stop_agents(self) -> None:
         """Kill all nodes. Maelstrom has no graceful shutdown other than closing a program's input."""
-        self.kill([node.id for node in self._members])
+        self.kill([node.id for node in self._nodes])
 
     def _announce_start(self) -> None:
         if self._proxy is not None:
@@ -235,7 +235,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
             assert self.clients.load is not None
             self.clients.load.exit_code = notice.code
             return
-        node = self._members[notice.node]
+        node = self._nodes[notice.node]
         if notice.incarnation != node.incarnation:
             return
         match notice:

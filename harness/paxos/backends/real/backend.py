@@ -87,11 +87,11 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         """Agents whose disk was corrupted."""
         self._clients_alive: set[int] = set()
         self._commands = 0
-        size = PANEL_BYTES * len(self._members)
+        size = PANEL_BYTES * len(self._nodes)
         self._memory_fd = os.memfd_create("panels")
         os.ftruncate(self._memory_fd, size)
         memory = memoryview(mmap.mmap(self._memory_fd, size))
-        self._panels = [panel_of(memory, member.id) for member in self._members]
+        self._panels = [panel_of(memory, member.id) for member in self._nodes]
         self._launcher: Launcher | None = None
 
     @classmethod
@@ -115,7 +115,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def start(self) -> None:
         """Start all processes, and wait for every agent's first report. Raises BackendError."""
-        for member in self._members:
+        for member in self._nodes:
             (self.data / member.name).mkdir(parents=True, exist_ok=True)
             (self.data / member.name / FIRST_MARKER).touch()
         for folder in ("history", "decided", "trace", "logs"):
@@ -126,7 +126,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self._proxy = ProxyConnection(line)
         for address in self.client_addresses:
             self._launcher.spawn("client", address, 1)
-        evidence = self.restart([member.id for member in self._members])
+        evidence = self.restart([member.id for member in self._nodes])
         failed = [name for name, seen in evidence.items() if "exit_code" in seen or "error" in seen]
         if failed:
             raise BackendError(
@@ -179,7 +179,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         if notice.role == "client":
             self._clients_alive.add(notice.address)
             return
-        member = self._members[notice.address]
+        member = self._nodes[notice.address]
         if notice.incarnation == member.incarnation:
             try:
                 member.victim = Victim(member.name, notice.pid)
@@ -195,7 +195,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
                 description = _how_it_ended(notice.code, client_log(self.directory, notice.address))
                 raise BackendError(f"client process {notice.address} {description}")
             return
-        member = self._members[notice.address]
+        member = self._nodes[notice.address]
         if notice.incarnation != member.incarnation:
             return
         member.alive = member.ready = False
@@ -215,7 +215,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         if content[0] == "operator":
             self._operator_reports[content[1]] = content[2]
             return
-        member = self._members[source]
+        member = self._nodes[source]
         if incarnation != member.incarnation:
             return
         member.ready = True
@@ -266,7 +266,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         Omits learners that cannot start on a corrupted disk."""
         return {
             member.name: self._panels[member.id].words[Word.APPLIED] if member.up else 0
-            for member in self._members
+            for member in self._nodes
             if member.role in ("replica", "learner") and not self._is_lost(member)
         }
 
@@ -274,22 +274,22 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         return member.id in self._damaged and not member.alive and member.exit_code == EXIT_STORAGE
 
     def stop_agents(self) -> None:
-        for member in self._members:
+        for member in self._nodes:
             if member.up:
                 member.expected_to_die = True
                 self._send_command(member.id, "stop")
-        self._wait(lambda: not any(member.up for member in self._members), DEATH_S, for_system=True)
+        self._wait(lambda: not any(member.up for member in self._nodes), DEATH_S, for_system=True)
 
     # -- process faults ------------------------------------------------------------------------------------------------
 
     def leader(self) -> int | None:
-        led = [(self._panels[member.id].words[Word.LED_NS], member.id) for member in self._members if member.up]
+        led = [(self._panels[member.id].words[Word.LED_NS], member.id) for member in self._nodes if member.up]
         led_ns, agent = max(led, default=(0, -1))
         return agent if led_ns else None
 
     def restart(self, agents: list[int]) -> Evidence:
         assert self._launcher is not None
-        down = [self._members[agent] for agent in agents if not self._members[agent].alive]
+        down = [self._nodes[agent] for agent in agents if not self._nodes[agent].alive]
         began = time.monotonic()
         for member in down:
             member.begin_incarnation()
@@ -322,7 +322,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         killed = self.kill(agents)
         evidence: Evidence = {}
         for agent in agents:
-            member = self._members[agent]
+            member = self._nodes[agent]
             draw = stream(f"{seed}/{member.name}")
             lost = cut_power(self.data / member.name, self._panels[agent], unsynced, draw)
             evidence[member.name] = {**killed.get(member.name, {"state": "gone"}), **lost}
@@ -360,7 +360,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
         for agent in agents:
-            member = self._members[agent]
+            member = self._nodes[agent]
             panel = self._panels[agent]
             if isinstance(steps, DiskCondition):
                 member.conditions.add(fault, steps, params)
@@ -381,9 +381,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         evidence: Evidence = {}
         for agent in agents:
             words = self._panels[agent].words
-            self._members[agent].conditions.remove(fault)
+            self._nodes[agent].conditions.remove(fault)
             self._set_disk(agent)
-            evidence[self._members[agent].name] = {
+            evidence[self._nodes[agent].name] = {
                 "appends_refused": words[Word.APPENDS_REFUSED],
                 "syncs_failed": words[Word.SYNCS_FAILED],
                 "syncs_slowed": words[Word.SYNCS_SLOWED],
@@ -393,7 +393,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def _set_disk(self, agent: int) -> None:
         words = self._panels[agent].words
-        conditions = self._members[agent].conditions
+        conditions = self._nodes[agent].conditions
         words[Word.DISK_FULL] = conditions.total("set_full") > 0
         words[Word.SLOW_SYNC_NS] = conditions.total("slow_sync")
         if not conditions.total("sync_error"):
@@ -407,7 +407,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         evidence: Evidence = {}
         for agent in agents:
             self._clocks.setdefault(agent, {})[fault] = (jump_ns, rate)
-            evidence[self._members[agent].name] = self._set_clock(agent, jump_ns)
+            evidence[self._nodes[agent].name] = self._set_clock(agent, jump_ns)
         return evidence
 
     def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
@@ -415,7 +415,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         for agent in agents:
             known = self._clocks.get(agent, {}).pop(fault, None)
             if known is not None:
-                evidence[self._members[agent].name] = self._set_clock(agent, -known[0])
+                evidence[self._nodes[agent].name] = self._set_clock(agent, -known[0])
         return evidence
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:
@@ -429,8 +429,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     # -- healing ------------------------------------------------------------------------------------------------------
 
     def _heal_devices(self, step: Step) -> None:
-        for agent in range(len(self._members)):
-            self._members[agent].conditions = Conditions()
+        for agent in range(len(self._nodes)):
+            self._nodes[agent].conditions = Conditions()
             self._set_disk(agent)
             for fault in list(self._clocks.get(agent, {})):
                 self.heal_clock(fault, "clock", [agent])

@@ -55,7 +55,7 @@ def test_kill_ends_a_daemonized_program_and_its_descendants(start: Start, notes:
     assert run.ask("n1", "who")
     assert run.world._wait(lambda: bool(notes), 60)
     assert [(kind, names) for kind, names, _ in notes] == [("background", ("n1",))]
-    tree = run.world._members[0].victim
+    tree = run.world._nodes[0].victim
     assert tree is not None
     members = tree.members()
     assert len(members) >= 2
