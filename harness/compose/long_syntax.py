@@ -1,4 +1,8 @@
-"""Rewrites a service in Compose's long syntax, so that merging and translating meet only one spelling of each key."""
+"""Rewrites a service in Compose's long syntax, so that merging and translating meet only one spelling of each key.
+
+For example, the volume ``./data:/db:ro`` becomes a mapping with ``type``, ``source``, ``target`` and ``read_only``.
+Strings stay *templates*: their variables, such as ``${TAG}``, are expanded only when a run starts.
+"""
 
 import posixpath
 import re
@@ -16,13 +20,16 @@ _WORKING_DIRECTORY = re.compile(r"^\$(PWD|\{PWD\})(?=/|$)")
 
 
 class LongSyntax:
-    """Relative paths get the prefix ``folder``. ``peek`` expands a template to look at it; ``freeze`` expands one whose
-    value is kept. Raises ValueError or TypeError."""
+    """Relative paths get the prefix ``folder``. The methods raise ValueError or TypeError.
 
-    def __init__(self, folder: str, peek: Expand, freeze: Expand) -> None:
+    Both callbacks expand a template. Use ``peek`` only to look at the value, and ``expand_for_layout`` if the value
+    replaces the template: it tells the user that later changes to the variable have no effect.
+    """
+
+    def __init__(self, folder: str, peek: Expand, expand_for_layout: Expand) -> None:
         self._folder = folder
         self._peek = peek
-        self._freeze = freeze
+        self._expand_for_layout = expand_for_layout
 
     def service(self, written: Any) -> Any:
         if isinstance(written, Replacement):
@@ -31,10 +38,10 @@ class LongSyntax:
             "environment": self._environment,
             "build": self._build,
             "extra_hosts": _extra_hosts,
-            "env_file": lambda value: [self._env_file(one) for one in as_list(value)],
-            "volumes": lambda value: [self._volume(one) for one in as_list(value)],
-            "configs": lambda value: [_file_reference(one, "/") for one in as_list(value)],
-            "secrets": lambda value: [_file_reference(one, "/run/secrets") for one in as_list(value)],
+            "env_file": lambda value: [self._env_file(entry) for entry in as_list(value)],
+            "volumes": lambda value: [self._volume(entry) for entry in as_list(value)],
+            "configs": lambda value: [_file_reference(entry, "/") for entry in as_list(value)],
+            "secrets": lambda value: [_file_reference(entry, "/run/secrets") for entry in as_list(value)],
             "depends_on": lambda value: self._as_mapping(value, {"condition": "service_started"}),
             "networks": lambda value: self._as_mapping(value, {}),
         }
@@ -48,6 +55,7 @@ class LongSyntax:
         return service
 
     def path(self, template: str) -> str:
+        """Put ``folder`` before a relative path. A path with variables is not normalized, as they may hold slashes."""
         template = _WORKING_DIRECTORY.sub(".", template)
         if self._peek(template).startswith(("/", "~")):
             return template
@@ -57,7 +65,7 @@ class LongSyntax:
 
     def _as_mapping(self, written: Any, default: dict[str, str]) -> Any:
         if isinstance(written, list):
-            return {self._freeze(name): default for name in written}
+            return {self._expand_for_layout(name): default for name in written}
         return written
 
     def _environment(self, written: Any) -> Any:
@@ -69,7 +77,7 @@ class LongSyntax:
             if "=" in self._peek(name):
                 raise ValueError(f"environment: {name} holds both a name and a value; write NAME=${{VALUE}}")
             if self._peek(name):
-                environment[self._freeze(name)] = "=".join(value) if value else None
+                environment[self._expand_for_layout(name)] = "=".join(value) if value else None
         return environment
 
     def _build(self, written: Any) -> dict[str, Any]:
@@ -84,22 +92,23 @@ class LongSyntax:
 
     def _volume(self, written: Any) -> dict[str, Any]:
         volume = self._short_volume(written) if isinstance(written, str) else dict(as_mapping(written))
-        volume["target"] = posixpath.normpath(self._freeze(volume.get("target", "")))
-        volume["type"] = self._freeze(volume.get("type", "volume"))
+        volume["target"] = posixpath.normpath(self._expand_for_layout(volume.get("target", "")))
+        volume["type"] = self._expand_for_layout(volume.get("type", "volume"))
         if volume["type"] == "bind":
             volume["source"] = self.path(volume.get("source", ""))
         return volume
 
     def _short_volume(self, written: str) -> dict[str, Any]:
+        """Parse ``TARGET``, ``SOURCE:TARGET`` or ``SOURCE:TARGET:MODES``."""
         parts = split_template(written, ":")
-        if any(":" in self._peek(part) for part in parts):
-            parts = escaped(self._freeze(written)).split(":")
+        if any(":" in self._peek(part) for part in parts):  # a variable holds several parts
+            parts = escaped(self._expand_for_layout(written)).split(":")
         if len(parts) == 1:
             return {"target": parts[0]}
         if len(parts) > 2 and re.match(r"[A-Za-z]:[\\/].*:/", written):  # a Windows drive
             parts[:2] = ["/" + ":".join(parts[:2])]
         source, target, *rest = parts
-        modes = self._freeze(",".join(rest)).split(",")
+        modes = self._expand_for_layout(",".join(rest)).split(",")
         is_bind = self._peek(_WORKING_DIRECTORY.sub(".", source)).startswith((".", "/", "~"))
         return {
             "type": "bind" if is_bind else "volume",

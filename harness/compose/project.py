@@ -1,4 +1,8 @@
-"""Loads a Compose project: its files with their overrides, ``include`` and ``extends``, and the active profiles."""
+"""Loads a Compose project: its files with their overrides, ``include`` and ``extends``, and the active profiles.
+
+``torture init`` translates the project into a *system file* (``harness/systems/compose.py``). Strings stay *templates*,
+such as ``${TAG}``, which that file expands at each run. *Notes* tell the user what the translation leaves out.
+"""
 
 import os
 import re
@@ -13,7 +17,7 @@ import msgspec
 from harness.compose.document import read_documents
 from harness.compose.interpolation import interpolate, variable_names
 from harness.compose.long_syntax import LongSyntax, as_list, as_mapping
-from harness.compose.merging import merge
+from harness.compose.merging import merge, without_tags
 from harness.compose.model import Definition
 from harness.compose.variables import Variables
 from harness.errors import UserError
@@ -25,6 +29,8 @@ PROJECT_NAME = "COMPOSE_PROJECT_NAME"
 DEPTH_MAX = 20
 """How long a chain of ``extends`` or ``include`` may be."""
 FILES_MAX = 200
+WHOLE_PROJECT = ""
+"""In place of a service's name."""
 
 
 class Project:
@@ -37,49 +43,55 @@ class Project:
         self.folder = files[0] if files[0].is_dir() else files[0].parent
         self.notes: dict[str, list[str]] = {}
         """What was not translated -> the services that it concerns."""
-        self._service = ""
+        self._current_service = WHOLE_PROJECT
         self._files_loaded = 0
         self._documents = cache(read_documents)
         self.env_files = [self.relative(file) for file in env_files or [self.folder / ".env"]]
         self.defaults: dict[str, str] = {PROJECT_NAME: self.folder.resolve().name}
         self.variables = Variables(self.target / "system.py", self.env_files, self.defaults, self._note_unset)
-        self.files = list(files) if files[1:] else self._with_override(files[0])
+        self.files = list(files) if len(files) > 1 else self._with_override(files[0])
         self.services: dict[str, Definition] = {}
         """The services that ``docker compose up`` would start."""
-        with self.about(""):
-            self.name = self.defaults[PROJECT_NAME] = self._name()
-            self.written = self._load(self.files, self.folder, 0)
+        with self.about(WHOLE_PROJECT):
+            # The shell and .env take precedence over the last file's `name`, and that over the folder's name.
+            # ``variables`` reads ``defaults``, so each `name` can refer to the previous one.
+            for template in self._name_templates():
+                self.defaults[PROJECT_NAME] = self.expand(template)
+            self.name = _normalized_name(self.variables.get(PROJECT_NAME) or "")
+            self.defaults[PROJECT_NAME] = self.name
+            self.written = self._load(self.files, self.folder, depth=0)
             """All files merged, in the long syntax."""
             self._select_services(profiles or (self.variables.get("COMPOSE_PROFILES") or "").split(","))
 
     @contextmanager
     def about(self, service: str) -> Iterator[None]:
         """Attribute notes and errors to this service."""
-        outer, self._service = self._service, service
+        outer, self._current_service = self._current_service, service
         try:
             yield
         except (msgspec.ValidationError, ValueError, TypeError) as error:
             where = f"service {service!r}: " if service else ""
             raise UserError(f"{' + '.join(map(str, self.files))}: {where}{error}") from None
         finally:
-            self._service = outer
+            self._current_service = outer
 
     def note(self, text: str) -> None:
         services = self.notes.setdefault(text, [])
-        if self._service and self._service not in services:
-            services.append(self._service)
+        if self._current_service and self._current_service not in services:
+            services.append(self._current_service)
 
     def expand(self, template: str) -> str:
         return interpolate(template, self.variables.get, self._note_unset)
 
-    def freeze(self, template: str) -> str:
-        """Expand a template whose value shapes the system file, so that a run cannot read it again."""
+    def expand_for_layout(self, template: str) -> str:
+        """Expand a template whose value decides the structure of the system file, such as a number of replicas. A run
+        cannot expand it again, so the user gets a note."""
         for name in variable_names(template):
             self.note(f"the variable {name} decides the layout, so run init again if you change it")
         return self.expand(template)
 
     def is_true(self, template: str) -> bool:
-        return self.freeze(template).lower() in ("true", "yes", "y", "on")
+        return self.expand_for_layout(template).lower() in ("true", "yes", "y", "on")
 
     def section(self, name: str) -> dict[str, Any]:
         return as_mapping(self.written.get(name))
@@ -102,15 +114,14 @@ class Project:
         overrides = [self.folder / name for name in OVERRIDE_FILES if (self.folder / name).is_file()]
         return [path, *overrides[:1]] if path.name in USUAL_FILES else [path]
 
-    def _name(self) -> str:
+    def _name_templates(self) -> Iterator[str]:
         for file in self.files:
             for document in self._documents(file):
                 if isinstance(document, dict) and document.get("name"):
-                    self.defaults[PROJECT_NAME] = self.expand(document["name"])
-        name = self.variables.get(PROJECT_NAME) or ""
-        return re.sub(r"[^a-z0-9_-]", "", name.lower()).lstrip("_-")
+                    yield document["name"]
 
     def _select_services(self, profiles: Sequence[str]) -> None:
+        """Fill ``services`` with those that have no profile, or an active one."""
         if not self.section("services"):
             raise ValueError("it has no `services`; if it is a Compose file of version 1, indent it below that key")
         for key in self.written:
@@ -119,8 +130,10 @@ class Project:
         active = {profile.strip() for profile in profiles}
         for name, written in self.section("services").items():
             with self.about(name):
-                service = msgspec.convert({key: one for key, one in written.items() if one is not None}, Definition)
-                wanted = [self.freeze(profile) for profile in service.profiles]
+                service = msgspec.convert(
+                    {key: value for key, value in written.items() if value is not None}, Definition
+                )
+                wanted = [self.expand_for_layout(profile) for profile in service.profiles]
                 if wanted and active.isdisjoint([*wanted, "*"]):
                     self.note(f"the whole service: add --profile {wanted[0]} to include it")
                 else:
@@ -141,11 +154,12 @@ class Project:
         return merged
 
     def _include(self, entry: Any, folder: Path, depth: int) -> dict[str, Any]:
+        """Load one entry of ``include``: a path, or a mapping with options."""
         options = {"path": entry} if isinstance(entry, str) else as_mapping(entry)
-        files = [folder / self.freeze(path) for path in as_list(options.get("path") or "")]
+        files = [folder / self.expand_for_layout(path) for path in as_list(options.get("path") or "")]
         own_folder = files[0].parent
         if "project_directory" in options:
-            own_folder = folder / self.freeze(options["project_directory"])
+            own_folder = folder / self.expand_for_layout(options["project_directory"])
         has_own_env = own_folder.resolve() != self.folder.resolve() and (own_folder / ".env").is_file()
         if has_own_env or "env_file" in options:
             self.note(f"the environment file of the included {files[0]}: pass it and .env with --env-file")
@@ -156,7 +170,7 @@ class Project:
         services = as_mapping(document.get("services"))
         for name in services:
             with self.about(name):
-                rewritten["services"][name] = self._extended(name, services, folder, 0)
+                rewritten["services"][name] = self._resolve_extends(name, services, folder, depth=0)
         for section in ("configs", "secrets"):
             rewritten[section] = entries = dict(as_mapping(document.get(section)))
             for name, entry in entries.items():
@@ -164,7 +178,8 @@ class Project:
                     entries[name] = entry | {"file": self._syntax(folder).path(entry["file"])}
         return rewritten
 
-    def _extended(self, name: str, services: dict[str, Any], folder: Path, depth: int) -> Any:
+    def _resolve_extends(self, name: str, services: dict[str, Any], folder: Path, depth: int) -> Any:
+        """Return the service in the long syntax, merged onto the chain of services that it extends."""
         if name not in services:
             raise ValueError(f"it extends {name!r}, which is not defined")
         if depth > DEPTH_MAX:
@@ -175,12 +190,16 @@ class Project:
         extends = service.pop("extends")
         options = {"service": extends} if isinstance(extends, str) else as_mapping(extends)
         if "file" in options:
-            file = folder / self.freeze(options["file"])
+            file = folder / self.expand_for_layout(options["file"])
             folder = file.parent
             document = as_mapping(next(iter(self._documents(file)), None))
             services = as_mapping(document.get("services"))
-        base = self._extended(self.freeze(options.get("service", "")), services, folder, depth + 1)
-        return merge(merge(None, base), service)
+        base = self._resolve_extends(self.expand_for_layout(options.get("service", "")), services, folder, depth + 1)
+        return merge(without_tags(base), service)
 
     def _syntax(self, folder: Path) -> LongSyntax:
-        return LongSyntax(self.relative(folder), self.expand, self.freeze)
+        return LongSyntax(self.relative(folder), self.expand, self.expand_for_layout)
+
+
+def _normalized_name(name: str) -> str:
+    return re.sub(r"[^a-z0-9_-]", "", name.lower()).lstrip("_-")

@@ -45,7 +45,7 @@ def cached(digest: str) -> Unpacked | None:
     match = DIGEST.fullmatch(digest)
     if match is None:
         return None
-    entry = _cache() / match[1]
+    entry = _cache_directory() / match[1]
     try:
         config = msgspec.json.decode((entry / "config.json").read_bytes(), type=Config)
         os.utime(entry / "config.json")
@@ -62,11 +62,11 @@ def obtain(name: str, folder: Path) -> Unpacked:
             return _from_path(*found)
         if FILE_NAME.fullmatch(name) or not REGISTRY_NAME.fullmatch(name):
             raise ImageError(f"{folder / name} does not exist; create it with `docker save -o FILE IMAGE`")
-        return _fetched(name, folder, _cache())
+        return _fetched(name, folder, _cache_directory())
     except ImageError as error:
         raise ImageError(f"image {name}: {error}") from None
     except OSError as error:
-        raise ImageError(f"image {name}: it cannot be unpacked into {_cache()}: {error}") from None
+        raise ImageError(f"image {name}: it cannot be unpacked into {_cache_directory()}: {error}") from None
     except Exception as error:  # tarfile, the decompressors and JSON of the wrong shape raise many kinds
         raise ImageError(
             f"image {name}: it is damaged or incomplete ({type(error).__name__}: {error!s:.300})"
@@ -86,21 +86,26 @@ def local_image(name: str, folder: Path) -> tuple[Path, str] | None:
 
 def _from_path(path: Path, tag: str) -> Unpacked:
     entries = walk(path) if path.is_dir() else [(path, path.stat())]
-    key = ascii((str(path.resolve()), tag, [(one.name, s.st_ino, s.st_size, s.st_ctime_ns) for one, s in entries]))
-    known = _known(key)
+    versions = [(file.name, status.st_ino, status.st_size, status.st_ctime_ns) for file, status in entries]
+    key = ascii((str(path.resolve()), tag, versions))
+    known = _recall(key)
     if known is None:
         with _incoming() as incoming:
-            known = _remember(key, _known(key) or _unpack(path, tag, incoming))
+            # Another process may have unpacked it while this one waited for the lock.
+            known = _remember(key, _recall(key) or _unpack(path, tag, incoming))
     return known
 
 
 @functools.cache
 def _fetched(name: str, folder: Path, cache: Path) -> Unpacked:
-    """Fetch the image once per process, so that all runs of a campaign use the same image."""
+    """Fetch the image once per process, so that all runs of a campaign use the same image.
+
+    ``cache`` is only part of the key under which the result is kept.
+    """
     failures = []
     for tool in fetch.tools_for(name):
         version = fetch.version(tool, name, folder)
-        if version and (known := _known(f"{tool} {name} {version}")):
+        if version and (known := _recall(f"{tool} {name} {version}")):
             return known
         with _incoming() as incoming:
             try:
@@ -121,7 +126,7 @@ def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
             write_atomically(known.root.with_name("config.json"), msgspec.json.encode(source.config))
             return known._replace(config=source.config)
         entry = incoming / "entry"
-        final = _cache() / source.digest.removeprefix("sha256:")
+        final = _cache_directory() / source.digest.removeprefix("sha256:")
         (entry / "root").mkdir(parents=True)
         (entry / "root").chmod(0o755)
         source.unpack(entry / "root")
@@ -137,7 +142,7 @@ def _evict(incoming: Path) -> None:
     """Evict the least recently used images that exceed ``CACHE_BYTES_MAX``,
     by moving them to ``incoming`` for deletion."""
     total = 0
-    for config in sorted(_cache().glob("*/config.json"), key=lambda path: -path.stat().st_mtime):
+    for config in sorted(_cache_directory().glob("*/config.json"), key=lambda path: -path.stat().st_mtime):
         with suppress(OSError, ValueError):
             total += int(config.with_name("size").read_text())
             if total > CACHE_BYTES_MAX and config.stat().st_mtime < time.time() - IN_USE_S:
@@ -146,10 +151,10 @@ def _evict(incoming: Path) -> None:
 
 def _known_file(key: str) -> Path:
     versioned = f"{Config.__struct_fields__} {key}"  # when Config gains a field, each image is read again
-    return _cache() / "known" / hashlib.sha256(versioned.encode(errors="replace")).hexdigest()
+    return _cache_directory() / "known" / hashlib.sha256(versioned.encode(errors="replace")).hexdigest()
 
 
-def _known(key: str) -> Unpacked | None:
+def _recall(key: str) -> Unpacked | None:
     return cached(_known_file(key).read_text()) if _known_file(key).exists() else None
 
 
@@ -162,8 +167,8 @@ def _remember(key: str, unpacked: Unpacked) -> Unpacked:
 @contextmanager
 def _incoming() -> Iterator[Path]:
     """Lock the cache and yield an empty directory, which is removed afterwards."""
-    incoming = _cache() / "incoming"
-    with (_cache() / "lock").open("w") as lock:
+    incoming = _cache_directory() / "incoming"
+    with (_cache_directory() / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(incoming, ignore_errors=True)
         incoming.mkdir()
@@ -173,7 +178,7 @@ def _incoming() -> Iterator[Path]:
             shutil.rmtree(incoming, ignore_errors=True)
 
 
-def _cache() -> Path:
+def _cache_directory() -> Path:
     """Return the cache directory. Falls back to /tmp if the home directory is not writable,
     as in many CI containers."""
     usual = cache_directory("images")

@@ -170,16 +170,19 @@ def _enclosing_functions(own_routines: list[Routine]) -> dict[tuple[str, int], s
     Lines of always-inlined functions are left out. Such a line is recognised because its code also appears in a
     function into which the candidate function was not inlined.
     """
-    containers: dict[tuple[str, int], set[str]] = defaultdict(set)
+    functions_with: dict[tuple[str, int], set[str]] = defaultdict(set)
     for routine in own_routines:
         for line in routine.lines:
-            containers[line].add(routine.name)
+            functions_with[line].add(routine.name)
+    # A function's first instruction belongs to the line that declares it.
     starts = {routine.name: next(iter(routine.lines)) for routine in own_routines if routine.is_entry}
     enclosing: dict[tuple[str, int], str] = {}
     with_start = (routine for routine in own_routines if routine.name in starts)
     for routine in sorted(with_start, key=lambda routine: starts[routine.name]):
         source_file, first = starts[routine.name]
         body = sorted((file, number) for file, number in routine.lines if file == source_file and number >= first > 0)
-        inliners = {routine.name}.union(*(containers[line] for line in body[:2]))
-        enclosing |= {line: routine.name for line in body if containers[line] <= inliners}
+        # A function with code for this one's first lines has it inlined. A line that occurs in any other function
+        # must have been inlined into both from somewhere else.
+        inliners = {routine.name}.union(*(functions_with[line] for line in body[:2]))
+        enclosing |= {line: routine.name for line in body if functions_with[line] <= inliners}
     return enclosing

@@ -113,7 +113,8 @@ def _files(program: LineProgram, directory: str) -> Iterator[tuple[int, str]]:
     first = 0 if program["version"] >= 5 else 1  # before version 5, number 0 is implicit
     directories = [""] * first + [_text(name) for name in program["include_directory"]]
     for number, entry in enumerate(program["file_entry"], first):
-        base = "" if entry["dir_index"] == first == 0 else directory
+        is_unit_directory = program["version"] >= 5 and entry["dir_index"] == 0
+        base = "" if is_unit_directory else directory
         yield number, _joined(base, directories[entry["dir_index"]], _text(entry["name"]))
 
 

@@ -28,6 +28,17 @@ class _Segment(NamedTuple):
     size: int
 
 
+class _Tables(NamedTuple):
+    """The offsets of the tables that follow Go's ``pcHeader``."""
+
+    names: int
+    units: int
+    """For each file of each compilation unit, its offset in ``paths``."""
+    paths: int
+    pc_values: int
+    functions: int
+
+
 def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | None:
     """The functions that ``own`` selects, with their lines; None if the binary was not built by Go 1.16 or newer."""
     if not (elf.has_section(".go.buildinfo") or elf.has_section(".gopclntab")):
@@ -38,15 +49,17 @@ def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | Non
         base = header.start()
         before_1_18 = image[base] == _GO_1_16
         # The number of functions, and the offsets of five tables from the header.
-        count, *tables = struct.unpack_from("<Q8x5Q" if before_1_18 else "<Q16x5Q", data, base + 8)
-        if tables[0] >= len(data):
+        count, *offsets = struct.unpack_from("<Q8x5Q" if before_1_18 else "<Q16x5Q", data, base + 8)
+        from_header = _Tables(*offsets)
+        if from_header.names >= len(data):
             continue  # other bytes that look like a header
         address = next((start + base - offset for offset, start, size in segments if 0 <= base - offset < size), 0)
         # The runtime's moduledata begins with pointers to the header and to the first table.
-        module = data.find(struct.pack("<2Q", address, address + tables[0]))
+        module = data.find(struct.pack("<2Q", address, address + from_header.names))
         if module >= 0:
             text = 0 if before_1_18 else struct.unpack_from("<Q", data, module + _TEXT_IN_MODULE_DATA)[0]
-            return _own_routines(data, [base + table for table in tables], count, text, own)
+            tables = _Tables(*(base + offset for offset in from_header))
+            return _own_routines(data, tables, count, text, own)
     return None
 
 
@@ -92,34 +105,39 @@ def _add_own_lines(function: _Function, path: Callable[[int], str], is_own: Call
                 routine.lines.setdefault((file, line), address)
 
 
-def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: OwnCode) -> list[Routine]:
+def _string(data: bytes, offset: int) -> str:
+    return data[offset : data.index(0, offset)].decode(errors="replace")
+
+
+def _read_functions(data: bytes, tables: _Tables, count: int, text: int, path: Callable[[int], str]) -> list[_Function]:
     """``text`` is the base address for function offsets.
     It is 0 before Go 1.18, which stored absolute 64-bit addresses."""
-    names_at, units_at, paths_at, values_at, functions_at = tables
     word = "I" if text else "Q"
     view = memoryview(data)
-
-    def string(offset: int) -> str:
-        return data[offset : data.index(0, offset)].decode(errors="replace")
-
-    @cache
-    def path(number: int) -> str:
-        return string(paths_at + struct.unpack_from("<I", data, units_at + 4 * number)[0])
-
     functions = []
     # The index alternates between a function's address and the offset of its record, and ends with an address.
-    index = struct.unpack_from(f"<{2 * count + 1}{word}", data, functions_at)
+    index = struct.unpack_from(f"<{2 * count + 1}{word}", data, tables.functions)
     for start, record, end in zip(index[::2], index[1::2], index[2::2], strict=False):
-        _, name, files_at, lines_at, unit = struct.unpack_from(f"<{word}I12x2I4xI", data, functions_at + record)
+        # The fields entry, nameOff, pcfile, pcln and cuOffset of Go's `_func`
+        _, name, files_at, lines_at, unit = struct.unpack_from(f"<{word}I12x2I4xI", data, tables.functions + record)
         if files_at and lines_at:
-            without_type_arguments = re.sub(r"\[.*\]|\s", "", string(names_at + name))
+            without_type_arguments = re.sub(r"\[.*\]|\s", "", _string(data, tables.names + name))
             routine = Routine(without_type_arguments, text + start, end - start)
-            file_table = view[values_at + files_at :]
+            file_table = view[tables.pc_values + files_at :]
             _, first_number = next(_pc_values(file_table, 0))
             functions.append(
-                _Function(routine, file_table, view[values_at + lines_at :], unit, path(unit + first_number))
+                _Function(routine, file_table, view[tables.pc_values + lines_at :], unit, path(unit + first_number))
             )
+    return functions
 
+
+def _own_routines(data: bytes, tables: _Tables, count: int, text: int, own: OwnCode) -> list[Routine]:
+    @cache
+    def path(file_number: int) -> str:
+        (offset,) = struct.unpack_from("<I", data, tables.units + 4 * file_number)
+        return _string(data, tables.paths + offset)
+
+    functions = _read_functions(data, tables, count, text, path)
     package_of = [_package(function.routine.name) for function in functions]
     own_packages = own_go_packages(Counter(package_of), _main_names(data))
     # A function may begin with code that was inlined from elsewhere, so the majority decides about a directory.

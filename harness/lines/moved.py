@@ -32,7 +32,7 @@ def locate(table: LineTable, site: str) -> SourceLine | None:
 def follow(table: LineTable, old: SourceLine) -> str:
     """Return the site at which the line is now; "" if it or its function has been removed."""
     file, number = _split(old.site)
-    pairs = (pair.split(":") for pair in old.layout.split())
+    pairs = (pair.split(":") for pair in old.layout.split())  # such as "120:14 121:9"
     before = {int(line): int(size) for line, size in pairs}
     moved = moved_line(before, _sizes(table, file, old.function), number)
     return "" if moved is None else f"line:{file}:{moved}"
@@ -61,6 +61,7 @@ def _gaps(layout: dict[int, int]) -> list[int]:
 
 
 def _split(site: str) -> tuple[str, int]:
+    """``line:raft.go:120`` gives ("raft.go", 120). An invalid number becomes -1, which matches no line."""
     file, _, number = site.partition(":")[2].rpartition(":")
     return file, int(number) if number.isdecimal() else -1
 
@@ -75,6 +76,7 @@ def _sizes(table: LineTable, file: str, function: str) -> dict[int, int]:
         if line.file in files and outline.functions[line.function].name == function
     }
     sizes = dict.fromkeys(sorted(numbers.values()), 0)
+    # Go backwards, so that a line's first piece overwrites its later ones.
     for following, offset in pairwise(sorted(table.lines_at, reverse=True)):
         for index in table.lines_at[offset]:
             if index in numbers:

@@ -18,12 +18,14 @@ from weakref import WeakKeyDictionary
 from harness.backends.virtual.code_mappings import Image, Mapping, write_breakpoints
 from harness.backends.virtual.java_agent import PROBE_HIT, JavaAgent
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.messages import Binary, BreakpointOffsets
+from harness.backends.virtual.messages import Binary, BreakpointOffsets, CoverageHit, SurveyHit
 from harness.backends.virtual.tracee import ALL_CHILDREN, SINGLESTEP, Process, Thread, Waiting, ptrace
 from harness.backends.virtual.x86_64 import ARGUMENTS, INSTRUCTION
 
 TRAPPED = signal.SIGTRAP << 8 | 0x7F
 """The status of the ptrace stop after a breakpoint or a single step."""
+HANDLED = 0
+"""In place of a status: the trap was the tracer's own, and the thread can continue."""
 
 
 class Breakpoints:
@@ -32,11 +34,12 @@ class Breakpoints:
         self.request_offsets: Callable[[Binary], BreakpointOffsets | None] = lambda binary: None
         """Asks the harness about a binary that the run has not used before."""
         self._known: dict[tuple[str, str, int, int], Image | None] = {}
+        """The harness's answers, by a binary's path, program, size and time of change."""
         self._images: dict[str, Image] = {}
         self.java = JavaAgent(self._images)
         self._mappings: WeakKeyDictionary[Process, list[Mapping]] = WeakKeyDictionary()
-        self._covered: list[tuple[str, int]] = []
-        self._surveyed: list[tuple[int, int, str, int]] = []
+        self._covered: list[CoverageHit] = []
+        self._surveyed: list[SurveyHit] = []
 
     # -- called by the harness, which identifies each binary by the key of its line table
 
@@ -56,13 +59,13 @@ class Breakpoints:
             wanted = mapping.image.wanted(process.machine.number)
             write_breakpoints(process, mapping, wanted - planted, planted - wanted)
 
-    def take_surveyed(self) -> list[tuple[int, int, str, int]]:
-        """Time, node, binary and offset of each hit since the last call."""
+    def take_surveyed(self) -> list[SurveyHit]:
+        """The hits since the last call."""
         hits, self._surveyed = self._surveyed, []
         return hits
 
-    def take_covered(self, wanted: dict[str, list[int]]) -> list[tuple[str, int]]:
-        """Binary and offset of each hit since the last call. From now on, only the ``wanted`` offsets need coverage."""
+    def take_covered(self, wanted: dict[str, list[int]]) -> list[CoverageHit]:
+        """The hits since the last call. From now on, only the ``wanted`` offsets need coverage."""
         for key, offsets in wanted.items():
             image = self._images[key]
             dropped = image.uncovered.difference(offsets)
@@ -86,8 +89,10 @@ class Breakpoints:
             self._plant_new(process)
 
     def on_trap(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
-        """Handle a SIGTRAP. Returns 0 if it was a breakpoint and the thread can continue,
-        or else the status of its stop."""
+        """Handle a SIGTRAP. Returns ``HANDLED``, or the status of a stop that the caller must handle.
+
+        ``before_waiting`` is called if the thread is about to be suspended for a trigger.
+        """
         thread.load_registers()
         request = self.java.request_of(thread)
         if request is None:
@@ -95,10 +100,10 @@ class Breakpoints:
         if request == PROBE_HIT:
             return (yield from self._on_probe(thread, before_waiting))
         self.java.replace_class(thread)
-        return 0
+        return HANDLED
 
     def _on_breakpoint(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
-        address = thread.registers[INSTRUCTION] - 1
+        address = thread.registers[INSTRUCTION] - 1  # the thread has executed the one-byte breakpoint
         mapping = self._mapping_at(thread.process, address)
         if mapping is None:
             return TRAPPED
@@ -106,17 +111,18 @@ class Breakpoints:
         offset = address - mapping.bias
         thread.registers[INSTRUCTION] = address
         thread.store_registers()
-        if offset in image.loader:
+        if offset in image.loader:  # the process may have loaded a library
             self._plant_new(thread.process)
         yield from self._hit(thread, image, offset, before_waiting)
         thread.write(address, bytes([image.original[offset]]))
         surveyed_again = offset in image.unsurveyed[thread.machine.number]  # a survey may begin during a stall
         if offset not in image.watched and offset not in image.loader and not surveyed_again:
-            return 0
+            return HANDLED
+        # The breakpoint stays: execute the original instruction, and then set it again.
         ptrace(SINGLESTEP, thread.tid, None, None)
-        status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
+        _, status = os.waitpid(thread.tid, ALL_CHILDREN)
         write_breakpoints(thread.process, mapping, [offset])
-        return 0 if status == TRAPPED else status
+        return HANDLED if status == TRAPPED else status
 
     def _on_probe(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
         flag_address = thread.registers[ARGUMENTS[0]]
@@ -127,7 +133,7 @@ class Breakpoints:
         if offset not in mapping.image.watched:
             thread.write(flag_address, b"\0")
         yield from self._hit(thread, mapping.image, offset, before_waiting)
-        return 0
+        return HANDLED
 
     def _hit(self, thread: Thread, image: Image, offset: int, before_waiting: Callable[[Thread], object]) -> Waiting:
         """Record a hit. If it is a watched event, suspend the thread until the harness has seen it."""
@@ -135,10 +141,10 @@ class Breakpoints:
         scheduler = thread.machine.scheduler
         if offset in image.unsurveyed[node]:
             image.unsurveyed[node].remove(offset)
-            self._surveyed.append((scheduler.now, node, image.key, offset))
+            self._surveyed.append(SurveyHit(scheduler.now, node, image.key, offset))
         if offset in image.uncovered:
             image.uncovered.remove(offset)
-            self._covered.append((image.key, offset))
+            self._covered.append(CoverageHit(image.key, offset))
             self._remove_where_unneeded(image, offset)
         for kind in image.watched.get(offset, ()):
             scheduler.report(node, kind)
@@ -157,7 +163,10 @@ class Breakpoints:
     # -- finding the code of processes
 
     def _all_mappings(self) -> Iterator[tuple[Process, Mapping]]:
-        return ((one, mapping) for node in self.nodes for one in node.processes for mapping in self._mappings_of(one))
+        for node in self.nodes:
+            for process in node.processes:
+                for mapping in self._mappings_of(process):
+                    yield process, mapping
 
     def _mappings_of(self, process: Process) -> list[Mapping]:
         if process not in self._mappings:  # a forked process, which has inherited its parent's breakpoints
@@ -193,6 +202,7 @@ class Breakpoints:
             for line in Path(proc, "maps").read_bytes().splitlines():
                 if b" r-xp " not in line or b" /" not in line:
                     continue
+                # For example: 00400000-00452000 r-xp 00000000 08:02 173521 /usr/bin/server
                 span, _, offset, _, _, path = os.fsdecode(line).split(maxsplit=5)
                 image = self._image(proc, path if path == program else path.removeprefix(root), program)
                 if image is not None:
@@ -209,5 +219,5 @@ class Breakpoints:
         key = (path, program, status.st_size, status.st_ctime_ns)
         if key not in self._known:
             points = self.request_offsets(Binary(str(file), f"{proc}/root", *key))
-            self._known[key] = points and self._images.setdefault(points.table, Image(points))
+            self._known[key] = None if points is None else self._images.setdefault(points.table, Image(points))
         return self._known[key]

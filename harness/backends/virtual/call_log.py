@@ -44,8 +44,8 @@ class Row(NamedTuple):
     result: int
 
     def __str__(self) -> str:
-        name = "the clients" if self.node < 0 else f"n{self.node + 1}"
-        separator = " " if self.call < 0 else " = "
+        name = "the clients" if self.node == CLIENTS else f"n{self.node + 1}"
+        separator = " " if self.call in _NOT_CALLS else " = "
         result = "" if self.result == NO_RESULT else f"{separator}{self.result}"
         call = _NOT_CALLS.get(self.call) or NAMES.get(self.call, str(self.call))
         return f"{call}{result} in thread {self.thread} of {name}"

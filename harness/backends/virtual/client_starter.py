@@ -24,7 +24,11 @@ from harness.backends.virtual.tracee_setup import become_tracee
 from harness.ipc.seq_queue import SeqQueue
 from harness.systems import node_exec
 
-RUN_DIRECTORY = "/proc/self/fd/4"
+_QUEUE_FD = 3
+_DIRECTORY_FD = 4
+_SPARE_FD = 100
+_MAX_FD = 2**31 - 1
+RUN_DIRECTORY = f"/proc/self/fd/{_DIRECTORY_FD}"
 """The path of the run's directory inside a client process. It is the same in every run."""
 SHELL_STATE = ("_", "OLDPWD", "PWD", "SHLVL", "PYTEST_CURRENT_TEST")
 """Environment variables that vary between commands of one shell.
@@ -55,7 +59,7 @@ class ClientStarter:
         fds: Sequence[int],
     ) -> int:
         """Start a process that calls the pickled function with ``queue``. ``fds`` are passed to ``become_tracee``."""
-        kept = sorted(item for item in environment.items() if item[0] not in SHELL_STATE)
+        kept = sorted((name, value) for name, value in environment.items() if name not in SHELL_STATE)
         with os.fdopen(os.memfd_create("startup"), "w+b") as startup:
             pickle.dump((pages, kept, call), startup)
             startup.seek(0)
@@ -66,9 +70,14 @@ class ClientStarter:
 
 
 def _serve(requests: socket.socket) -> NoReturn:
+    """The starter's loop. It forks twice for each request, so that the client is orphaned and the tracer inherits it.
+    It answers with the client's id, and with one more byte once that has happened."""
     os.closerange(3, requests.fileno())
-    os.closerange(requests.fileno() + 1, 2**31 - 1)
-    while fds := socket.recv_fds(requests, 1, 16)[1]:
+    os.closerange(requests.fileno() + 1, _MAX_FD)
+    while True:
+        _, fds, _, _ = socket.recv_fds(requests, bufsize=1, maxfds=16)
+        if not fds:
+            break
         parent = os.fork()
         if parent == 0:
             client = os.fork()
@@ -89,10 +98,10 @@ def _become_client(startup: int, queue: int, directory: int, working_directory: 
     def prepare() -> None:
         gc.freeze()  # inherited objects must never close their descriptors here
         os.fchdir(working_directory)
-        moved = os.dup2(directory, 100)
-        os.dup2(queue, 3)
-        os.dup2(moved, 4, inheritable=False)
-        os.closerange(5, 2**31 - 1)
+        moved = os.dup2(directory, _SPARE_FD)  # it may have the number that the queue needs
+        os.dup2(queue, _QUEUE_FD)
+        os.dup2(moved, _DIRECTORY_FD, inheritable=False)
+        os.closerange(_DIRECTORY_FD + 1, _MAX_FD)
         pages.map_here(shared=True)
         shortcuts.use_in_this_process()
         node_exec.connect(submit)
@@ -105,6 +114,6 @@ def _become_client(startup: int, queue: int, directory: int, working_directory: 
         random.seed()
         gc.enable()
         function, arguments = pickle.loads(call)
-        function(SeqQueue(socket.socket(fileno=3)), *arguments)
+        function(SeqQueue(socket.socket(fileno=_QUEUE_FD)), *arguments)
 
     become_tracee(fds, prepare, run)

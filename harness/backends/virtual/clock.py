@@ -9,10 +9,9 @@ import mmap
 import os
 import struct
 from collections.abc import Callable
-from itertools import pairwise
 from pathlib import Path
 
-from harness.backends.virtual import x86_64
+from harness.backends.virtual import elf, x86_64
 from harness.backends.virtual.injected_code import ADDRESSES, CODE, DATA, MACHINE_CODE, SLICE_END, VDSO_FUNCTIONS
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.seccomp import libc
@@ -25,8 +24,7 @@ _EVERYTHING = mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC
 FIXED_ADDRESS = 0x10
 _AT_RANDOM = 25
 _AT_SYSINFO_EHDR = 33
-_DYNAMIC_SYMBOLS = 11
-_FUNCTION = 2
+_BELOW_STACK_BYTES = 512
 
 
 class NodeClock:
@@ -40,6 +38,7 @@ class NodeClock:
         self.floor_ns = 0
         """The highest clock value that a program may have read. A slowed clock must never return less."""
         self._since_ns = self._reading_ns = 0
+        """The virtual time, and the monotonic clock's reading, when the rate last changed."""
         self.ahead_ns = 0
         """How far the monotonic clock was ahead of virtual time when its rate last changed."""
 
@@ -70,15 +69,7 @@ class ClockPages:
     def __init__(self, path: Path) -> None:
         self._path = os.fsencode(path)
         self._vdso, image = _own_vdso()
-        patched = bytearray(image)
-        entries = _entry_points(image)
-        for offset, name in entries.items():
-            jump = x86_64.jump(ADDRESSES[name if name in VDSO_FUNCTIONS else "not_implemented"])
-            patched[offset : offset + len(jump)] = jump
-        if any(second - first < len(jump) for first, second in pairwise(sorted(entries))):
-            raise OSError("the functions of this kernel's vDSO are too short to be replaced")
-        self._patch_offset = min(entries)
-        self._patch = bytes(patched[min(entries) : max(entries) + len(jump)])
+        self._patch_offset, self._patch = _vdso_patch(image)
         path.write_bytes(MACHINE_CODE.ljust(2 * PAGE, b"\0"))
         path.chmod(0o666)  # a program may drop its privileges before it calls exec
         self.created_ns = path.stat().st_ctime_ns
@@ -109,7 +100,7 @@ class ClockPages:
         thread.write(vector[_AT_SYSINFO_EHDR] + self._patch_offset, self._patch)
         thread.write(vector[_AT_RANDOM], thread.machine.entropy.randbytes(16))
         thread.load_registers()
-        scratch = thread.registers[x86_64.STACK] - 512
+        scratch = thread.registers[x86_64.STACK] - _BELOW_STACK_BYTES
         thread.write(scratch, self._path + b"\0")
         calls = [
             ("open", scratch, os.O_RDWR),
@@ -117,27 +108,31 @@ class ClockPages:
             ("close", FIRST_RESULT),
             *([("arch_prctl", x86_64.ARCH_SET_CPUID, 0)] if trap_cpuid else []),
         ]
-        if thread.inject(wait, calls)[1] != CODE:
+        _fd, mapped_at, *_ = thread.inject(wait, calls)
+        if mapped_at != CODE:
             raise OSError(
                 "the virtual clock cannot be mapped into the process, perhaps because it has changed its root"
             )
 
 
 def _own_vdso() -> tuple[int, bytes]:
+    """The address and the content of the vDSO, the kernel's library for reading clocks."""
     line = next(line for line in Path("/proc/self/maps").read_text().splitlines() if line.endswith("[vdso]"))
     first, last = (int(part, 16) for part in line.split()[0].split("-"))
     return first, ctypes.string_at(first, last - first)
 
 
-def _entry_points(image: bytes) -> dict[int, str]:
-    """Offset and name of each function in the ELF image."""
-    table = struct.unpack_from("Q", image, 0x28)[0]
-    count = struct.unpack_from("H", image, 0x3C)[0]
-    sections = [struct.unpack_from("IIQQQQI", image, table + 64 * number) for number in range(count)]
-    *_, start, size, strings = next(section for section in sections if section[1] == _DYNAMIC_SYMBOLS)
-    entries = {}
-    for name_at, kind, offset in struct.iter_unpack("IB3xQ8x", image[start : start + size]):
-        if kind & 15 == _FUNCTION:
-            name = image[sections[strings][4] + name_at :].partition(b"\0")[0]
-            entries[offset] = name.decode().removeprefix("__vdso_")
-    return entries
+def _vdso_patch(image: bytes) -> tuple[int, bytes]:
+    """The offset and the bytes of one write that makes each function of the vDSO jump into the injected code."""
+    patched = bytearray(image)
+    functions = elf.exported_functions(image)
+    end = 0
+    for offset in sorted(functions):
+        if offset < end:
+            raise OSError("the functions of this kernel's vDSO are too short to be replaced")
+        name = functions[offset].removeprefix("__vdso_")
+        jump = x86_64.jump(ADDRESSES[name if name in VDSO_FUNCTIONS else "not_implemented"])
+        end = offset + len(jump)
+        patched[offset:end] = jump
+    start = min(functions)
+    return start, bytes(patched[start:end])

@@ -13,7 +13,12 @@ from harness.backends.virtual.x86_64 import BREAKPOINT, PAGE
 
 
 class Image:
-    """The breakpoints that one binary should have, by their offsets in its file."""
+    """The breakpoints that one binary should have, by their offsets in its file.
+
+    A breakpoint has up to four purposes. ``uncovered``: no node has run the line yet. ``unsurveyed``: this node has not
+    run it since the search for candidate triggers began. ``watched``: a trigger waits for it. ``loader``: it reveals
+    newly loaded libraries. ``original`` holds the byte that each possible breakpoint replaces.
+    """
 
     def __init__(self, points: BreakpointOffsets) -> None:
         self.key = points.table
@@ -24,6 +29,7 @@ class Image:
         self.survey(points.survey)
 
     def survey(self, offsets: Collection[int]) -> None:
+        """Begin a new survey, in which each node reports its first hit at each of these offsets."""
         self.unsurveyed: dict[int, set[int]] = defaultdict(lambda: set(offsets))
 
     def wanted(self, node: int) -> set[int]:

@@ -1,8 +1,10 @@
-"""The harness's side of breakpoints on source lines, used for triggers,
-coverage and *surveys* (finding candidate triggers).
+"""The harness's side of breakpoints on source lines, used for triggers, coverage and *surveys* (finding candidate
+triggers).
 
-The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about each binary when a node first maps it,
-and about each Java class when a JVM first loads it.
+The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about each binary when a node first maps it, and
+about each Java class when a JVM first loads it.
+
+A *site* is the name of a line or function in a trigger, such as ``line:raft.go:120``. It is also the kind of the event.
 """
 
 from __future__ import annotations
@@ -12,14 +14,12 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import lru_cache
-from itertools import compress
-from operator import not_
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
-from harness.backends.virtual.messages import Binary, BreakpointOffsets, ClassProbes, JavaClass
+from harness.backends.virtual.messages import Binary, BreakpointOffsets, ClassProbes, CoverageHit, JavaClass
 from harness.errors import UserError
 from harness.lines import coverage, moved
 from harness.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
@@ -37,8 +37,8 @@ if TYPE_CHECKING:
 MAX_TABLES = 200
 _NOTHING = Coverage()
 _KNOWN: ContextVar[Coverage | None] = ContextVar("known_coverage", default=_NOTHING)
-_tables: dict[object, LineTable | None] = {}
-_offsets = lru_cache(maxsize=4096)(LineTable.offsets)
+_table_cache: dict[object, LineTable | None] = {}
+_cached_offsets = lru_cache(maxsize=4096)(LineTable.offsets)
 
 
 @contextmanager
@@ -65,20 +65,24 @@ class CodeSites:
         self._followed: dict[str, SourceLine] = {}
         self._watched: frozenset[str] = frozenset()
         self._skip: frozenset[str] | None = None
-        self._before_faults: list[tuple[str, int]] | None = None
+        """The sites that the survey leaves out; None while there is no survey."""
+        self._faults_began = False
+        self._hits_before_faults: list[CoverageHit] = []
 
     def offsets_for(self, binary: Binary, tracer_root: Path) -> BreakpointOffsets | None:
+        """Answer the tracer's question about a new binary. None means that it gets no breakpoints."""
         key = (self._own, binary.path, binary.program, binary.size, binary.changed_ns)
-        if key not in _tables:
-            if len(_tables) >= MAX_TABLES:
-                _tables.clear()
+        if key not in _table_cache:
+            if len(_table_cache) >= MAX_TABLES:
+                _table_cache.clear()
             self.reading = True
-            _tables[key] = _read(binary, tracer_root, self._own)
+            _table_cache[key] = _read(binary, tracer_root, self._own)
             self.reading = False
-        table = _tables[key]
+        table = _table_cache[key]
         return None if table is None else self._add_table(table)
 
     def probes_for(self, loaded: JavaClass, tracer_root: Path) -> ClassProbes | None:
+        """Answer the tracer's question about a new Java class. None means that it stays unchanged."""
         wanted = fingerprint(loaded.size, loaded.crc32)
         jars = (f"{tracer_root}{jar}" for jar in loaded.jars)
         self.reading = True
@@ -91,8 +95,14 @@ class CodeSites:
 
     def _add_table(self, table: LineTable) -> BreakpointOffsets:
         self._tables[table.key] = table
-        wanted = self._to_cover(table), self._to_survey(table), self._to_watch(table)
-        return BreakpointOffsets(table.key, table.original, table.loader, *wanted)
+        return BreakpointOffsets(
+            table.key,
+            table.original,
+            table.loader,
+            cover=self._to_cover(table),
+            survey=self._to_survey(table),
+            watch=self._to_watch(table),
+        )
 
     # -- events
 
@@ -108,7 +118,7 @@ class CodeSites:
             site = moved.follow(table, self._followed[kind]) if kind in self._followed else kind
             if not site:
                 continue
-            for offset in _offsets(table, site):
+            for offset in _cached_offsets(table, site):
                 kinds[offset] = (*kinds.get(offset, ()), kind)
         return kinds
 
@@ -152,6 +162,7 @@ class CodeSites:
         return _offsets_except(table, {line for line, site in enumerate(table.sites) if site in self._skip})
 
     def hits(self) -> list[tuple[int, int, str]]:
+        """The time, node and site of each hit of the survey since the last call."""
         skipped = self._skip or ()
         found = []
         for time_ns, node, key, offset in self._breakpoints.take_surveyed():
@@ -170,19 +181,19 @@ class CodeSites:
         if self._known is None:
             return []
         known = self._known.programs.get(table.key, ProgramCoverage(b""))
-        return _offsets_except(table, from_bits(known.without_faults if self._before_faults is None else known.reached))
+        return _offsets_except(table, from_bits(known.reached if self._faults_began else known.without_faults))
 
     def fault_begins(self) -> None:
-        if self._before_faults is None:
-            self._before_faults = []
+        if not self._faults_began:
+            self._faults_began = True
             wanted = {key: self._to_cover(table) for key, table in self._tables.items()}
-            self._before_faults = self._breakpoints.take_covered(wanted)
+            self._hits_before_faults = self._breakpoints.take_covered(wanted)
 
     def write_coverage(self, directory: Path) -> None:
         if self._known is None or not any(table.lines_at for table in self._tables.values()):
             return
         late = self._breakpoints.take_covered({})
-        early = late if self._before_faults is None else self._before_faults
+        early = self._hits_before_faults if self._faults_began else late
         programs = {
             key: ProgramCoverage(_packed(table), _bits(table, early + late), _bits(table, early))
             for key, table in self._tables.items()
@@ -220,9 +231,10 @@ def _packed(table: LineTable) -> bytes:
 
 
 def _offsets_except(table: LineTable, skipped: set[int]) -> list[int]:
-    return list(compress(table.lines_at, map(not_, map(skipped.issuperset, table.lines_at.values()))))
+    """The offsets that have a line outside ``skipped``."""
+    return [offset for offset, lines in table.lines_at.items() if not skipped.issuperset(lines)]
 
 
-def _bits(table: LineTable, hits: list[tuple[str, int]]) -> bytes:
+def _bits(table: LineTable, hits: list[CoverageHit]) -> bytes:
     lines = (line for key, offset in hits if key == table.key for line in table.lines_at[offset])
     return to_bits(lines, len(table.outline.lines))

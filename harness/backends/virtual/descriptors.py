@@ -60,14 +60,15 @@ class Description:
     """Whether the result of fstat is the same in every run."""
     is_socket = False
     _flags = 0
-    _flags_seen = -1
+    _flags_version: int | None = None
+    """The value of ``Machine.flags_changed`` for which ``_flags`` is cached."""
 
     def flags(self, thread: Thread, fd: int) -> int:
         """The file status flags, as F_GETFL returns them."""
-        if self._flags_seen != thread.machine.flags_changed:
+        if self._flags_version != thread.machine.flags_changed:
             own_fd = thread.process.borrow(fd)
             self._flags = fcntl.fcntl(own_fd, fcntl.F_GETFL)
-            self._flags_seen = thread.machine.flags_changed
+            self._flags_version = thread.machine.flags_changed
             os.close(own_fd)
         return self._flags
 
@@ -121,7 +122,7 @@ class Stream(Description):
     _may_be_unreadable = True
 
     def blocks(self, thread: Thread, fd: int, flags: int) -> bool:
-        current = self._flags if self._flags_seen == thread.machine.flags_changed else self.flags(thread, fd)
+        current = self._flags if self._flags_version == thread.machine.flags_changed else self.flags(thread, fd)
         return not (current & os.O_NONBLOCK or flags & DONT_WAIT)
 
     def timeout_ns(self, own_fd: int, option: int) -> int | None:
@@ -288,8 +289,10 @@ class Emulated(Stream):
         if flags & os.O_NONBLOCK:
             program_end.setblocking(False)
         status = os.fstat(program_end.fileno())
-        self._inode, self.identity = status.st_ino, (status.st_dev, status.st_ino)
-        self._flags, self._flags_seen = flags & os.O_NONBLOCK, self.machine.flags_changed
+        self._inode = status.st_ino
+        self.identity = (status.st_dev, status.st_ino)
+        self._flags = flags & os.O_NONBLOCK
+        self._flags_version = self.machine.flags_changed
         self.machine.known_files[self._inode] = self
         self.machine.scheduler.watch_descriptor(self.end.fileno(), 0, self.on_events)
         fd = thread.install_fd(program_end.fileno(), bool(flags & os.O_CLOEXEC), replacing)
@@ -398,18 +401,17 @@ def describe(thread: Thread, fd: int) -> Description:
     elif kind in (stat.S_IFREG, stat.S_IFDIR):
         shown = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % own_fd) if status.st_nlink else 0
         os.close(own_fd)
-        description = PlainFile(
-            status, shown == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns
-        )
+        is_host_file = shown == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns
+        description = PlainFile(status, is_host_file)
     else:
         os.close(own_fd)
-        description = _without_descriptor(machine, kind, status)
+        description = _describe_special_file(machine, kind, status)
     process.files[fd] = description
     return description
 
 
-def _without_descriptor(machine: Machine, kind: int, status: os.stat_result) -> Description:
-    if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:
+def _describe_special_file(machine: Machine, kind: int, status: os.stat_result) -> Description:
+    if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:  # /dev/null, /dev/zero and the like
         return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
     from_tracer = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
     known = from_tracer and machine.known_files.get(status.st_ino)

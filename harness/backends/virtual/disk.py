@@ -40,6 +40,8 @@ from nemesis.port import Evidence
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
 """Typical sync durations. Each run picks one, and each sync takes between half and twice that value."""
 COUNTS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed")
+NO_DESCRIPTOR = -1
+"""The ``own_fd`` of a file that is closed, or known only through a mapping."""
 _SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
 
 
@@ -190,6 +192,7 @@ class Disk:
         return self.end_sync(sync)
 
     def begin_sync(self, file: DiskFile | None, data_only: bool, start: int, end: int) -> Sync:
+        """Decide which writes a sync covers, and how long it takes. Later writes stay unsynced."""
         self.counts["syncs_slowed"] += bool(self.slow_sync_ns)
         if file is None:
             self.mappings.collect_all()
@@ -198,12 +201,15 @@ class Disk:
             self.mappings.collect(inode, start, end)
             coverage = self.volume.begin_sync(inode, data_only, start, end)
         else:
-            self._synced_nameless[file.number] = os.fstat(file.own_fd).st_size if file.own_fd >= 0 else END_OF_FILE
+            self._synced_nameless[file.number] = (
+                os.fstat(file.own_fd).st_size if file.own_fd != NO_DESCRIPTOR else END_OF_FILE
+            )
             coverage = Coverage([], 0, 0)
         duration_ns = int(self._sync_ns * (0.5 + 1.5 * self.machine.draw())) + self.slow_sync_ns
         return Sync(file, coverage, self.machine.scheduler.now, duration_ns)
 
     def end_sync(self, sync: Sync) -> int:
+        """Make the covered writes durable, unless a fault fails the sync. Returns 0 or an error."""
         machine = self.machine
         file = sync.file
         coverage = sync.coverage
@@ -213,7 +219,8 @@ class Disk:
         else:
             self.volume.end_sync(coverage)
         if file is not None and file.has_unreported_error:
-            file.has_unreported_error, failed = False, True
+            file.has_unreported_error = False
+            failed = True
         if failed:
             return -errno.EIO
         self.counts["syncs"] += 1
@@ -249,10 +256,11 @@ class Disk:
         with self.mappings.changing(inode, size):
             self.volume.resize(inode, size, allowed)
 
-    # -- operations that disk faults call by name
+    # -- faults
 
     def set_full(self, on: int) -> None:
-        self.volume.full, self.space.credit = bool(on), 0
+        self.volume.full = bool(on)
+        self.space.credit = 0
 
     def sync_error(self, on: int) -> None:
         self.fail_next_sync = bool(on)
@@ -263,7 +271,7 @@ class Disk:
     def slow_sync(self, delay_ns: int) -> None:
         self.slow_sync_ns = delay_ns
 
-    def wipe(self, *_: object) -> Evidence:
+    def wipe(self) -> Evidence:
         return self.rebuild_after(Volume.wipe)
 
     def corrupt(self, seed: str, newest: bool) -> Evidence:
@@ -338,13 +346,13 @@ class DiskFile(Description):
         self.own_fd = own_fd
         self.number = number
         self.has_unreported_error = False
-        self._size_limit = -1
+        self._size_limit: int | None = None
         """The process's RLIMIT_FSIZE at its first write."""
 
     def release(self) -> None:
         with suppress(OSError):
             os.close(self.own_fd)
-        self.own_fd = -1
+        self.own_fd = NO_DESCRIPTOR
 
     def writable_inode(self, thread: Thread, fd: int) -> Inode | None:
         """The file's inode in the model; None if the kernel should execute or refuse the change."""
@@ -365,8 +373,9 @@ class DiskFile(Description):
             at = inode.size if inode else os.fstat(self.own_fd).st_size
         else:
             at = os.lseek(self.own_fd, 0, os.SEEK_CUR) if offset is None else offset
-        if self._size_limit < 0:
-            self._size_limit = resource.prlimit(thread.tid, resource.RLIMIT_FSIZE)[0] & END_OF_FILE - 1
+        if self._size_limit is None:
+            soft_limit, _ = resource.prlimit(thread.tid, resource.RLIMIT_FSIZE)
+            self._size_limit = soft_limit & (END_OF_FILE - 1)  # RLIM_INFINITY is -1
         if at >= self._size_limit:
             return None  # the kernel fails the call and sends SIGXFSZ
         if flags & os.O_DIRECT:

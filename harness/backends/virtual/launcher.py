@@ -44,6 +44,7 @@ LAUNCH_S = 60
 EXIT_S = 2.0
 MAX_LAUNCHERS = 4
 _INHERITED = ("HOME", "USER", "LD_LIBRARY_PATH", "PYTHONHOME")
+# A script that sets ADDR_NO_RANDOMIZE and executes its arguments
 _WITHOUT_RANDOM_ADDRESSES = (
     "import ctypes, os, sys; ctypes.CDLL(None).personality(0x40000); os.execv(sys.argv[1], sys.argv[1:])"
 )
@@ -65,6 +66,7 @@ _lock = threading.Lock()
 
 
 def _launcher(packages: tuple[str, ...]) -> socket.socket:
+    """Return the socket of a launcher that has imported these packages. Starts one if necessary."""
     paths = [os.path.abspath(path) for path in sys.path if path and Path(path).exists()]  # noqa: PTH100
     preloaded = [name for name in packages if name != "antithesis"]  # that SDK chooses its output file at import time
     code = _LAUNCH.format(paths=paths if str(ROOT) in paths else [*paths, str(ROOT)], packages=preloaded)
@@ -113,10 +115,11 @@ class Tracer:
         self._socket, far = socket.socketpair()
         self._connection = Connection(os.dup(self._socket.fileno()))
         self._heartbeat_pipe, heartbeat_writer = os.pipe()
-        self._pidfd = -1
+        self._pidfd: int | None = None
         self.simulation = remote_simulation(self.call)
         self.reply = Reply(None, BOOT_NS, [], [])
         """The reply to the latest call."""
+        # Callbacks that say where a newly loaded binary or class gets breakpoints; see ``code_sites.py``.
         self.answer: Callable[[Binary, Path], BreakpointOffsets | None] = lambda binary, tracer_root: None
         self.answer_java: Callable[[JavaClass, Path], ClassProbes | None] = lambda loaded, tracer_root: None
         self.heartbeats = 0
@@ -135,7 +138,7 @@ class Tracer:
         while not wait([self._socket], 1) and self.heartbeats < LAUNCH_S:
             self.heartbeats += 1
         if self._socket.recv(1, socket.MSG_PEEK) != b"!":
-            self._receive()
+            self._receive()  # it has sent an error instead of its pidfd, and this raises it
         self._pidfd = receive_descriptor(self._socket)
         self._connection.send(setup)
 
@@ -149,6 +152,7 @@ class Tracer:
         return self.reply.result
 
     def _receive(self) -> Reply:
+        """Wait for the reply to a call, and answer the tracer's questions meanwhile."""
         while isinstance(reply := self._next_message(), Binary | JavaClass):
             tracer_root = Path(f"/proc/{self.pid}/root")
             if isinstance(reply, Binary):
@@ -167,7 +171,10 @@ class Tracer:
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
         poll.register(self._heartbeat_pipe, select.POLLIN)
-        while all(fd == self._heartbeat_pipe for fd, _ in poll.poll()) and os.read(self._heartbeat_pipe, 4096):
+        while True:
+            has_message = any(fd != self._heartbeat_pipe for fd, _ in poll.poll())
+            if has_message or not os.read(self._heartbeat_pipe, 4096):
+                break
             self.heartbeats += 1
         try:
             message: Reply | Binary | Exception = pickle.loads(self._connection.recv_bytes())
@@ -182,15 +189,18 @@ class Tracer:
 
     def kill(self) -> None:
         """Kill the tracer. The kernel then kills every process in its namespace."""
+        pidfd = self._pidfd  # another thread may close it
+        if pidfd is None:
+            return
         with suppress(OSError):
-            signal.pidfd_send_signal(self._pidfd, signal.SIGKILL)
+            signal.pidfd_send_signal(pidfd, signal.SIGKILL)
 
     def close(self) -> None:
         self.kill()
         self._connection.close()
         self._socket.close()
         os.close(self._heartbeat_pipe)
-        if self._pidfd >= 0:
+        if self._pidfd is not None:
             wait([self._pidfd], EXIT_S)
             os.close(self._pidfd)
-            self._pidfd = -1
+            self._pidfd = None

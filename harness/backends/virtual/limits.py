@@ -32,7 +32,11 @@ def check_limits(machine: Machine) -> None:
         return
     size = machine.virtual.memory_mb << 20
     on_disk = disk.space.occupied()
-    if disk.mappings.copies and on_disk > disk.space.size and on_disk - disk.space.reclaimable(set) > disk.space.size:
+    if (
+        disk.mappings.copies
+        and on_disk > disk.space.size
+        and on_disk - disk.space.reclaimable(still_open=lambda: ()) > disk.space.size
+    ):
         # The node has filled the disk through a mapping; Linux would send SIGBUS.
         raise LimitExceeded(limit_message(machine.name, "disk", disk.space.size))
     # Try the cheap `status` first. It overestimates, because it counts a shared page once for each process.

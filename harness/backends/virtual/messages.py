@@ -89,7 +89,7 @@ class Ended(NamedTuple):
     code: int
     first: bool
     """Whether it was the initial process."""
-    left: int
+    processes_left: int
     """The number of the program's processes that are still running."""
     refused: list[str]
     """The unsupported system calls that the node attempted shortly before the exit."""
@@ -129,6 +129,18 @@ class BreakpointOffsets(NamedTuple):
     cover: list[int]
     survey: list[int]
     watch: dict[int, tuple[str, ...]]
+
+
+class CoverageHit(NamedTuple):
+    table: str
+    offset: int
+
+
+class SurveyHit(NamedTuple):
+    time_ns: int
+    node: int
+    table: str
+    offset: int
 
 
 class JavaClass(NamedTuple):

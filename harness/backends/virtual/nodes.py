@@ -69,17 +69,24 @@ class ProgramState:
 
 
 class MachineControl:
-    def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, tracer: RemoteSimulation) -> None:
+    """Controls the programs and the disk of one node or job.
+
+    A parameter ``process`` is the name of one program in the system's definition; "" means the whole node.
+    """
+
+    def __init__(
+        self, node: Node, system: System, cluster: Cluster, directory: Path, simulation: RemoteSimulation
+    ) -> None:
         self.node = node
         self.name = node.name
         self.number = node.number
         self._system = system
         self._cluster = cluster
         self._directory = directory
-        self._tracer = tracer
+        self._simulation = simulation
         self.is_job = node not in cluster.nodes
         self.container: Container | None = None
-        self.parts: dict[str, ProgramState] = {}
+        self.programs: dict[str, ProgramState] = {}
         self.incarnations = 0
         self.wiped = self.stopping = False
         self.conditions = Conditions()
@@ -90,17 +97,20 @@ class MachineControl:
     def up(self) -> bool:
         """Whether a process runs. The node also counts as up if a fault has stopped a named process,
         not the whole node."""
-        return any(part.alive or (name and part.kept_down and not self.stopping) for name, part in self.parts.items())
+        return any(
+            program.alive or (name and program.kept_down and not self.stopping)
+            for name, program in self.programs.items()
+        )
 
     @property
     def stop_signal(self) -> str:
         return signal_name(self.container.root.stop_signal) if self.container else "SIGTERM"
 
     def selected(self, process: str) -> list[ProgramState]:
-        return [part for name, part in self.parts.items() if process in ("", name)]
+        return [program for name, program in self.programs.items() if process in ("", name)]
 
     def runs(self, process: str) -> bool:
-        return any(part.alive for part in self.selected(process))
+        return any(program.alive for program in self.selected(process))
 
     def _incarnation(self, empty_disk: bool) -> Incarnation:
         inherited = FIXED if self.container else inherited_environment()
@@ -114,107 +124,128 @@ class MachineControl:
         empty_disk = self.wiped or self.incarnations == 1
         described = self._incarnation(empty_disk)
         self.wiped = self.stopping = False
-        self._tracer.prepare_disk(self.number, described.files, empty_disk)
-        self.parts = {process.name: self.parts.get(process.name) or ProgramState() for process in described.processes}
-        return {"incarnation": self.incarnations} | self._start_parts(described, list(self.parts))
+        self._simulation.prepare_disk(self.number, described.files, empty_disk)
+        self.programs = {
+            process.name: self.programs.get(process.name) or ProgramState() for process in described.processes
+        }
+        return {"incarnation": self.incarnations} | self._start_programs(described, list(self.programs))
 
     def revive(self) -> Evidence:
         """Start the named processes that are down, except those that a fault keeps down."""
-        down = [name for name, part in self.parts.items() if not part.alive and not part.kept_down]
+        down = [name for name, program in self.programs.items() if not program.alive and not program.kept_down]
         if not down:
             return {}
-        return {"started": down} | self._start_parts(self._incarnation(empty_disk=False), down)
+        return {"started": down} | self._start_programs(self._incarnation(empty_disk=False), down)
 
-    def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
-        for process in (candidate for candidate in described.processes if candidate.name in names):
+    def _start_programs(self, described: Incarnation, names: list[str]) -> Evidence:
+        for process in described.processes:
+            if process.name not in names:
+                continue
             name = process.name
-            first = process.command[0]
-            in_own_folder = ("/" in first and first[0] != "/") or first.startswith(str(FOLDERS))
-            if not (self.container or in_own_folder) and not shutil.which(first, path=process.environment["PATH"]):
-                return {"error": f"the program {first!r} was not found"}
-            part = self.parts[name]
+            executable = process.command[0]
+            if self._is_missing(executable, process.environment["PATH"]):
+                return {"error": f"the program {executable!r} was not found"}
+            program = self.programs[name]
             source = source_name(self.name, name)
-            part.starts += 1
-            part.alive = True
-            part.expected_to_die = part.kept_down = False
-            part.exit_code = None
-            file = Path(assertions.environment(self._directory, source, part.starts)[assertions.VARIABLE])
+            program.starts += 1
+            program.alive = True
+            program.expected_to_die = program.kept_down = False
+            program.exit_code = None
+            file = Path(assertions.environment(self._directory, source, program.starts)[assertions.VARIABLE])
             environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
             environment["PATH"] = padded_path(environment["PATH"])
-            log = f"{source}.{part.starts}.log"
+            log = f"{source}.{program.starts}.log"
             if not self.container:
-                self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))
+                self.named_files |= dict.fromkeys(piece for word in process.command for piece in re.split("[=:]", word))
             user = described.user, described.group
-            self._tracer.start(self.number, Program(name, process.command, environment, log, *user, process.terminal))
+            self._simulation.start(
+                self.number, Program(name, process.command, environment, log, *user, process.terminal)
+            )
         return {}
+
+    def _is_missing(self, executable: str, search_path: str) -> bool:
+        is_relative = "/" in executable and not executable.startswith("/")
+        if self.container or is_relative or executable.startswith(str(FOLDERS)):
+            return False  # only the node can see such a file
+        return not shutil.which(executable, path=search_path)
 
     def kill(self, process: str = "") -> None:
         self.expect_end(process)
-        self._tracer.kill(self.number, process or None)
+        self._simulation.kill(self.number, process or None)
 
     def terminate(self, process: str, upgrade: bool) -> bool:
         """Send the stop signal. Returns whether anything was running."""
-        self.node = replace(self.node, upgrades=self.node.upgrades + upgrade)
+        if upgrade:
+            self.node = replace(self.node, upgrades=self.node.upgrades + 1)
         self.expect_end(process)
         running = self.runs(process)
         if running:
-            self._tracer.terminate(self.number, process or None)
+            self._simulation.terminate(self.number, process or None)
         return running
 
     def cut_power(self, unsynced: str, seed: int) -> Evidence:
         self.expect_end("")
-        return {"state": "gone"} | self._tracer.cut_power(self.number, unsynced, f"{seed}/{self.name}")
+        return {"state": "gone"} | self._simulation.cut_power(self.number, unsynced, f"{seed}/{self.name}")
 
     def disk_fault(self, fault: int, kind: str, params: dict[str, Parameter], seed: int) -> Evidence:
         steps = steps_as(kind, DiskSteps)
         if isinstance(steps, DiskCondition):
             self.conditions.add(fault, steps, params)
             self._apply_condition(steps.operation)
-            return {"armed": kind, "so_far": self._tracer.disk_counts(self.number)[steps.counter]}
+            return {"armed": kind, "so_far": self._simulation.disk_counts(self.number)[steps.counter]}
         if steps.operation == "wipe":
             self.wiped = True
-            return self._tracer.wipe_disk(self.number)
-        return self._tracer.corrupt_disk(self.number, f"{seed}/{self.name}", newest=params.get("record") == "newest")
+            return self._simulation.wipe_disk(self.number)
+        return self._simulation.corrupt_disk(
+            self.number, f"{seed}/{self.name}", newest=params.get("record") == "newest"
+        )
 
     def _apply_condition(self, operation: str) -> None:
-        self._tracer.set_disk_condition(self.number, DiskSetting(operation), self.conditions.total(operation))
+        self._simulation.set_disk_condition(self.number, DiskSetting(operation), self.conditions.total(operation))
 
     def heal_disk(self, fault: int) -> Evidence:
         operation = self.conditions.remove(fault)
         if operation:
             self._apply_condition(operation)
-        counts = self._tracer.disk_counts(self.number)
+        counts = self._simulation.disk_counts(self.number)
         return {name: counts[name] for name in DISK_COUNTERS if name in counts}
 
     def expect_end(self, process: str) -> None:
-        self.stopping |= not process
-        for part in self.selected(process):
-            part.expected_to_die, part.kept_down = True, bool(process)
+        """Record that a fault stops these programs, so that their exits are not reported as crashes."""
+        if not process:
+            self.stopping = True
+        for program in self.selected(process):
+            program.expected_to_die = True
+            program.kept_down = bool(process)
 
     def on_process_end(self, ended: Ended, note: Note) -> None:
         """Raises CannotRun if the likely cause of the exit is an unsupported system call or a disk that is too
         small."""
-        part = self.parts[ended.program]
-        part.alive = bool(ended.left)
-        part.exit_code = part.exit_code or ended.code
-        if part.expected_to_die:
-            if ended.left:
-                self._tracer.terminate(self.number, ended.program)
+        program = self.programs[ended.program]
+        program.alive = bool(ended.processes_left)
+        program.exit_code = program.exit_code or ended.code
+        if program.expected_to_die:
+            if ended.processes_left:
+                self._simulation.terminate(self.number, ended.program)
             return
+        self._on_unexpected_end(program, ended, note)
+
+    def _on_unexpected_end(self, program: ProgramState, ended: Ended, note: Note) -> None:
         source = source_name(self.name, ended.program)
-        lines = last_lines(self._directory / "logs" / f"{source}.{part.starts}.log", REASON_LINES)
-        if ended.refused and (ended.code or not ended.left):
+        lines = last_lines(self._directory / "logs" / f"{source}.{program.starts}.log", REASON_LINES)
+        has_failed = ended.code or not ended.processes_left  # otherwise it has only become a daemon
+        if ended.refused and has_failed:
             printed = f" It printed: {reason(lines)!r:.300}." if lines else ""
             raise CannotRun(
-                f"this program cannot run in virtual time: {source} exited with code {part.exit_code} right after it "
-                f"called {' and '.join(ended.refused)}, which is not simulated.{printed} {USE_BOXES}"
+                f"this program cannot run in virtual time: {source} exited with code {program.exit_code} right "
+                f"after it called {' and '.join(ended.refused)}, which is not simulated.{printed} {USE_BOXES}"
             )
-        if (ended.code or not ended.left) and (size := self._tracer.exhausted_disk_size(self.number)):
+        if has_failed and (size := self._simulation.exhausted_disk_size(self.number)):
             raise CannotRun(limit_message(self.name, "disk", size))
-        seen = exit_evidence(part.exit_code, lines[-BUG_LINES:], self._system.bug_line, ended.program)
-        if ended.left and part.exit_code:
-            self._tracer.kill(self.number, ended.program)
-        elif ended.left:
-            note("background", (self.name,), seen | {"processes_left": ended.left})
+        evidence = exit_evidence(program.exit_code, lines[-BUG_LINES:], self._system.bug_line, ended.program)
+        if ended.processes_left and program.exit_code:
+            self._simulation.kill(self.number, ended.program)
+        elif ended.processes_left:
+            note("background", (self.name,), evidence | {"processes_left": ended.processes_left})
         else:
-            note("exit", (source,), seen)
+            note("exit", (source,), evidence)

@@ -36,7 +36,7 @@ class ProcessFaults:
 
     def _select(self, agents: Iterable[int], process: str = "") -> list[MachineControl]:
         nodes = (self._nodes[number] for number in agents)
-        return [node for node in nodes if not process or process in node.parts]
+        return [node for node in nodes if not process or process in node.programs]
 
     def kill(self, agents: list[int], process: str = "") -> Evidence:
         nodes = self._select(agents, process)
@@ -59,21 +59,22 @@ class ProcessFaults:
         """Wait for terminated processes to exit, and kill those that take too long."""
         exiting: dict[MachineControl, list[ProgramState]] = {}
         for node in self._select(agents, process):
-            parts = [part for part in node.selected(process) if part.expected_to_die]
-            if parts:
-                exiting[node] = parts
+            programs = [program for program in node.selected(process) if program.expected_to_die]
+            if programs:
+                exiting[node] = programs
 
         def still_running() -> list[MachineControl]:
-            return [node for node, parts in exiting.items() if any(part.alive for part in parts)]
+            return [node for node, programs in exiting.items() if any(program.alive for program in programs)]
 
         self._wait(lambda: not still_running(), within_ns / 1e9)
-        evidence: Evidence = {node.name: {"exit_code": parts[0].exit_code} for node, parts in exiting.items()}
+        evidence: Evidence = {node.name: {"exit_code": programs[0].exit_code} for node, programs in exiting.items()}
         for node in still_running():
             node.kill(process)
             evidence[node.name] = {"killed_after_grace": True}
         return evidence
 
     def restart(self, agents: list[int]) -> Evidence:
+        """Bring the nodes up fully: finish any shutdown, start missing programs, and boot the nodes that are down."""
         nodes = self._select(agents)
         self.kill([node.number for node in nodes if node.up and node.stopping])
         evidence: Evidence = {}
@@ -98,7 +99,7 @@ class ProcessFaults:
         evidence: Evidence = {}
         for node in self._select(agents, process):
             node_runs = node.up and not node.stopping
-            node.parts[process].kept_down = False
+            node.programs[process].kept_down = False
             if node_runs and (revived := node.revive()):
                 evidence[node.name] = revived
         return self._clients.processes.after_restart(evidence)

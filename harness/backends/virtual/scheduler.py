@@ -12,7 +12,7 @@ import heapq
 import random
 import select
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.tracee import Process, Thread, Waiting
@@ -37,7 +37,7 @@ _Timer = tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]
 
 The timeout of a wait has no action, and the arguments (thread, its ``wait_count``). Timeouts are never cancelled: one
 is *stale*, and does nothing, if its thread has begun another wait since."""
-_TIME = 0
+_TIME: Final = 0
 """The index of a timer's time."""
 
 

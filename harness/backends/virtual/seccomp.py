@@ -18,20 +18,32 @@ NOTIFICATION = struct.Struct("Q8xi12x6q")
 """Id, number of the call, six arguments."""
 RESPONSE = struct.Struct("QqiI")
 """Id, result, error, flags."""
+
+# The ioctl requests on a listener: SECCOMP_IOCTL_NOTIF_*
 RECEIVE = 0xC0502100
 SEND = 0xC0182101
 _ADD_FD = 0x40182103
 _SET_FLAGS = 0x40082104
 
 CONTINUE = 1
+"""The flag of a response that lets the kernel execute the call."""
 EMPTY = bytes(NOTIFICATION.size)
 
+# Offsets in struct seccomp_data, the filter's input. A load reads 32 bits.
+_CALL_AT = 0
+_ARCHITECTURE_AT = 4
+_ADDRESS_LOW_AT = 8
+_ADDRESS_HIGH_AT = 12
+_ARGUMENTS_AT = 16
+
+# BPF opcodes
 _LOAD = 0x20
 _IF_EQUAL = 0x15
 _IF_ANY_BIT = 0x45
 _AND = 0x54
 _RETURN = 0x06
 
+# The filter's results
 _ALLOW = 0x7FFF0000
 _NOTIFY = 0x7FC00000
 _ERRNO = 0x00050000
@@ -54,32 +66,66 @@ class When(NamedTuple):
     mask: int = 0xFFFFFFFF
 
 
+class _Instruction(NamedTuple):
+    """A classic BPF instruction. A comparison skips a number of instructions that depends on its outcome."""
+
+    opcode: int
+    operand: int
+    skip_if_true: int = 0
+    skip_if_false: int = 0
+
+    def pack(self) -> bytes:
+        return struct.pack("HBBI", self.opcode, self.skip_if_true, self.skip_if_false, self.operand)
+
+
+_PASS = _Instruction(_RETURN, _ALLOW)
+_INTERCEPT = _Instruction(_RETURN, _NOTIFY)
+_FAIL_AS_ABSENT = _Instruction(_RETURN, _ERRNO | errno.ENOSYS)
+_LOAD_CALL = _Instruction(_LOAD, _CALL_AT)
+
+
 def build_filter(passed: Collection[str], absent: Collection[str], conditions: Mapping[str, When]) -> bytes:
-    """A BPF program. Every call that it does not name is intercepted, including those of future kernels."""
-    program = [(_LOAD, 0, 0, 4), (_IF_EQUAL, 1, 0, x86_64.AUDIT_ARCH), (_RETURN, 0, 0, _ERRNO | errno.ENOSYS)]
-    program += [(_LOAD, 0, 0, 0), (_IF_EQUAL, 0, 6, x86_64.NUMBERS["read"])]
-    high, low = divmod(ADDRESSES["after_direct_read"], 2**32)  # reads made from this address are not intercepted
-    program += [(_LOAD, 0, 0, 8), (_IF_EQUAL, 0, 3, low), (_LOAD, 0, 0, 12), (_IF_EQUAL, 0, 1, high)]
-    program += [(_RETURN, 0, 0, _ALLOW), (_LOAD, 0, 0, 0)]
-    blocks = {name: _conditional(when) for name, when in conditions.items()}
-    blocks |= {name: [(_RETURN, 0, 0, _ERRNO | errno.ENOSYS)] for name in sorted(absent)}
-    for name, block in blocks.items():
-        program += [(_IF_EQUAL, 0, len(block), x86_64.NUMBERS[name]), *block]
-    numbers = sorted(x86_64.NUMBERS[name] for name in passed)
-    program += [(_IF_EQUAL, len(numbers) - place, 0, number) for place, number in enumerate(numbers)]
-    program += [(_RETURN, 0, 0, _NOTIFY), (_RETURN, 0, 0, _ALLOW)]
-    return b"".join(struct.pack("HBBI", *instruction) for instruction in program)
+    """A BPF program for the classes of calls in ``calls/table.py``.
 
-
-def _conditional(when: When) -> list[tuple[int, int, int, int]]:
-    tests = [(_IF_EQUAL, len(when.values) - place, 0, value) for place, value in enumerate(when.values)]
-    return [
-        (_LOAD, 0, 0, 16 + 8 * when.argument),
-        (_AND, 0, 0, when.mask),
-        *(tests or [(_IF_ANY_BIT, 1, 0, when.mask)]),
-        (_RETURN, 0, 0, _ALLOW),
-        (_RETURN, 0, 0, _NOTIFY),
+    Every call that it does not name is intercepted, including those of future kernels."""
+    program = [
+        _Instruction(_LOAD, _ARCHITECTURE_AT),
+        _Instruction(_IF_EQUAL, x86_64.AUDIT_ARCH, skip_if_true=1),
+        _FAIL_AS_ABSENT,
+        _LOAD_CALL,
     ]
+    program += _if_equal(x86_64.NUMBERS["read"], [*_pass_direct_read(), _LOAD_CALL])
+    for name, when in conditions.items():
+        program += _if_equal(x86_64.NUMBERS[name], _intercept_when(when))
+    for name in sorted(absent):
+        program += _if_equal(x86_64.NUMBERS[name], [_FAIL_AS_ABSENT])
+    numbers = sorted(x86_64.NUMBERS[name] for name in passed)
+    program += _if_among(numbers, then=_PASS, otherwise=_INTERCEPT)
+    return b"".join(instruction.pack() for instruction in program)
+
+
+def _pass_direct_read() -> list[_Instruction]:
+    """Pass the call if the injected code has made it as a direct read; see ``shortcuts.py``."""
+    high, low = divmod(ADDRESSES["after_direct_read"], 2**32)
+    check_high = [_Instruction(_LOAD, _ADDRESS_HIGH_AT), *_if_equal(high, [_PASS])]
+    return [_Instruction(_LOAD, _ADDRESS_LOW_AT), *_if_equal(low, check_high)]
+
+
+def _intercept_when(when: When) -> list[_Instruction]:
+    load = [_Instruction(_LOAD, _ARGUMENTS_AT + 8 * when.argument), _Instruction(_AND, when.mask)]
+    if when.values:
+        return load + _if_among(when.values, then=_INTERCEPT, otherwise=_PASS)
+    return [*load, _Instruction(_IF_ANY_BIT, when.mask, skip_if_true=1), _PASS, _INTERCEPT]
+
+
+def _if_equal(value: int, block: list[_Instruction]) -> list[_Instruction]:
+    return [_Instruction(_IF_EQUAL, value, skip_if_false=len(block)), *block]
+
+
+def _if_among(values: Collection[int], then: _Instruction, otherwise: _Instruction) -> list[_Instruction]:
+    """A match skips the remaining comparisons and ``otherwise``."""
+    tests = [_Instruction(_IF_EQUAL, value, skip_if_true=len(values) - index) for index, value in enumerate(values)]
+    return [*tests, otherwise, then]
 
 
 def install(program: bytes) -> int:

@@ -43,13 +43,18 @@ MAP_TABLE = (SHORTCUTS, PAGE, mmap.PROT_READ | mmap.PROT_WRITE, _TABLE_FLAGS, -1
 """The arguments of the mmap call that gives a process its table of shortcuts."""
 _FUTEX = NUMBERS["futex"]
 _WRITE = NUMBERS["write"]
+_FUTEX_WAKE = -1
+"""In place of a write's length in a ``DEFERRED_CALL``."""
 
 
 def _offering_shortcuts(handler: Handler) -> Handler:
+    """Wrap a handler, so that each call on a TCP socket updates the shortcuts of its descriptor."""
+
     def handle(thread: Thread, fd: int, *others: int) -> Result:
         result = handler(thread, fd, *others)
-        if type(found := thread.process.files.get(fd)) is TcpSocket and fd < DESCRIPTORS:
-            thread.process.set_shortcuts(fd, found.offer_shortcuts(thread, fd))
+        file = thread.process.files.get(fd)
+        if type(file) is TcpSocket and fd < DESCRIPTORS:
+            thread.process.set_shortcuts(fd, file.offer_shortcuts(thread, fd))
         return result
 
     return handle
@@ -65,26 +70,31 @@ and Python getsockopt, so even the first read and write take a shortcut."""
 
 def complete_deferred(thread: Thread) -> int:
     """Carry out the calls that the thread has deferred since it was resumed. Returns their number."""
-    machine, files = thread.machine, thread.process.files
+    machine = thread.machine
+    files = thread.process.files
     supervisor = machine.supervisor
     scheduler = machine.scheduler
-    pages = machine.supervisor.pages
-    place, count = DEFERRED - DATA, 0
+    pages = supervisor.pages
+    count = 0
+    place = DEFERRED - DATA  # an offset in the shared page
     end = place + pages.words[DEFERRED_BYTES]
     pages.words[DEFERRED_BYTES] = 0
     while place < end:
-        target, result = DEFERRED_CALL.unpack_from(pages.shared, place)
+        target, length = DEFERRED_CALL.unpack_from(pages.shared, place)  # a descriptor, or a futex's address
         place += DEFERRED_CALL.size
-        if result < 0:
+        if length == _FUTEX_WAKE:
             thread.syscall = _FUTEX
             arguments = (target, WAKE | PRIVATE, 1)
             result = wake_waiters(thread, target, PRIVATE, 1)
         else:
             thread.syscall = _WRITE
-            arguments = (target, DATA + place, result)
-            data = pages.shared[place : (place := place + result)]
-            if type(found := files.get(target)) is TcpSocket:
-                found.queue(thread, target, data)
+            arguments = (target, DATA + place, length)
+            data = pages.shared[place : place + length]
+            place += length
+            result = length
+            file = files.get(target)
+            if type(file) is TcpSocket:
+                file.queue(thread, target, data)
             else:  # a child between vfork and exec has used its parent's table
                 with thread.process.borrowed(target) as own_fd:
                     os.write(own_fd, data)

@@ -112,6 +112,7 @@ class Simulation:
     # -- time
 
     def run(self, until_ns: int, watched: frozenset[str]) -> None:
+        """Run until that time or a watched event, and check the nodes' limits now and then."""
         scheduler = self.scheduler
         step_ns = CHECK_EVERY_NS
         scheduler.watched = watched
@@ -170,6 +171,7 @@ class Simulation:
     def _spawn(
         self, machine: Machine, name: str, log_name: str, fork: Callable[[Sequence[int]], int], terminal: bool
     ) -> Process:
+        """Start a traced process whose output goes to a log, where each line can trigger a fault."""
         tracer_ends, program_ends = open_streams(terminal)
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.is_node else {}
@@ -202,6 +204,7 @@ class Simulation:
         return process
 
     def _on_end(self, process: Process, code: int) -> None:
+        """Report the exit to the harness if it matters (see ``Ended``). A program's last exit closes its log."""
         self._execs.process_ended(process, code)
         if process.from_hook:
             return
@@ -261,7 +264,10 @@ class Simulation:
     def pause(self, node: int, name: str | None, on: bool) -> None:
         machine = self.nodes[node]
         if name is None and on != (machine in self._paused):
-            self._paused ^= {machine}
+            if on:
+                self._paused.add(machine)
+            else:
+                self._paused.remove(machine)
             machine.pause(1 if on else -1)
         if name is not None or not on:  # resuming a node also resumes each of its programs
             for process in self._processes(machine, name):

@@ -45,31 +45,36 @@ class Space:
     def take(self, inode: Inode | None, start: int, length: int) -> int:
         """Return how many bytes of a write fit on the disk, or raise ENOSPC if none do.
         ``inode`` is None for unnamed files."""
-        self.credit -= length + 2 * PAGE
+        self.credit -= length + 2 * PAGE  # an upper bound: each end of the write may begin a page
         if self.credit >= 0:
             return length
+        return self._take_exactly(inode, start, length)
+
+    def _take_exactly(self, inode: Inode | None, start: int, length: int) -> int:
+        """Compare the pages that the write adds with the free space, which is slow to count, and renew ``credit``."""
         volume = self._volume
         end = start + length
         missing = whole_pages([(start, end)]) if inode is None else volume.missing_pages(inode, start, end)
         if not volume.full and self.free() < sum(high - low for low, high in missing):
             volume.commit_names()  # frees removed files, as ext4 does before it reports ENOSPC
-        left = 0 if volume.full else max(0, self.free())
+        free_bytes = 0 if volume.full else max(0, self.free())
         for low, high in missing:
-            if high - low > left:
-                if low + left > start:
-                    return low + left - start
+            if high - low > free_bytes:
+                if low + free_bytes > start:  # a short write
+                    return low + free_bytes - start
                 if inode is not None:
                     volume.risks.failed(inode)
-                raise self.refusal()
-            left -= high - low
-        self.credit = left
-        if left >= self.size // 2:
+                raise self.refuse()
+            free_bytes -= high - low
+        self.credit = free_bytes
+        if free_bytes >= self.size // 2:
             self.ran_out = False
         return length
 
-    def refusal(self) -> OSError:
+    def refuse(self) -> OSError:
+        """Record that a call is refused, for the fault ``volume.full`` or for lack of space. Returns its error."""
         if self._volume.full:
             self._volume.refused += 1
         else:
             self.ran_out = True
-        return OSError(errno.ENOSPC, "no space left")
+        return OSError(errno.ENOSPC, "no space free_bytes")

@@ -17,7 +17,7 @@ from types import GeneratorType
 from typing import Any
 
 from harness.backends.virtual import spinning, user_calls, x86_64
-from harness.backends.virtual.breakpoints import TRAPPED, Breakpoints
+from harness.backends.virtual.breakpoints import HANDLED, TRAPPED, Breakpoints
 from harness.backends.virtual.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.calls import HANDLERS, refuse
 from harness.backends.virtual.clock import ClockPages
@@ -213,7 +213,7 @@ class ThreadRunner:
         before = (self.scheduler.now, self._published_machine)
         if stop == TRAPPED:
             stop = yield from self.breakpoints.on_trap(thread, complete_deferred)
-        if stop in (NO_STOP, spinning.HARMLESS_STOP):  # a breakpoint or a check for a spin must not change the run
+        if stop in (HANDLED, spinning.HARMLESS_STOP):  # a breakpoint or a check for a spin must not change the run
             same_slice = before == (self.scheduler.now, self._published_machine)
             return 0, same_slice
         deferred = complete_deferred(thread)

@@ -102,6 +102,12 @@ class SignalState(NamedTuple):
     caught: int
 
 
+class StateChange(NamedTuple):
+    wait_option: int
+    """The option with which a wait call asks for it: WUNTRACED for a stop, or WCONTINUED."""
+    signal: int
+
+
 class Process:
     def __init__(self, pid: int, machine: Machine, parent: Process | None, program: str) -> None:
         self.pid = pid
@@ -131,8 +137,8 @@ class Process:
         self.aio_contexts: dict[int, Any] = {}
         self.stopped = False
         """Whether the process is stopped, by a fault or by SIGSTOP from another process of the node."""
-        self.unreported = (0, 0)
-        """The state change that the parent has not yet collected with wait: (WUNTRACED or WCONTINUED, signal)."""
+        self.unreported: StateChange | None = None
+        """The state change that the parent has not yet collected with wait."""
         self.nice: int = 0 if parent is None else parent.nice
         self.identity: Identity | None = None if parent is None else parent.identity
         """The simulated user, if the process has one; see ``user_calls.py``."""
@@ -140,6 +146,7 @@ class Process:
         self.vfork_parent: Thread | None = None
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
         self.monitor: Thread | None = None
+        """In a Go program: the runtime's sysmon thread; see ``go_runtime.py``."""
         self.poller: Thread | None = None
         self.late_threads: list[Thread] = []
         """In a Go program: the idle threads that do not run while ``poller`` waits; see ``go_idle_threads.py``."""
@@ -332,7 +339,7 @@ class Thread:
         for name, *arguments in calls:
             self.registers[INSTRUCTION] = place
             self.registers[RESULT] = x86_64.NUMBERS[name]
-            self.registers[CALL_NUMBER] = -1
+            self.registers[CALL_NUMBER] = -1  # or the kernel might restart the program's own call
             for register, value in zip(ARGUMENTS, arguments, strict=False):
                 self.registers[register] = results[0] if value is FIRST_RESULT else value
             self.store_registers()

@@ -44,6 +44,10 @@ PROCESSOR_FIELD = 36
 """In /proc/self/stat, counted from the field after the name."""
 STACK_BYTES = 8 << 20
 
+# What a child tells the launcher once it has received a request, or found that the harness has exited
+_FORK_NEXT = b"!"
+_EXIT = b"."
+
 
 def launch_tracers(requests: socket.socket, packages: list[str], began_s: float) -> None:
     """Fork a tracer for each request, until the harness exits. A request is three descriptors: for remote calls, for
@@ -52,29 +56,35 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the client process will report the import error
             importlib.import_module(name)
-    modules = [module for module in sys.modules.values() if type(module) is ModuleType]
-    caches = [Path(str(vars(module).get("__cached__"))) for module in modules]
-    if any(cache.exists() and began_s - 0.05 <= cache.stat().st_mtime <= time.time() for cache in caches):
+    if _has_compiled_modules(since_s=began_s):
         os.execv(sys.executable, sys.orig_argv)  # compiling a module and loading its bytecode leave different heaps
-    socket_module_patches()
+    socket_module_patches()  # fills a cache that the clients inherit
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     gc.collect()
     gc.freeze()
     gc.disable()
     done_reader, done_writer = os.pipe()
-    os.write(done_writer, b"!")
-    while os.read(done_reader, 1) == b"!":  # the child reads the request, so that this memory stays unchanged
+    os.write(done_writer, _FORK_NEXT)
+    while os.read(done_reader, 1) == _FORK_NEXT:  # the child reads the request, so that this memory stays unchanged
         if os.fork() == 0:
             die_with_parent()
-            fds = socket.recv_fds(requests, 1, 3)[1]
-            os.write(done_writer, b"!" if fds else b".")
+            _, fds, _, _ = socket.recv_fds(requests, bufsize=1, maxfds=3)
+            os.write(done_writer, _FORK_NEXT if fds else _EXIT)
             requests.close()
             if not fds:
                 os._exit(0)
             _enter_namespaces(*fds)
 
 
+def _has_compiled_modules(since_s: float) -> bool:
+    modules = [module for module in sys.modules.values() if type(module) is ModuleType]
+    caches = [Path(str(vars(module).get("__cached__"))) for module in modules]
+    earliest_s = since_s - 0.05  # file times come from a coarse clock
+    return any(cache.exists() and earliest_s <= cache.stat().st_mtime <= time.time() for cache in caches)
+
+
 def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
+    """Fork the tracer as process 1 of new namespaces, and wait for it. Errors are sent to the harness."""
     connection = Connection(calls)
     try:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
@@ -119,8 +129,9 @@ def _pin_to_core(claim: socket.socket, starter: int) -> None:
 
 
 def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> None:
+    """The tracer's main function: send the harness a pidfd, receive the ``Setup``, and answer requests."""
     set_process_name("torture-tracer")
-    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     with suppress(ValueError):
         resource.setrlimit(resource.RLIMIT_STACK, (STACK_BYTES, resource.getrlimit(resource.RLIMIT_STACK)[1]))
@@ -137,9 +148,14 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     simulation.breakpoints.request_offsets = partial(_ask_harness, connection)
     simulation.breakpoints.java.request_probes = partial(_ask_harness, connection)
     gc.enable()
+    _answer_requests(connection, channel, simulation)
+
+
+def _answer_requests(connection: Connection, channel: socket.socket, simulation: Simulation) -> NoReturn:
+    scheduler = simulation.scheduler
     while True:
         request: Request = pickle.loads(connection.recv_bytes())
-        arguments = [receive_descriptor(channel) if type(one) is Descriptor else one for one in request.arguments]
+        arguments = [receive_descriptor(channel) if type(value) is Descriptor else value for value in request.arguments]
         result = request.method(request.locate(simulation), *arguments, **request.keywords)
         sys.stdout.flush()
         connection.send_bytes(pickle.dumps(Reply(result, scheduler.now, scheduler.events, simulation.ended)))

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from functools import partial
 
 from harness.backends.virtual import seccomp
-from harness.backends.virtual.calls.names import AT_CWD, resolved_path
+from harness.backends.virtual.calls.paths import AT_CWD, resolved_path
 from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
 from harness.backends.virtual.identity import UNCHANGED, Identity, Ids, Owner, require_among, updated
 from harness.backends.virtual.tracee import Thread, signed

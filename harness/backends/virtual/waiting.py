@@ -1,5 +1,9 @@
-"""How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for.
-Signals end all of these."""
+"""How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for. Signals end all of
+these.
+
+Each wait is a generator. It checks its condition, blocks the thread in the scheduler, yields, and checks again when it
+is woken. ``thread.signalled`` is a cheap hint that saves most calls of ``takes_signal``, which reads /proc.
+"""
 
 import errno
 import os
@@ -115,7 +119,8 @@ def until_events(
             if deadline is not None and machine.monotonic() >= deadline:
                 return TIMED_OUT
             if not watching:
-                watching, thread.yield_streak = True, 0
+                watching = True
+                thread.yield_streak = 0
                 for own_fd, events in borrowed.items():
                     with suppress(PermissionError):  # a regular file, which has no events
                         scheduler.watch_descriptor(own_fd, events | select.EPOLLET, lambda _: scheduler.wake(thread))
@@ -127,9 +132,12 @@ def until_events(
 
 
 def _selects(wanted: int, events: int) -> bool:
+    """Whether select(2) would report a descriptor that has these poll events."""
     if events & select.POLLERR:
         events |= select.POLLIN | select.POLLOUT
-    return bool(wanted & (events | select.POLLIN if events & select.POLLHUP else events))
+    if events & select.POLLHUP:
+        events |= select.POLLIN
+    return bool(wanted & events)
 
 
 def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: int = -errno.EAGAIN) -> Waiting:
@@ -139,7 +147,8 @@ def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: i
     thread.retry_until = None
     result = thread.execute_call()
     if result not in WOULD_BLOCK:
-        thread.yield_streak = 0 if result > 0 else thread.yield_streak
+        if result > 0:
+            thread.yield_streak = 0
         return result
     now_ns = machine.monotonic()
     if deadline is None and timeout_ns is not None:

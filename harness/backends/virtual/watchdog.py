@@ -17,13 +17,13 @@ from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NAMES
 
 TICK_S = 0.02
-SPIN_S = 5.0
+MAX_COMPUTE_S = 5.0
 """Processor time that a thread may use between two system calls."""
 MAX_SPINS = 60
 SPINS_WITHIN_NS = 10**9
 """Recognizing a spin takes tens of milliseconds, so a thread that spins more often makes a run too slow."""
 GROWTH_PAGES = 65_536
-"""A thread's ``SPIN_S`` budget is reset whenever its process has grown by this many pages."""
+"""A thread's ``MAX_COMPUTE_S`` budget is reset whenever its process has grown by this many pages."""
 STUCK_S = 3.0
 """How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
 
@@ -102,8 +102,8 @@ class Watchdog:
         return computing_s
 
     def _abort_if_stuck(self, thread: Thread, used_s: float) -> None:
-        if used_s - self._grew_at_s > SPIN_S:
-            what = f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time"
+        if used_s - self._grew_at_s > MAX_COMPUTE_S:
+            what = f"computed for {MAX_COMPUTE_S:g} s without a system call, and only one thread runs at a time"
             if thread.machine.virtual.processors > 1:
                 what += ". If it busy-waits for another thread, try processors = (1,) in your system"
             self.abort_run(thread, what)

@@ -104,6 +104,7 @@ def far_jump(address: int) -> bytes:
 
 
 def near_call(place: int, target: int, size: int) -> bytes:
+    """A call at ``place``, padded with nops to ``size`` bytes. Its distance counts from the end of its five bytes."""
     return (b"\xe8" + struct.pack("i", target - place - 5)).ljust(size, b"\x90")
 
 

@@ -107,11 +107,11 @@ class Storage:
 
     def _add_file(self, section: str, reference: FileReference) -> None:
         project = self._project
-        name = project.freeze(reference.source)
+        name = project.expand_for_layout(reference.source)
         if name not in project.section(section):
             raise ValueError(f"{name!r} is not defined under the top-level `{section}`")
         declared = as_mapping(project.section(section)[name])
-        target = str(Path("/run/secrets" if section == "secrets" else "/", project.freeze(reference.target)))
+        target = str(Path("/run/secrets" if section == "secrets" else "/", project.expand_for_layout(reference.target)))
         if reference.uid or reference.gid or reference.mode:
             project.note(f"the owner and mode of {target}")
         if "file" in declared:
@@ -124,7 +124,7 @@ class Storage:
         elif "content" in declared:
             self.files[target] = deferred_text(project, declared["content"])
         elif "environment" in declared:
-            self.files[target] = deferred_text(project, f"${{{project.freeze(declared['environment'])}}}")
+            self.files[target] = deferred_text(project, f"${{{project.expand_for_layout(declared['environment'])}}}")
         else:
             project.note(f"{section}: {name} is external; add a file for {target} to `mounts`")
 

@@ -42,7 +42,7 @@ class Translation:
         self._project = project
         self.name = name
         self.definition = definition = project.services[name]
-        self.replicas = int(project.freeze(definition.deploy.get("replicas", definition.scale)))
+        self.replicas = int(project.expand_for_layout(definition.deploy.get("replicas", definition.scale)))
         self.restart = project.expand(definition.restart).partition(":")[0]
         self.storage = Storage(project, definition)
         self.image = Image(
@@ -174,9 +174,9 @@ class Translation:
     def _dependencies(self) -> Iterator[tuple[str, Condition]]:
         project = self._project
         for link in self.definition.links:
-            yield project.freeze(link.partition(":")[0]), "started"
+            yield project.expand_for_layout(link.partition(":")[0]), "started"
         for name, dependency in self.definition.depends_on.items():
-            condition = project.freeze(dependency.condition)
+            condition = project.expand_for_layout(dependency.condition)
             if condition not in CONDITIONS:
                 raise ValueError(f"depends_on: the conditions are {', '.join(CONDITIONS)}, not {condition!r}")
             if name in project.services:

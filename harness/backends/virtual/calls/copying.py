@@ -1,5 +1,10 @@
-"""sendfile, splice and copy_file_range.
-If the target descriptor is simulated, the tracer copies the data, not the kernel."""
+"""sendfile, splice and copy_file_range. If the target descriptor is simulated, the tracer copies the data, not the
+kernel.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+
+A parameter that ends in ``offset_at`` is the address of a file offset. If it is null, the file's position is used.
+"""
 
 import errno
 import os
@@ -20,50 +25,55 @@ _SIMULATED = TcpSocket | DiskFile | Output
 
 
 @handles("sendfile")
-def send_file(thread: Thread, fd: int, source: int, offset_at: int, size: int, *_: int) -> Result:
-    target = describe(thread, signed(fd))
+def send_file(thread: Thread, target_fd: int, source_fd: int, offset_at: int, size: int, *_: int) -> Result:
+    target = describe(thread, signed(target_fd))
     if isinstance(target, _SIMULATED):
-        return _copy_from_file(thread, source, offset_at, fd, 0, size)
-    return -errno.EINVAL if isinstance(target, UdpSocket) else _in_kernel(thread, target, fd)
+        return _copy_from_file(thread, source_fd, offset_at, target_fd, target_offset_at=0, size=size)
+    return -errno.EINVAL if isinstance(target, UdpSocket) else _in_kernel(thread, target, target_fd)
 
 
 @handles("copy_file_range")
-def copy_range(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int, flags: int) -> Result:
-    target = describe(thread, signed(fd))
-    if not isinstance(target, DiskFile) or signed(flags) or target.flags(thread, fd) & os.O_APPEND:
-        return _in_kernel(thread, target, fd)
-    return _copy_from_file(thread, source, offset_at, fd, target_at, size)
+def copy_range(
+    thread: Thread, source_fd: int, offset_at: int, target_fd: int, target_offset_at: int, size: int, flags: int
+) -> Result:
+    target = describe(thread, signed(target_fd))
+    if not isinstance(target, DiskFile) or signed(flags) or target.flags(thread, target_fd) & os.O_APPEND:
+        return _in_kernel(thread, target, target_fd)
+    return _copy_from_file(thread, source_fd, offset_at, target_fd, target_offset_at, size)
 
 
 @handles("splice")
-def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int, flags: int) -> Waiting:
-    origin = describe(thread, signed(source))
-    target = describe(thread, signed(fd))
-    if isinstance(origin, UdpSocket) or isinstance(target, UdpSocket):
+def splice(
+    thread: Thread, source_fd: int, offset_at: int, target_fd: int, target_offset_at: int, size: int, flags: int
+) -> Waiting:
+    """Wait for both ends. The tracer copies from a pipe to a simulated descriptor, and the kernel does the rest."""
+    source = describe(thread, signed(source_fd))
+    target = describe(thread, signed(target_fd))
+    if isinstance(source, UdpSocket) or isinstance(target, UdpSocket):
         return -errno.EINVAL  # programs fall back to read and write
-    with thread.process.borrowed(source) as own_fd:
+    with thread.process.borrowed(source_fd) as own_fd:
         from_pipe = stat.S_ISFIFO(os.fstat(own_fd).st_mode)
         if size:
-            error = yield from _await_end(thread, origin, source, select.POLLIN, flags)
+            error = yield from _await_end(thread, source, source_fd, select.POLLIN, flags)
             if error is None:
-                error = yield from _await_end(thread, target, fd, select.POLLOUT, flags)
+                error = yield from _await_end(thread, target, target_fd, select.POLLOUT, flags)
             if error is not None:
                 return error
         if not (from_pipe and isinstance(target, _SIMULATED) and size):
             if isinstance(target, Output) and size:
                 return -errno.EINVAL
-            return (yield from _in_kernel(thread, target, fd))
-        if (yield from until_ready(thread, {source: select.POLLIN}, 0)) == TIMED_OUT:
+            return (yield from _in_kernel(thread, target, target_fd))
+        if (yield from until_ready(thread, {source_fd: select.POLLIN}, timeout_ns=0)) == TIMED_OUT:
             return -errno.EAGAIN  # another thread has emptied the pipe
         room = max(target.room_bytes(), 1) if isinstance(target, TcpSocket) else WINDOW_BYTES
-        return (yield from _write(thread, fd, target_at, os.read(own_fd, min(size, room))))
+        return (yield from _write(thread, target_fd, target_offset_at, os.read(own_fd, min(size, room))))
 
 
 def _await_end(thread: Thread, end: Description, fd: int, event: int, flags: int) -> Waiting:
     """Wait until one end of a splice is ready. Returns None, or an error."""
     if not isinstance(end, Stream):
         return None
-    outcome = yield from until_ready(thread, {fd: event}, 0)
+    outcome = yield from until_ready(thread, {fd: event}, timeout_ns=0)
     if outcome != TIMED_OUT:
         return None
     nonblocking = flags & os.SPLICE_F_NONBLOCK and not end.is_socket
@@ -72,16 +82,19 @@ def _await_end(thread: Thread, end: Description, fd: int, event: int, flags: int
     return (yield from end.wait(thread, fd, event))
 
 
-def _in_kernel(thread: Thread, target: Description, fd: int) -> Waiting:
+def _in_kernel(thread: Thread, target: Description, target_fd: int) -> Waiting:
     if isinstance(target, PlainFile):
-        target.write(thread, fd, [], 0)  # records the time of the change
+        target.write(thread, target_fd, [], 0)  # records the time of the change
     return retry_in_kernel(thread)
 
 
-def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int) -> Waiting:
-    target = describe(thread, signed(fd))
+def _copy_from_file(
+    thread: Thread, source_fd: int, offset_at: int, target_fd: int, target_offset_at: int, size: int
+) -> Waiting:
+    """Copy from a regular file to a simulated descriptor, and advance both offsets. Returns the count or an error."""
+    target = describe(thread, signed(target_fd))
     chunk_bytes = max(target.room_bytes(), 1 << 16) if isinstance(target, TcpSocket) else 64 << 20
-    with thread.process.borrowed(source) as own_fd:
+    with thread.process.borrowed(source_fd) as own_fd:
         if not stat.S_ISREG(os.fstat(own_fd).st_mode):
             return -errno.EINVAL
         position = _offset(thread, offset_at) if offset_at else os.lseek(own_fd, 0, os.SEEK_CUR)
@@ -94,7 +107,7 @@ def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target
             data = os.pread(own_fd, min(size - done, chunk_bytes), position + done)
             if not data:
                 break
-            count = yield from _write(thread, fd, target_at, data)
+            count = yield from _write(thread, target_fd, target_offset_at, data)
             if count <= 0 and not done:
                 return count
             done += max(count, 0)
@@ -107,14 +120,14 @@ def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target
         return done
 
 
-def _write(thread: Thread, fd: int, offset_at: int, data: bytes) -> Waiting:
+def _write(thread: Thread, target_fd: int, offset_at: int, data: bytes) -> Waiting:
     """Write to a simulated descriptor. Returns the count or an error."""
-    target = describe(thread, signed(fd))
+    target = describe(thread, signed(target_fd))
     offset = _offset(thread, offset_at) if offset_at else None
     if isinstance(target, TcpSocket):
-        done = target.send(thread, fd, data, 0)
+        done = target.send(thread, target_fd, data, 0)
     elif isinstance(target, DiskFile):
-        done = target.write_at(thread, fd, data, offset) if data else 0
+        done = target.write_at(thread, target_fd, data, offset) if data else 0
     else:
         assert isinstance(target, Output)
         thread.machine.log_data(thread, data)

@@ -34,6 +34,7 @@ COMMAND_MASK = 127
 ALL = 2**31
 ANY_BIT = 0xFFFFFFFF
 _PAGE_OFFSET = 0xFFF
+_DO_NOT_WAIT = 0
 
 # The word of a priority-inheritance lock
 HAS_WAITERS = 0x80000000
@@ -51,7 +52,7 @@ _CHANGES: list[Callable[[int, int], int]] = [
 
 
 @handles("futex")
-def futex(thread: Thread, address: int, operation: int, value: int, timeout: int, second: int, third: int) -> Result:
+def futex(thread: Thread, address: int, operation: int, value: int, timeout: int, address2: int, value3: int) -> Result:
     """The meaning of the last three arguments depends on the operation; see futex(2)."""
     kind = operation & COMMAND_MASK
     private = operation & PRIVATE
@@ -60,17 +61,17 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
     if kind in (WAIT, WAIT_BITSET):
         return _wait_if_unchanged(thread, address, operation, value, timeout)
     if kind == WAKE_BITSET:
-        count = signed(value) if third & ANY_BIT == ANY_BIT else ALL
+        count = signed(value) if value3 & ANY_BIT == ANY_BIT else ALL
         return wake_waiters(thread, address, private, count)
     if kind in (REQUEUE, CMP_REQUEUE):
-        if kind == CMP_REQUEUE and thread.read_int(address) != signed(third):
+        if kind == CMP_REQUEUE and thread.read_int(address) != signed(value3):
             return -errno.EAGAIN
-        return _requeue(thread, address, second, private, to_wake=signed(value), to_move=signed(timeout))
+        return _requeue(thread, address, address2, private, to_wake=signed(value), to_move=signed(timeout))
     if kind == WAKE_OP:
-        _change_word(thread, second, encoded=third)
-        return wake_waiters(thread, address, private, signed(value)) + wake_waiters(thread, second, private, ALL)
+        _change_word(thread, address2, encoded=value3)
+        return wake_waiters(thread, address, private, signed(value)) + wake_waiters(thread, address2, private, ALL)
     if kind == TRYLOCK_PI:
-        return _lock(thread, address, private, deadline=0, wall=False)
+        return _lock(thread, address, private, deadline=_DO_NOT_WAIT, wall=False)
     if kind in (LOCK_PI, LOCK_PI2):
         deadline = thread.read_ns(timeout) if timeout else None
         return _lock(thread, address, private, deadline, wall=bool(kind == LOCK_PI or operation & REALTIME))
@@ -106,7 +107,11 @@ def _requeue(thread: Thread, address: int, new_address: int, private: int, to_wa
 
 
 def _change_word(thread: Thread, address: int, encoded: int) -> None:
-    """Apply the arithmetic of FUTEX_WAKE_OP."""
+    """Apply the arithmetic of FUTEX_WAKE_OP.
+
+    From the top, ``encoded`` holds a shift flag (1 bit), the operation (3), a comparison (4), the operand (12) and the
+    value to compare with (12). The comparison is ignored, because waking too many waiters is allowed.
+    """
     operand = ((encoded >> 12 & 0xFFF) ^ 0x800) - 0x800  # twelve bits with a sign
     if encoded >> 28 & 8:  # FUTEX_OP_ARG_SHIFT
         operand = 1 << (operand & 31)
@@ -175,7 +180,7 @@ def _lock(thread: Thread, address: int, private: int, deadline: int | None, wall
     while (word := thread.read_int(address)) & OWNER:
         if word & OWNER == thread.tid:
             return -errno.EDEADLK
-        if deadline == 0:
+        if deadline == _DO_NOT_WAIT:
             return -errno.EAGAIN
         thread.write_int(address, word | HAS_WAITERS)
         result = yield from _wait(thread, address, private, deadline, wall)

@@ -1,4 +1,7 @@
-"""Reading, writing and closing descriptors of any kind. Each kind implements these calls in ``descriptors.py``."""
+"""Reading, writing and closing descriptors of any kind. Each kind implements these calls in ``descriptors.py``.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+"""
 
 import fcntl
 import os
@@ -32,6 +35,7 @@ _INTERFACE_QUERIES = (
 )
 _UNSENT_QUERIES = (termios.TIOCOUTQ, 0x894B)  # the second is SIOCOUTQNSD
 _CLOSE_ON_EXEC_ONLY = 4
+_CURRENT_POSITION = -1  # as the offset of preadv2 and pwritev2
 
 
 @handles("read")
@@ -48,9 +52,9 @@ def read_vector(thread: Thread, fd: int, vector: int, count: int, *_: int) -> Re
     return describe(thread, signed(fd)).read(thread, fd, spans, 0) if total(spans) else UNLOGGED
 
 
-@handles("preadv2", when=When(3, (0xFFFFFFFF,)))
+@handles("preadv2", when=When(argument=3, values=(0xFFFFFFFF,)))
 def read_vector_at_position(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> Result:
-    return read_vector(thread, fd, vector, count) if offset == -1 else UNLOGGED
+    return read_vector(thread, fd, vector, count) if offset == _CURRENT_POSITION else UNLOGGED
 
 
 @handles("write")
@@ -74,18 +78,20 @@ def write_at(thread: Thread, fd: int, address: int, size: int, offset: int, *_: 
 
 @handles("pwritev")
 def write_vector_at(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> Result:
-    return write_vector_with_flags(thread, fd, vector, count, offset, 0, 0)
+    return write_vector_with_flags(thread, fd, vector, count, offset, _offset_high=0, flags=0)
 
 
 @handles("pwritev2")
 def write_vector_with_flags(
-    thread: Thread, fd: int, vector: int, count: int, offset: int, _: int, flags: int
+    thread: Thread, fd: int, vector: int, count: int, offset: int, _offset_high: int, flags: int
 ) -> Result:
     file = describe(thread, signed(fd))
     spans = thread.read_spans(vector, signed(count))
     if not isinstance(file, DiskFile):
-        return file.write(thread, fd, spans, 0) if offset == -1 else UNLOGGED
-    return file.write_at(thread, fd, thread.gather(spans), None if offset == -1 else offset, sync_flags(flags))
+        return file.write(thread, fd, spans, 0) if offset == _CURRENT_POSITION else UNLOGGED
+    return file.write_at(
+        thread, fd, thread.gather(spans), None if offset == _CURRENT_POSITION else offset, sync_flags(flags)
+    )
 
 
 @handles("close")
@@ -94,6 +100,7 @@ def close(thread: Thread, fd: int, *_: int) -> Result:
         description.release()
         thread.process.set_shortcuts(signed(fd), 0)
         if isinstance(description, InetSocket) and description.is_local() and thread.syscall == NUMBERS["close"]:
+            # Close it now, because the program's next call may bind the same port or use the other end.
             thread.execute_call()
             description.notice_close()
     return UNLOGGED
@@ -112,7 +119,7 @@ def close_range(thread: Thread, first: int, last: int, flags: int, *_: int) -> R
     return UNLOGGED
 
 
-@handles("fcntl", when=When(1, (fcntl.F_SETFL, fcntl.F_SETLKW, fcntl.F_OFD_SETLKW)))
+@handles("fcntl", when=When(argument=1, values=(fcntl.F_SETFL, fcntl.F_SETLKW, fcntl.F_OFD_SETLKW)))
 def control(thread: Thread, fd: int, command: int, flags: int, *_: int) -> Result:
     if signed(command) != fcntl.F_SETFL:
         return retry_in_kernel(thread)
@@ -121,7 +128,10 @@ def control(thread: Thread, fd: int, command: int, flags: int, *_: int) -> Resul
 
 
 @handles(
-    "ioctl", when=When(1, (termios.FIONBIO, termios.FIONREAD, *_UNSENT_QUERIES, _LIST_INTERFACES, *_INTERFACE_QUERIES))
+    "ioctl",
+    when=When(
+        argument=1, values=(termios.FIONBIO, termios.FIONREAD, *_UNSENT_QUERIES, _LIST_INTERFACES, *_INTERFACE_QUERIES)
+    ),
 )
 def control_device(thread: Thread, fd: int, request: int, address: int, *_: int) -> Result:
     request = signed(request)

@@ -1,5 +1,8 @@
 """Calls that create, rename and remove files.
-The kernel executes them; those on the node's disk also update the disk model."""
+The kernel executes them; those on the node's disk also update the disk model.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+"""
 
 import errno
 import os
@@ -14,6 +17,7 @@ from typing import NamedTuple
 
 from harness.backends.boxes.disk.inodes import Inode
 from harness.backends.virtual import host_facts
+from harness.backends.virtual.calls.paths import AT_CWD, resolved_path, split_resolved, tracer_path
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.devices import PRIVATE
@@ -23,13 +27,9 @@ from harness.backends.virtual.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
 from harness.record import assertions
 
-AT_CWD = -100
 _ASSERTIONS = bytes(FOLDERS / assertions.FOLDER)
 _EXCHANGE = 2
 _LINK_IN_PROC = re.compile(rb"(^|fd/)\d+$|ns/\w+$")
-_MAX_LINKS = 40
-_NAMELESS = re.compile(rb"\w+:\[\w+\]|/dev/pts/\d+")
-"""Targets of links in /proc/PID/fd that have no name in the node's root: pipes, sockets and the tracer's terminals."""
 
 
 class Entry(NamedTuple):
@@ -39,59 +39,11 @@ class Entry(NamedTuple):
     """The entry's path as the tracer sees it."""
 
 
-def tracer_path(thread: Thread, directory: int, path: bytes) -> bytes:
-    """Translate a path that the thread uses into one that the tracer can open."""
-    if path.startswith(b"/"):
-        return b"/proc/%d/root%s" % (thread.tid, path.replace(b"/proc/self/", b"/proc/%d/" % thread.process.pid))
-    if signed(directory) == AT_CWD:
-        return b"/proc/%d/cwd/%s" % (thread.tid, path)
-    descriptor = b"/proc/%d/fd/%d" % (thread.tid, signed(directory))
-    return descriptor + b"/" + path if path else descriptor
-
-
-def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple[bytes, bytes]:
-    """Split a path into its directory, as the tracer sees it, and its last name. ``follow``: resolve a final link too.
-
-    The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's
-    root."""
-    root = b"/proc/%d/root" % thread.tid
-    here = root if path.startswith(b"/") else tracer_path(thread, directory, b"")
-    parts = path.split(b"/")[::-1]
-    links = 0
-    while True:
-        part = parts.pop()
-        if part in (b"self", b"thread-self") and here == root + b"/proc":
-            part = b"%d" % thread.tid
-        try:
-            target = os.readlink(here + b"/" + part) if part and (parts or follow) else b""  # noqa: PTH115
-        except OSError:
-            target = b""
-        if not parts and here.endswith(b"/fd") and _NAMELESS.fullmatch(target):
-            return here, part
-        if target and links < _MAX_LINKS:
-            links += 1
-            if target.startswith(b"/"):
-                here = root
-            parts += target.split(b"/")[::-1]
-        elif not parts:
-            return here, part
-        elif part:
-            here += b"/" + part
-
-
-def resolved_path(thread: Thread, directory: int, path: bytes, follow: bool = True) -> bytes:
-    """Like ``tracer_path``, but links are resolved within the node's root.
-    An empty path means the descriptor itself."""
-    if not path:
-        return tracer_path(thread, directory, path)
-    return b"/".join(_resolve(thread, directory, path, follow))
-
-
 def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Entry | None:
     """Find a path's entry in the disk model.
     For a path outside the disk, mark its directory as modified and return None."""
     machine = thread.machine
-    above, name = _resolve(thread, directory, path.rstrip(b"/"), follow)
+    above, name = split_resolved(thread, directory, path.rstrip(b"/"), follow)
     try:
         status = os.stat(above)  # noqa: PTH116
     except OSError:
@@ -107,32 +59,33 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
     return Entry(folder, name, above + b"/" + name)
 
 
-def _create(thread: Thread, place: Entry | None) -> Result:
+def _create(thread: Thread, entry: Entry | None) -> Result:
+    """Let the kernel execute a call that may create ``entry``, and add the result to the disk model."""
     disk = thread.machine.disk
-    if place is None or disk is None:
+    if entry is None or disk is None:
         return UNLOGGED
-    new = place.name not in place.folder.entries
+    new = entry.name not in entry.folder.entries
     if new:
         disk.volume.check_io()
-    _check_room(disk, place)
+    _check_room(disk, entry)
     result = thread.execute_call()
     if result >= 0:
-        disk.adopt(place.folder, place.name, place.path)
+        disk.adopt(entry.folder, entry.name, entry.path)
         if new:
-            _record_owner(thread, place)
+            _record_owner(thread, entry)
             thread.machine.scheduler.report(thread.machine.number, "created")
     return result
 
 
-def _record_owner(thread: Thread, place: Entry) -> None:
+def _record_owner(thread: Thread, entry: Entry) -> None:
     identity = thread.process.identity
     if identity is not None and identity.owner.user:
-        status = os.lstat(place.path)
+        status = os.lstat(entry.path)
         thread.machine.file_owners.setdefault((status.st_dev, status.st_ino), identity.owner)
 
 
-def _check_room(disk: Disk, place: Entry) -> None:
-    if disk.volume.full and place.name not in place.folder.entries:
+def _check_room(disk: Disk, entry: Entry) -> None:
+    if disk.volume.full and entry.name not in entry.folder.entries:
         disk.volume.refused += 1
         raise OSError(errno.ENOSPC, "no space left")
 
@@ -159,12 +112,13 @@ def bind_to_path(thread: Thread, address: int, size: int) -> Result:
     path, _, _ = data[2:].partition(b"\0")
     if family != socket.AF_UNIX or not path:
         return None
-    place = locate(thread, AT_CWD, path)
-    return None if place is None else _create(thread, place)
+    entry = locate(thread, AT_CWD, path)
+    return None if entry is None else _create(thread, entry)
 
 
 @handles("openat")
 def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -> Result:
+    """Hide or replace files that would differ between runs, wait for FIFOs, and record creation and truncation."""
     path = thread.read_path(address)
     disk = thread.machine.disk
     if disk is not None:
@@ -181,10 +135,10 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
         assertions.move_aside(Path(os.fsdecode(path)))
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
         return UNLOGGED
-    place = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
-    inode = place.folder.entries.get(place.name) if place else None
+    entry = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
+    inode = entry.folder.entries.get(entry.name) if entry else None
     if inode is None:
-        return _create(thread, place) if flags & os.O_CREAT else UNLOGGED
+        return _create(thread, entry) if flags & os.O_CREAT else UNLOGGED
     if flags & os.O_TRUNC and not flags & os.O_PATH and inode.size:
         return truncate(thread, disk, inode, 0)
     return None
@@ -228,12 +182,13 @@ def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
 
 def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
     """Open a FIFO, waiting in virtual time until its other end is opened."""
-    fd = -1
+    fd = None
     try:
         for attempt in count(1):
             try:
-                if fd < 0:
+                if fd is None:
                     fd = os.open(path, flags & os.O_ACCMODE | os.O_NONBLOCK)
+                # Reading an empty FIFO returns nothing without a writer, and would block with one.
                 if flags & os.O_WRONLY or select.select([fd], [], [], 0)[0] or os.read(fd, 1):
                     break
             except BlockingIOError:  # there is a writer, which has not written yet
@@ -245,10 +200,11 @@ def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
             outcome = yield from sleep_until(thread, thread.machine.monotonic() + pause_ns)
             if outcome == SIGNALLED:
                 return RESTART
+        assert fd is not None
         os.set_blocking(fd, True)
         return thread.install_fd(fd, bool(flags & os.O_CLOEXEC))
     finally:
-        if fd >= 0:
+        if fd is not None:
             os.close(fd)
 
 
@@ -281,14 +237,14 @@ def make_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
 
 @handles("unlinkat")
 def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
-    place = locate(thread, directory, thread.read_path(address))
+    entry = locate(thread, directory, thread.read_path(address))
     disk = thread.machine.disk
-    if place is None or disk is None or place.name not in place.folder.entries:
+    if entry is None or disk is None or entry.name not in entry.folder.entries:
         return UNLOGGED
     disk.volume.check_io()
     result = thread.execute_call()
     if result == 0:
-        disk.volume.remove(place.folder, place.name)
+        disk.volume.remove(entry.folder, entry.name)
     return result
 
 
@@ -317,5 +273,9 @@ handles("link", "symlink")(lambda thread, old, new, *_: make_at(thread, AT_CWD, 
 handles("linkat")(lambda thread, old_directory, old, directory, new, *_: make_at(thread, directory, new))
 handles("symlinkat")(lambda thread, target, directory, new, *_: make_at(thread, directory, new))
 handles("unlink", "rmdir")(lambda thread, path, *_: remove_at(thread, AT_CWD, path))
-handles("rename")(lambda thread, old, new, *_: rename_at(thread, AT_CWD, old, AT_CWD, new, 0))
-handles("renameat")(lambda thread, *arguments: rename_at(thread, *arguments[:4], 0))
+handles("rename")(lambda thread, old, new, *_: rename_at(thread, AT_CWD, old, AT_CWD, new, flags=0))
+handles("renameat")(
+    lambda thread, old_directory, old, directory, new, *_: rename_at(
+        thread, old_directory, old, directory, new, flags=0
+    )
+)

@@ -1,4 +1,7 @@
-"""epoll, poll and select. The tracer holds the thread until the kernel's own call would return at once."""
+"""epoll, poll and select. The tracer holds the thread until the kernel's own call would return at once.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+"""
 
 import errno
 import select
@@ -23,7 +26,7 @@ def read_mask(thread: Thread, address: int) -> int | None:
     return int.from_bytes(thread.read(address, 8), "little") if address else None
 
 
-@handles("epoll_wait", "epoll_pwait", when=When(3))
+@handles("epoll_wait", "epoll_pwait", when=When(argument=3))
 def epoll_wait(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, _: int) -> Result:
     description = thread.process.files.get(fd) or describe(thread, signed(fd))
     if not isinstance(description, Epoll) or signed(max_count) <= 0:

@@ -1,4 +1,7 @@
-"""Exit, exec, waiting for children, scheduling, and blocking calls that are simply retried in the kernel."""
+"""Exit, exec, waiting for children, scheduling, and blocking calls that are simply retried in the kernel.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+"""
 
 import errno
 import os
@@ -35,6 +38,7 @@ _UNTRACED = 0x800000
 
 _CHILD_TIMES_IN_SIGINFO = 32
 _NICE_ZERO = 20
+_ANY_CHILD = -1
 
 # The status that wait4 reports
 _STOPPED = 0x7F
@@ -96,18 +100,19 @@ def _parent_pid(process: Process) -> int:
 def _stopped_or_continued(thread: Thread, pid: int, options: int) -> Process | None:
     """Return a child with an unreported stop or continue. ``pid`` selects the children as in waitpid(2)."""
     for child in thread.machine.processes:
-        event, _ = child.unreported
-        if child.parent is thread.process and event & options and pid in (-1, child.pid, -os.getpgid(child.pid)):
+        is_wanted = child.unreported is not None and child.unreported.wait_option & options
+        if child.parent is thread.process and is_wanted and pid in (_ANY_CHILD, child.pid, -os.getpgid(child.pid)):
             return child
     return None
 
 
 def _report_change(thread: Thread, child: Process, options: int, status: int, info: int) -> None:
     """Write a child's stop or continue to the address ``info`` (a siginfo_t) or ``status`` (an int)."""
-    event, signal_number = child.unreported
-    stopped = event == os.WUNTRACED
+    assert child.unreported is not None
+    signal_number = child.unreported.signal
+    stopped = child.unreported.wait_option == os.WUNTRACED
     if not options & os.WNOWAIT:
-        child.unreported = (0, 0)
+        child.unreported = None
     if info:
         code = os.CLD_STOPPED if stopped else os.CLD_CONTINUED
         thread.write(info, struct.pack("i4xi4xi4xi", signal.SIGCHLD, code, child.pid, signal_number))
@@ -125,7 +130,7 @@ def wait_for_child(thread: Thread, *arguments: int) -> Waiting:
         info = 0
     else:
         id_type, id_, info, options, usage, *_ = arguments
-        pid = {os.P_ALL: -1, os.P_PID: signed(id_), os.P_PGID: -signed(id_)}.get(id_type, 0)
+        pid = {os.P_ALL: _ANY_CHILD, os.P_PID: signed(id_), os.P_PGID: -signed(id_)}.get(id_type, 0)
         status = 0
     child = _stopped_or_continued(thread, pid, options)
     if child:
@@ -160,7 +165,7 @@ def yield_processor(thread: Thread, *_: int) -> Waiting:
     return 0
 
 
-@handles("prctl", when=When(0, (_SET_DEATH_SIGNAL, _GET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC)))
+@handles("prctl", when=When(argument=0, values=(_SET_DEATH_SIGNAL, _GET_DEATH_SIGNAL, _SET_SECCOMP, _SET_TSC)))
 def configure(thread: Thread, option: int, value: int, *_: int) -> Result:
     if signed(option) == _SET_DEATH_SIGNAL:
         if not 0 <= value <= signal.SIGRTMAX:
@@ -173,12 +178,12 @@ def configure(thread: Thread, option: int, value: int, *_: int) -> Result:
     return refuse(thread, detail="seccomp" if signed(option) == _SET_SECCOMP else "rdtsc", error=errno.EINVAL)
 
 
-@handles("unshare", when=When(0, mask=_NEW_PID_OR_NETWORK | _NEW_TIME))
+@handles("unshare", when=When(argument=0, mask=_NEW_PID_OR_NETWORK | _NEW_TIME))
 def unshare(thread: Thread, *_: int) -> Result:
     return refuse(thread, detail="a PID, network or time namespace", error=errno.EPERM)
 
 
-@handles("clone", when=When(0, mask=_NEW_PID_OR_NETWORK | _UNTRACED))
+@handles("clone", when=When(argument=0, mask=_NEW_PID_OR_NETWORK | _UNTRACED))
 def clone(thread: Thread, *_: int) -> Result:
     return refuse(thread, detail="an untraced process, or a PID or network namespace", error=errno.EPERM)
 

@@ -1,4 +1,7 @@
-"""Signals. The kernel queues and delivers them; the tracer wakes the thread that should receive one."""
+"""Signals. The kernel queues and delivers them; the tracer wakes the thread that should receive one.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+"""
 
 import errno
 import os
@@ -15,6 +18,7 @@ from harness.backends.virtual.tracee import (
     RESTART_UNLESS_HANDLED,
     Process,
     Spans,
+    StateChange,
     Thread,
     Waiting,
     bit,
@@ -72,17 +76,29 @@ class SignalFile(Queue):
         return done
 
     def _dequeue(self, thread: Thread, address: int) -> None:
+        """Make the thread take a signal from the kernel's queue, and leave its signalfd_siginfo at ``address``.
+
+        That buffer first holds the arguments of an injected rt_sigtimedwait, and then its siginfo_t.
+        """
         thread.write(address, struct.pack("Q16x", self.mask))  # the set, and a timeout of zero
         thread.inject(
             thread.machine.supervisor.runner.until_stop, [("rt_sigtimedwait", address, address, address + 8, 8)]
         )
         number, error, code, first, second, value = _INFO.unpack(thread.read(address, _INFO.size))
-        ids = (0, 0, first, second) if code == _FROM_TIMER else (first, second, 0, 0)
-        rest = (signed(value), 0, 0) if number == signal.SIGCHLD else (0, signed(value), value)
-        thread.write(address, _FILE_INFO.pack(number, error, code, *ids, *rest))
+        sender = user = timer = overrun = status = 0
+        if code == _FROM_TIMER:
+            timer, overrun = first, second
+        else:
+            sender, user = first, second
+        if number == signal.SIGCHLD:
+            status = signed(value)
+            value = 0
+        info = _FILE_INFO.pack(number, error, code, sender, user, timer, overrun, status, signed(value), value)
+        thread.write(address, info)
 
 
 def signal_sent(process: Process, number: int, to: Thread | None = None) -> None:
+    """The kernel has queued a signal for the process, or for its thread ``to``: wake whoever waits for it."""
     if number == signal.SIGCONT and process.stopped:
         process.stopped = False
         process.machine.holds_changed()
@@ -96,7 +112,7 @@ def signal_sent(process: Process, number: int, to: Thread | None = None) -> None
 def report_state(process: Process, option: int, number: int) -> None:
     """Record a stop or continue for the parent's wait call.
     The tracer emulates these, so the kernel cannot report them."""
-    process.unreported = (option, number)
+    process.unreported = StateChange(option, number)
     wake_waiting_parents(process.machine)
 
 
@@ -150,7 +166,7 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
     """Only processes of the same node can be signalled; those of other nodes appear not to exist."""
     pid = signed(pid)
     processes = thread.machine.processes
-    if pid == -1:
+    if pid == -1:  # all processes but the caller
         others = [process for process in processes if process is not thread.process]
         if signed(number):
             for process in others:
@@ -218,12 +234,13 @@ def take_signal(thread: Thread, wanted_at: int, info: int, timeout: int, *_: int
 
 @handles("signalfd", "signalfd4")
 def make_signal_file(thread: Thread, fd: int, mask: int, size: int, flags: int, *_: int) -> Result:
-    file = SignalFile(thread.machine) if signed(fd) == -1 else describe(thread, signed(fd))
+    is_new = signed(fd) == -1
+    file = SignalFile(thread.machine) if is_new else describe(thread, signed(fd))
     if not isinstance(file, SignalFile):
         return -errno.EINVAL
     file.mask = read_mask(thread, mask) or 0
     flags = flags if thread.syscall == NUMBERS["signalfd4"] else 0
-    fd = file.install(thread, flags) if signed(fd) == -1 else signed(fd)
+    fd = file.install(thread, flags) if is_new else signed(fd)
     if fd >= 0:
         file.watch(thread)
         file.refresh(thread, fd)

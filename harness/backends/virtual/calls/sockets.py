@@ -1,4 +1,7 @@
-"""The socket calls. Internet sockets are simulated (``tcp.py``, ``udp.py``); Unix and netlink sockets are real."""
+"""The socket calls. Internet sockets are simulated (``tcp.py``, ``udp.py``); Unix and netlink sockets are real.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+"""
 
 import errno
 import select

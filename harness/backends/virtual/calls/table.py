@@ -1,4 +1,10 @@
-"""Classifies every system call: passed to the kernel, absent (ENOSYS), modelled by the tracer, or refused."""
+"""Classifies every system call: passed to the kernel, absent (ENOSYS), modelled by the tracer, or refused.
+
+A *handler* models a call. It gets the thread and the six raw arguments: a pointer is an address in the program's
+memory, and an int must be decoded with ``signed``. It returns the call's result or a negative errno. If it returns None
+or ``UNLOGGED``, the kernel executes the call. A handler that may wait is a generator, and yields while its thread is
+blocked.
+"""
 
 from collections.abc import Callable
 from typing import TypeVar
@@ -46,6 +52,8 @@ Otherwise the seccomp filter passes them to the kernel."""
 
 
 def handles(*names: str, when: When | None = None) -> Callable[[AnyHandler], AnyHandler]:
+    """A decorator that registers the handler of these calls."""
+
     def register(handler: AnyHandler) -> AnyHandler:
         HANDLERS.update({NUMBERS[name]: handler for name in names})
         CONDITIONS.update({name: when for name in names if when is not None})

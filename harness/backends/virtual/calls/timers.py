@@ -1,4 +1,7 @@
-"""Clocks, sleeping, and timers: alarm, setitimer, timer_create and timerfd."""
+"""Clocks, sleeping, and timers: alarm, setitimer, timer_create and timerfd.
+
+If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+"""
 
 import errno
 import signal
@@ -27,6 +30,11 @@ ABSOLUTE = 1
 _CANCEL_ON_SET = 2
 _NOTIFY_NONE = 1
 _NOTIFY_THREAD = 4
+_VALUE_AT = 16
+"""A struct itimerspec or itimerval holds the interval, and at this offset the time to the next expiry."""
+_TIMEX = struct.Struct("72x3q112x")
+"""struct timex, all zero except for the seconds, the microseconds and the length of a tick."""
+_TICK_US = 10_000
 
 
 def processor_ns(machine: Machine) -> int:
@@ -36,7 +44,13 @@ def processor_ns(machine: Machine) -> int:
 
 
 def _counts_processor_time(clock: int) -> bool:
-    return signed(clock) < 0 or signed(clock) in (2, 3)
+    """A negative id names the processor time of a given process or thread."""
+    return signed(clock) < 0 or signed(clock) in (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
+
+
+def _validate_clock(clock: int) -> None:
+    if signed(clock) > max(WALL_CLOCKS):
+        raise OSError(errno.EINVAL, "no such clock")
 
 
 def _reading(machine: Machine, clock: int) -> int:
@@ -64,7 +78,7 @@ def read_resolution(thread: Thread, clock: int, address: int, *_: int) -> Result
 @handles("gettimeofday")
 def read_time_of_day(thread: Thread, address: int, *_: int) -> Result:
     if address:
-        thread.write_ns(address, thread.machine.wall(), 1000)
+        thread.write_ns(address, thread.machine.wall(), unit_ns=1000)
     return 0
 
 
@@ -85,7 +99,8 @@ def adjust_clock(thread: Thread, first: int, second: int, *_: int) -> Result:
     address = first if thread.syscall == NUMBERS["adjtimex"] else second
     if thread.read_int(address):
         return -errno.EPERM
-    thread.write(address, struct.pack("72x3q112x", *divmod(thread.machine.wall() // 1000, 10**6), 10_000))
+    seconds, microseconds = divmod(thread.machine.wall() // 1000, 10**6)
+    thread.write(address, _TIMEX.pack(seconds, microseconds, _TICK_US))
     return 0
 
 
@@ -107,7 +122,7 @@ def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
 
 @handles("clock_nanosleep")
 def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining: int, *_: int) -> Waiting:
-    _reading(thread.machine, clock)
+    _validate_clock(clock)
     if not flags & ABSOLUTE:
         return (yield from sleep(thread, time, remaining))
     outcome = yield from sleep_until(thread, thread.read_ns(time) + SLACK_NS, signed(clock) in WALL_CLOCKS)
@@ -121,12 +136,17 @@ class Timer:
     def __init__(
         self, machine: Machine, clock: int, expire: Callable[[int], object], alive: Callable[[], object]
     ) -> None:
-        _reading(machine, clock)
+        _validate_clock(clock)
         self.machine = machine
         self.clock = clock
         self.expire = expire
         self.alive = alive
-        self.deadline = self.interval_ns = self.overruns = self._generation = 0
+        self.deadline = 0
+        """The clock's reading at the next expiry. As in Linux, 0 means that the timer is disarmed."""
+        self.interval_ns = 0
+        self.overruns = 0
+        self._generation = 0
+        """The scheduler cannot cancel a callback, so those of earlier generations do nothing."""
         self.follows_wall = False
         """Whether ``deadline`` is on the wall clock rather than the monotonic clock."""
         self.on_jump: Callable[[], None] | None = None
@@ -136,7 +156,10 @@ class Timer:
 
     def set(self, value_ns: int, interval_ns: int, absolute: bool = False) -> None:
         self.follows_wall = absolute and signed(self.clock) in WALL_CLOCKS
-        self.interval_ns, self.deadline = interval_ns, value_ns and value_ns + (0 if absolute else self._now_ns())
+        self.interval_ns = interval_ns
+        self.deadline = value_ns
+        if value_ns and not absolute:
+            self.deadline += self._now_ns()
         self._schedule()
 
     def _schedule(self, earliest_ns: int = 0) -> None:
@@ -158,20 +181,24 @@ class Timer:
         if not self.alive():
             self.deadline = 0
         elif (late_ns := self._now_ns() - self.deadline) >= 0:
-            periods = 1 + (self.interval_ns and late_ns // self.interval_ns)
-            self.deadline = self.interval_ns and self.deadline + periods * self.interval_ns
+            if self.interval_ns:
+                periods = 1 + late_ns // self.interval_ns
+                self.deadline += periods * self.interval_ns
+            else:
+                periods = 1
+                self.deadline = 0
             self.expire(periods)
         self._schedule(self.machine.scheduler.now + MIN_INTERVAL_NS)
 
     def remaining_ns(self) -> int:
-        return self.deadline and max(1000, self.deadline - self._now_ns())
+        return max(1000, self.deadline - self._now_ns()) if self.deadline else 0
 
     def exchange(self, thread: Thread, new: int, old: int, flags: int = 0, unit_ns: int = 1) -> int:
         """Write the current setting to the address ``old``, and apply the one at ``new``. Either address may be 0."""
-        setting = (thread.read_ns(new + 16, unit_ns), thread.read_ns(new, unit_ns)) if new else None
+        setting = (thread.read_ns(new + _VALUE_AT, unit_ns), thread.read_ns(new, unit_ns)) if new else None
         if old:
             thread.write_ns(old, self.interval_ns, unit_ns)
-            thread.write_ns(old + 16, self.remaining_ns(), unit_ns)
+            thread.write_ns(old + _VALUE_AT, self.remaining_ns(), unit_ns)
         if setting is not None:
             self.set(*setting, bool(flags & ABSOLUTE))
         return 0
@@ -195,8 +222,8 @@ def _interval_timer(thread: Thread, which: int) -> Timer:
 
 @handles("alarm")
 def alarm(thread: Thread, seconds: int, *_: int) -> Result:
-    timer = _interval_timer(thread, 0)
-    remaining_s = timer.deadline and max(1, round(timer.remaining_ns() / 10**9))
+    timer = _interval_timer(thread, signal.ITIMER_REAL)
+    remaining_s = max(1, round(timer.remaining_ns() / 10**9)) if timer.deadline else 0
     timer.set((seconds & 0xFFFFFFFF) * 10**9, 0)
     return remaining_s
 
@@ -232,7 +259,8 @@ def set_timer(thread: Thread, id_: int, flags: int, new: int, old: int, *_: int)
 
 @handles("timer_getoverrun")
 def get_overrun(thread: Thread, id_: int, *_: int) -> Result:
-    return set_timer(thread, id_, 0, 0, 0) or min(thread.process.timers[signed(id_)].overruns, 2**31 - 1)
+    timer = thread.process.timers.get(signed(id_))
+    return -errno.EINVAL if timer is None else min(timer.overruns, 2**31 - 1)
 
 
 @handles("timer_delete")
@@ -280,6 +308,6 @@ def set_timer_file(thread: Thread, fd: int, flags: int, new: int, old: int, *_: 
 
 
 # Reading a timer is the same as setting it without a new value.
-handles("getitimer")(lambda thread, which, old, *_: set_interval_timer(thread, which, 0, old))
-handles("timer_gettime")(lambda thread, id_, old, *_: set_timer(thread, id_, 0, 0, old))
-handles("timerfd_gettime")(lambda thread, fd, old, *_: set_timer_file(thread, fd, 0, 0, old))
+handles("getitimer")(lambda thread, which, old, *_: set_interval_timer(thread, which, new=0, old=old))
+handles("timer_gettime")(lambda thread, id_, old, *_: set_timer(thread, id_, flags=0, new=0, old=old))
+handles("timerfd_gettime")(lambda thread, fd, old, *_: set_timer_file(thread, fd, flags=0, new=0, old=old))

@@ -1,0 +1,197 @@
+"""stat, statx and statfs. The kernel executes the call, and the tracer overwrites what would differ between runs:
+timestamps, device and inode numbers, and free space. ``table.py`` explains the handlers' arguments and results."""
+
+import os
+import stat
+import struct
+from contextlib import suppress
+from typing import NamedTuple
+
+from harness.backends.boxes.disk.ranges import PAGE
+from harness.backends.virtual import x86_64
+from harness.backends.virtual.calls.paths import AT_CWD, path_at
+from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.descriptors import UNLOGGED, Result, describe
+from harness.backends.virtual.devices import CHANGING, stable_device
+from harness.backends.virtual.disk import Disk
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.messages import BOOT_NS
+from harness.backends.virtual.tracee import Thread, signed
+from harness.backends.virtual.x86_64 import NUMBERS
+
+DISK_DEVICE = os.makedev(8, 1)
+DISK_BLOCKS = 25 << 20
+EXT4 = 0xEF53
+MAX_RUN_NS = 86_400 * 10**9
+BYTES_PER_INODE = 16_384
+
+_TIME = struct.Struct("qi")
+
+# Offsets in `struct stat` and `struct statx`.
+_STAT_MODIFIED = x86_64.STAT_TIMES + 16
+_STAT_CHANGED = x86_64.STAT_TIMES + 32
+_STAT_OWNER = 28
+_STATX_OWNER = 20
+_STAT_BLOCKS = 64
+_STATX_BLOCKS = 48
+_STATX_SIZE = 152
+_STATX_LINKS = 16
+_STATX_INODE = 32
+_STATX_TIMES = 64
+_STATX_CHANGED = _STATX_TIMES + 32
+_STATX_MODIFIED = _STATX_TIMES + 48
+_STATX_DEVICE = 136
+
+
+def _may_change(thread: Thread, directory: int, address: int) -> bool:
+    """Whether the file's status may differ between runs. That of the host's installed files does not."""
+    if thread.machine.image:
+        return True
+    path = thread.read_path(address) if address else b""
+    if not path and signed(directory) != AT_CWD:
+        return not describe(thread, signed(directory)).is_host_file
+    return not path.startswith(b"/") or path.startswith(CHANGING)
+
+
+class _Status(NamedTuple):
+    """The fields of a file's status that may differ between runs."""
+
+    device: int
+    number: int
+    links: int
+    modified_ns: int
+    changed_ns: int
+
+
+def _status_on_disk(disk: Disk, epoch_ns: int, mode: int, real: _Status) -> _Status:
+    inode = disk.inode(real.number)
+    if inode is None:
+        return _Status(DISK_DEVICE, real.number, real.links, epoch_ns, epoch_ns)
+    links = inode.links if stat.S_ISREG(mode) else real.links
+    to_wall_ns = epoch_ns - BOOT_NS
+    return _Status(DISK_DEVICE, real.number, links, inode.mtime_ns + to_wall_ns, inode.ctime_ns + to_wall_ns)
+
+
+def _deterministic_status(thread: Thread, directory: int, address: int, mode: int, real: _Status) -> _Status:
+    """Return the status that the program should see."""
+    machine = thread.machine
+    epoch_ns = machine.clock.epoch_ns
+    if machine.disk is not None and real.device == machine.disk.device:
+        return _status_on_disk(machine.disk, epoch_ns, mode, real)
+    is_ordinary = stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)
+    if not is_ordinary or not real.links:  # a pipe, socket, device or deleted file
+        return _Status(1, machine.stable_number(real.device, real.number), real.links, epoch_ns, epoch_ns)
+    number = real.number
+    links = real.links
+    if real.device == machine.supervisor.proc_device:
+        if number == 1:  # the link count of /proc depends on the host's processes
+            links = 2
+        else:
+            number = 1 + machine.stable_number(real.device, number)
+    path = b""
+    if real.device not in machine.devices:
+        path = path_at(thread, directory, address, follow=not stat.S_ISLNK(mode))
+    device = stable_device(machine, real.device, path)
+
+    def shown_ns(real_ns: int) -> int:
+        is_from_this_run = 0 <= real_ns - machine.supervisor.real_start_ns < MAX_RUN_NS
+        if is_from_this_run or stat.S_ISDIR(mode):
+            return machine.modified_ns.get((real.device, real.number), epoch_ns)
+        return real_ns
+
+    # In an image, ctime would reveal when it was unpacked.
+    changed_ns = real.modified_ns if machine.image else real.changed_ns
+    return _Status(device, number, links, shown_ns(real.modified_ns), shown_ns(changed_ns))
+
+
+@handles("newfstatat")
+def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int) -> Result:
+    if _may_change(thread, directory, address) and thread.execute_call() == 0:
+        data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
+        device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
+        _show_owner(thread, data, _STAT_OWNER, device, number)
+        real = _Status(device, number, links, _read_time(data, _STAT_MODIFIED), _read_time(data, _STAT_CHANGED))
+        shown = _deterministic_status(thread, directory, address, mode, real)
+        x86_64.STAT_HEAD.pack_into(data, 0, shown.device, shown.number, shown.links, mode)
+        _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, shown.device, shown.number)
+        # Access, modification, change
+        _write_times(data, x86_64.STAT_TIMES, (shown.modified_ns, shown.modified_ns, shown.changed_ns))
+        thread.write(buffer, bytes(data))
+    return UNLOGGED
+
+
+handles("stat", "lstat")(lambda thread, path, buffer, *_: status_at(thread, AT_CWD, path, buffer))
+handles("fstat")(lambda thread, fd, buffer, *_: status_at(thread, fd, 0, buffer))
+
+
+@handles("statx")
+def extended_status(thread: Thread, directory: int, address: int, flags: int, mask: int, buffer: int, _: int) -> Result:
+    if _may_change(thread, directory, address) and thread.execute_call() == 0:
+        data = bytearray(thread.read(buffer, _STATX_SIZE))
+        links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
+        device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
+        _show_owner(thread, data, _STATX_OWNER, device, number)
+        real = _Status(device, number, links, _read_time(data, _STATX_MODIFIED), _read_time(data, _STATX_CHANGED))
+        shown = _deterministic_status(thread, directory, address, mode, real)
+        _add_reserved_blocks(thread.machine, data, _STATX_BLOCKS, shown.device, shown.number)
+        struct.pack_into("I", data, _STATX_LINKS, shown.links)
+        struct.pack_into("Q", data, _STATX_INODE, shown.number)
+        struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(shown.device), os.minor(shown.device), 1)
+        born_ns = min(shown.modified_ns, thread.machine.clock.epoch_ns)
+        # Access, birth, change, modification
+        _write_times(data, _STATX_TIMES, (shown.modified_ns, born_ns, shown.changed_ns, shown.modified_ns))
+        thread.write(buffer, bytes(data))
+    return UNLOGGED
+
+
+def _show_owner(thread: Thread, data: bytearray, offset: int, device: int, number: int) -> None:
+    identity = thread.process.identity
+    if identity is not None:
+        owner = thread.machine.file_owners.get((device, number), identity.owner)
+        struct.pack_into("II", data, offset, *owner)
+
+
+def _add_reserved_blocks(machine: Machine, data: bytearray, offset: int, device: int, number: int) -> None:
+    if not machine.disk or device != DISK_DEVICE:
+        return
+    inode = machine.disk.inode(number)
+    if inode and inode.reserved:
+        (blocks,) = struct.unpack_from("q", data, offset)
+        struct.pack_into("q", data, offset, blocks + machine.disk.space.unwritten(inode) // 512)
+
+
+def _read_time(data: bytearray, offset: int) -> int:
+    seconds, part = _TIME.unpack_from(data, offset)
+    return int(seconds * 10**9 + part)
+
+
+def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
+    for place, time_ns in enumerate(times):
+        _TIME.pack_into(data, offset + 16 * place, *divmod(time_ns, 10**9))
+
+
+@handles("statfs", "fstatfs")
+def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
+    """Report the node's disk as ext4 with its simulated size and free space,
+    and every other file system as half empty."""
+    path = path_at(thread, AT_CWD, which) if thread.syscall == NUMBERS["statfs"] else path_at(thread, which, 0)
+    if thread.execute_call() == 0:
+        kind = thread.read(buffer, 8)
+        disk = thread.machine.disk
+        blocks = DISK_BLOCKS
+        free = DISK_BLOCKS // 2
+        with suppress(OSError):
+            if disk is not None and os.stat(path).st_dev == disk.device:  # noqa: PTH116
+                free = _free_blocks(disk)
+                blocks = disk.space.size // PAGE
+                kind = struct.pack("q", EXT4)
+        files = blocks * PAGE // BYTES_PER_INODE
+        thread.write(buffer, kind + struct.pack("7q", PAGE, blocks, free, free, files, files // 2, 0))
+    return UNLOGGED
+
+
+def _free_blocks(disk: Disk) -> int:
+    if disk.volume.full:
+        disk.volume.refused += 1  # a program may stop because it sees no free space
+        return 0
+    return max(0, disk.space.free() + disk.space.reclaimable(disk.open_inodes)) // PAGE

@@ -1,0 +1,69 @@
+"""Translates a program's paths into paths that the tracer can open.
+
+Each node has its own mounts, so the tracer goes through /proc/TID: the node's /data is /proc/TID/root/data.
+``directory`` is the descriptor at which a relative path starts, as in openat(2).
+"""
+
+import os
+import re
+
+from harness.backends.virtual.tracee import Thread, signed
+
+AT_CWD = -100
+
+_MAX_LINKS = 40
+_NAMELESS = re.compile(rb"\w+:\[\w+\]|/dev/pts/\d+")
+"""Targets of links in /proc/PID/fd that have no name in the node's root: pipes, sockets and the tracer's terminals."""
+
+
+def tracer_path(thread: Thread, directory: int, path: bytes) -> bytes:
+    """Translate a path that the thread uses into one that the tracer can open."""
+    if path.startswith(b"/"):
+        return b"/proc/%d/root%s" % (thread.tid, path.replace(b"/proc/self/", b"/proc/%d/" % thread.process.pid))
+    if signed(directory) == AT_CWD:
+        return b"/proc/%d/cwd/%s" % (thread.tid, path)
+    descriptor = b"/proc/%d/fd/%d" % (thread.tid, signed(directory))
+    return descriptor + b"/" + path if path else descriptor
+
+
+def split_resolved(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple[bytes, bytes]:
+    """Split a path into its directory, as the tracer sees it, and its last name. ``follow``: resolve a final link too.
+
+    The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's
+    root."""
+    root = b"/proc/%d/root" % thread.tid
+    here = root if path.startswith(b"/") else tracer_path(thread, directory, b"")
+    parts = path.split(b"/")[::-1]  # a stack of the names that remain
+    links = 0
+    while True:
+        part = parts.pop()
+        if part in (b"self", b"thread-self") and here == root + b"/proc":
+            part = b"%d" % thread.tid
+        try:
+            target = os.readlink(here + b"/" + part) if part and (parts or follow) else b""  # noqa: PTH115
+        except OSError:
+            target = b""
+        if not parts and here.endswith(b"/fd") and _NAMELESS.fullmatch(target):
+            return here, part
+        if target and links < _MAX_LINKS:
+            links += 1
+            if target.startswith(b"/"):
+                here = root
+            parts += target.split(b"/")[::-1]
+        elif not parts:
+            return here, part
+        elif part:
+            here += b"/" + part
+
+
+def resolved_path(thread: Thread, directory: int, path: bytes, follow: bool = True) -> bytes:
+    """Like ``tracer_path``, but links are resolved within the node's root.
+    An empty path means the descriptor itself."""
+    if not path:
+        return tracer_path(thread, directory, path)
+    return b"/".join(split_resolved(thread, directory, path, follow))
+
+
+def path_at(thread: Thread, directory: int, address: int, follow: bool = True) -> bytes:
+    """The tracer's path for a directory descriptor and the address of a path. Address 0 means the descriptor itself."""
+    return resolved_path(thread, directory, thread.read_path(address) if address else b"", follow)
