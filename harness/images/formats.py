@@ -81,7 +81,8 @@ def open_image(path: Path, tag: str) -> Iterator[Source]:
         except tarfile.ReadError:
             raise ImageError("it is not a tar archive; create one with `docker save -o FILE IMAGE`") from None
         with archive:
-            budget, members = Budget(path.stat().st_size), {}
+            budget = Budget(path.stat().st_size)
+            members = {}
             for member in archive:
                 budget.charge(member.size)
                 members[posixpath.normpath(member.name)] = member
@@ -130,10 +131,12 @@ class _Manifests:
                     raise ImageError(f"it is damaged: its layer {name!r} does not match the digest {digest!r}")
 
     def _docker(self, tag: str) -> tuple[str, list[str]]:
+        """The file names of the image's configuration and of its layers, from Docker's manifest.json."""
         chosen = _choose([(one.get("RepoTags") or [], one) for one in self._json("manifest.json")], tag)
         return chosen["Config"], chosen["Layers"] or []
 
     def _oci(self, tag: str) -> tuple[str, list[str]]:
+        """The file names of the image's configuration and of its layers, from an OCI index."""
         if not self._has("index.json"):
             raise ImageError(
                 "it has neither manifest.json nor index.json, so it is not an image; create one with `docker save`, "
@@ -212,7 +215,8 @@ def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
 
 def walk(root: Path) -> Iterator[tuple[Path, os.stat_result]]:
     """The directories, files, links and FIFOs below ``root``, in a fixed order and within the size limit."""
-    budget, waiting = Budget(), [root]
+    budget = Budget()
+    waiting = [root]
     while waiting:
         for path in sorted(waiting.pop().iterdir()):
             status = path.lstat()

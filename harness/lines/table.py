@@ -73,17 +73,17 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
                 offsets[line].append(offset)
         return offsets
 
-    def offsets(self, kind: str) -> list[int]:
+    def offsets(self, site: str) -> list[int]:
         """The offsets of an event such as ``line:FILE:N``.
         A file or function may be named by any suffix; all matches count."""
-        if kind in self.line_of_site:
-            return self._offsets_of_line[self.line_of_site[kind]]
-        if kind.startswith(FUNCTION):
-            pattern = re.compile(rf"(^|[/.:$]){re.escape(kind.removeprefix(FUNCTION))}$")
+        if site in self.line_of_site:
+            return self._offsets_of_line[self.line_of_site[site]]
+        if site.startswith(FUNCTION):
+            pattern = re.compile(rf"(^|[/.:$]){re.escape(site.removeprefix(FUNCTION))}$")
             return [
                 at for at, function in self.entries.items() if pattern.search(self.outline.functions[function].name)
             ]
-        name, number = _file_and_number(kind)
+        name, number = _file_and_number(site)
         files = self.files_named(name)
         lines = (index for index, line in enumerate(self.outline.lines) if line.file in files and line.number == number)
         return [offset for line in lines for offset in self._offsets_of_line[line]]
@@ -98,28 +98,28 @@ EMPTY = LineTable("", Outline("", [], [], []), {}, {}, {})
 _INCLUDE_ADVICE = "; if it is in a library or an interpreter, add that to the system's `include_code`"
 
 
-def site_error(kind: str, tables: Sequence[LineTable]) -> str:
-    """An error message if the line or function ``kind`` cannot be used as a fault trigger; otherwise ""."""
+def site_error(site: str, tables: Sequence[LineTable]) -> str:
+    """An error message if the line or function ``site`` cannot be used as a fault trigger; otherwise ""."""
     programs = " and ".join(dict.fromkeys(table.outline.program for table in tables if table.lines_at))
     if not programs:
         return f"no node runs a compiled program{_INCLUDE_ADVICE}"
-    if kind.startswith(FUNCTION):
-        return _function_error(kind, tables, programs)
-    return _line_error(kind, tables, programs)
+    if site.startswith(FUNCTION):
+        return _function_error(site, tables, programs)
+    return _line_error(site, tables, programs)
 
 
-def _function_error(kind: str, tables: Sequence[LineTable], programs: str) -> str:
-    if any(table.offsets(kind) for table in tables):
+def _function_error(site: str, tables: Sequence[LineTable], programs: str) -> str:
+    if any(table.offsets(site) for table in tables):
         return ""
-    name = kind.removeprefix(FUNCTION)
+    name = site.removeprefix(FUNCTION)
     qualified = {function.name.split("/")[-1] for table in tables for function in table.outline.functions}
     unqualified = {re.split(r"\.|::", function)[-1] for function in qualified}
     hint = did_you_mean(name, sorted(qualified | unqualified))
     return f"{programs} has no function {name!r}, or it is always inlined{hint or _INCLUDE_ADVICE}"
 
 
-def _line_error(kind: str, tables: Sequence[LineTable], programs: str) -> str:
-    name, number = _file_and_number(kind)
+def _line_error(site: str, tables: Sequence[LineTable], programs: str) -> str:
+    name, number = _file_and_number(site)
     if number < 1:
         return "expected line:FILE:NUMBER, such as line:raft.go:120"
     matches = [(table, table.files_named(name)) for table in tables]
@@ -139,8 +139,8 @@ def _line_error(kind: str, tables: Sequence[LineTable], programs: str) -> str:
     return f"{programs} has no source file {name!r}{hint or _INCLUDE_ADVICE}"
 
 
-def _file_and_number(kind: str) -> tuple[str, int]:
-    name, _, number = kind.removeprefix(LINE).rpartition(":")
+def _file_and_number(site: str) -> tuple[str, int]:
+    name, _, number = site.removeprefix(LINE).rpartition(":")
     return name, int(number) if name and re.fullmatch(r"[0-9]{1,9}", number) else -1
 
 

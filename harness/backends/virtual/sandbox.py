@@ -22,8 +22,10 @@ from harness.record import assertions
 
 CLOCK = FOLDERS / ".clock" / "pages"
 ASSERTIONS = FOLDERS / assertions.FOLDER
-_GET_FLAGS = 0x8913
-_RUNNING = 0x40
+_GET_FLAGS = 0x8913  # SIOCGIFFLAGS
+_RUNNING = 0x40  # IFF_RUNNING
+_IFREQ_BYTES = 40
+_IFREQ_FLAGS_AT = 16
 _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "mnt": Space.MOUNTS}
 
 
@@ -164,8 +166,8 @@ def _wait_for_interface(any_socket: int) -> None:
     which no program may observe."""
     with suppress(FileNotFoundError):
         Path(f"/proc/sys/net/ipv6/conf/{DEVICE}/disable_ipv6").write_text("1")
-    request = DEVICE.encode().ljust(40, b"\0")
-    while not fcntl.ioctl(any_socket, _GET_FLAGS, request)[16] & _RUNNING:
+    request = DEVICE.encode().ljust(_IFREQ_BYTES, b"\0")
+    while not fcntl.ioctl(any_socket, _GET_FLAGS, request)[_IFREQ_FLAGS_AT] & _RUNNING:
         time.sleep(0.001)
 
 

@@ -74,6 +74,13 @@ class Urgent(bytes):
 
 
 class TcpSocket(InetSocket):
+    """One end of a connection, or a listener whose ``items`` are the connections that wait for accept.
+
+    Data takes this path: ``send``, ``queue``, ``_unsent``, ``_transmit`` (where link faults apply), a timer,
+    ``_arrive``, the peer's ``_unread``, and ``_fill_buffer``, which writes it into the peer's socket pair.
+    Acknowledgements are not sent: the receiving end updates the sender's counters directly, in ``_consume``.
+    """
+
     kind = socket.SOCK_STREAM
 
     def __init__(self, machine: Machine, family: int) -> None:
@@ -82,6 +89,7 @@ class TcpSocket(InetSocket):
         self.error = 0
         self.peer: TcpSocket | None = None
         self.target = machine
+        """The machine at the other end."""
         self.held = 0
         """The number of active faults that hold back this socket's outgoing segments."""
         self.last_sent_ns = 0
@@ -99,7 +107,7 @@ class TcpSocket(InetSocket):
         self._low_water_bytes = 0
         self._last_arrival_ns = 0
         """When the last segment that this socket has sent reaches the other machine."""
-        self._stalled = False
+        self._awaits_retry = False
         """A segment was lost, and nothing is transmitted until its retry."""
         self._plugged = False
         self._congested = False
@@ -108,10 +116,12 @@ class TcpSocket(InetSocket):
         self._sent_fin = False
         self._received_fin = False
         self._connect_returned = False
+        """A connect call has reported success, so a further one fails with EISCONN."""
         self._connect_failed = False
+        """A connect call has reported failure, so a further one starts afresh."""
         self._retry_ns = FIRST_RETRY_NS
         self._keepalive_due_ns = self._probe_answered_ns = 0
-        self._lost = False
+        self._connection_lost = False
         """The connection has failed, or its machine has lost power."""
         self._powered_off = False
 
@@ -120,13 +130,15 @@ class TcpSocket(InetSocket):
         program_end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PLUG_BYTES)
         if _INLINE in self.options.values:
             program_end.setsockopt(*_INLINE, self.option(*_INLINE))
-        program_end.send(b"!")
+        program_end.send(b"!")  # the byte that stays unread
 
     def option_changed(self, key: Key | None = None) -> None:
         if key in (None, SEND_BUFFER, RECEIVE_BUFFER):
-            planned = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES) if self.machine.is_node else 0
-            self._window_bytes = self.options.buffer_bytes(SEND_BUFFER, planned or WINDOW_BYTES)
-            capacity = self.options.buffer_bytes(RECEIVE_BUFFER, planned or WINDOW_BYTES) // 2
+            default_bytes = WINDOW_BYTES
+            if self.machine.is_node and self.network.buffer_bytes:  # the plan asks for small buffers
+                default_bytes = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES)
+            self._window_bytes = self.options.buffer_bytes(SEND_BUFFER, default_bytes)
+            capacity = self.options.buffer_bytes(RECEIVE_BUFFER, default_bytes) // 2
             before = self._capacity_bytes
             self._capacity_bytes = min(capacity, RECEIVE_BUFFER_BYTES)
             if self.end is not None and self._capacity_bytes != before:
@@ -136,15 +148,16 @@ class TcpSocket(InetSocket):
             self._fill_buffer()
         if self.state == OPEN and key in _STARTS_KEEPALIVE and self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
             due_ns = max(self._idle_until_ns(), self.machine.scheduler.now)
-            if not 0 < self._keepalive_due_ns <= due_ns:
-                self._check_alive_at(due_ns, 0)
+            has_earlier_check = 0 < self._keepalive_due_ns <= due_ns
+            if not has_earlier_check:
+                self._check_alive_at(due_ns, unanswered=0)
 
     def is_listening(self) -> bool:
         return self.state == LISTENING
 
     def linux_state(self) -> int:
         if self.state == CLOSED:  # also after the program has shut down both directions
-            return FIN_WAIT_2 if self._sent_fin and not (self._received_fin or self._lost) else CLOSE
+            return FIN_WAIT_2 if self._sent_fin and not (self._received_fin or self._connection_lost) else CLOSE
         if self.state == OPEN:
             if self._sent_fin:
                 return FIN_WAIT_2
@@ -191,8 +204,8 @@ class TcpSocket(InetSocket):
     def connect(self, thread: Thread, fd: int, address: Address) -> Waiting:
         if self._connect_failed:
             return (yield from self.disconnect(thread, fd).connect(thread, fd, address))
-        fresh = self.state == NEW
-        if fresh:
+        is_first_call = self.state == NEW
+        if is_first_call:
             self.target = self.route(address[0])
             self.remote = destination(address)
             port = self.local_port or self.network.free_port(self.machine, self.kind)
@@ -201,9 +214,9 @@ class TcpSocket(InetSocket):
             self._retry_ns = FIRST_SYN_RETRY_NS
             self.last_sent_ns = self.machine.scheduler.now
             self._plug(thread, fd)
-            self._send(SYN)
-        if (fresh or self.state == CONNECTING) and not self.blocks(thread, fd, 0):
-            return -errno.EINPROGRESS if fresh else -errno.EALREADY
+            self._send_segment(SYN)
+        if (is_first_call or self.state == CONNECTING) and not self.blocks(thread, fd, 0):
+            return -errno.EINPROGRESS if is_first_call else -errno.EALREADY
         if self.state == CONNECTING:
             error = yield from self.wait(thread, fd, select.POLLOUT)
             if error is not None:
@@ -327,9 +340,9 @@ class TcpSocket(InetSocket):
         self.last_sent_ns = scheduler.now
         if flags & _URGENT:
             for segment in filter(None, (data[:-1], Urgent(data[-1:]))):
-                self._send(segment)
+                self._send_segment(segment)
         else:
-            self._send(data)
+            self._send_segment(data)
         if machine.disk is not None:
             machine.disk.volume.risks.sent()
         if "sent" in scheduler.watched:
@@ -377,10 +390,11 @@ class TcpSocket(InetSocket):
             self._sent_fin = True
             self._withdraw_shortcuts()
             self._unplug()
-            self._send(FIN)
+            self._send_segment(FIN)
         return None
 
     def on_events(self, events: int) -> None:
+        """Handle epoll events on the tracer's end of the socket pair: it has room again, or has been closed."""
         if not events & select.EPOLLHUP:
             self._fill_buffer()
             return
@@ -399,7 +413,7 @@ class TcpSocket(InetSocket):
         if state == CONNECTING:
             self._unsent.clear()
         elif state == OPEN and (abruptly or not self._sent_fin):
-            self._send(RESET if abruptly else FIN)
+            self._send_segment(RESET if abruptly else FIN)
         while self.items:
             self.items.popleft().abort()
 
@@ -415,12 +429,12 @@ class TcpSocket(InetSocket):
         """Drop the connection, and send the peer a reset."""
         if self.state != CLOSED:
             self.fail(errno.ECONNRESET)
-            self._send(RESET)
+            self._send_segment(RESET)
 
     def fail(self, error: int) -> None:
         self.error = errno.EPIPE if error == errno.ECONNRESET and self._received_fin else error
         self.state = CLOSED
-        self._lost = True
+        self._connection_lost = True
         self._withdraw_shortcuts()
         self._unsent.clear()
         self.close_end()
@@ -431,14 +445,14 @@ class TcpSocket(InetSocket):
             self.peer._retransmit_syn_later()
         for sock in (self, *self.items):
             sock._powered_off = True
-            sock._lost = True
+            sock._connection_lost = True
             sock.state = CLOSED
             sock._unsent.clear()
             sock.unbind()
 
     def hold(self, change: int) -> None:
         self.held += change
-        if not self._stalled:
+        if not self._awaits_retry:
             self._transmit()
 
     # -- keepalive
@@ -474,7 +488,7 @@ class TcpSocket(InetSocket):
         if now_ns >= self._idle_until_ns() and not (self._unsent or self.held):
             unanswered += 1
             arrives = self.network.delays(self.machine, self.target)
-            if arrives and self.peer._lost:
+            if arrives and self.peer._connection_lost:
                 self._answer_with_reset()
             elif arrives and self.network.delays(self.target, self.machine):
                 self._probe_answered_ns = now_ns
@@ -485,7 +499,7 @@ class TcpSocket(InetSocket):
 
     # -- segments
 
-    def _send(self, segment: Segment) -> None:
+    def _send_segment(self, segment: Segment) -> None:
         if self._powered_off:
             return
         if self.target is self.machine:  # as on Linux, loopback data arrives before the call returns
@@ -495,14 +509,15 @@ class TcpSocket(InetSocket):
             self._arrive(segment)
         else:
             self._unsent.append((self.machine.scheduler.now, segment))
-            if not self._stalled:
+            if not self._awaits_retry:
                 self._transmit()
 
     def _transmit(self) -> None:
+        """Put the unsent segments on the link, in order, until one is lost."""
         scheduler = self.machine.scheduler
         network = self.network
         unsent = self._unsent
-        self._stalled = False
+        self._awaits_retry = False
         while unsent and not self.held:
             sent_ns, segment = unsent[0]
             delays = network.delays(self.machine, self.target)
@@ -533,7 +548,7 @@ class TcpSocket(InetSocket):
         if scheduler.now - sent_ns >= self._give_up_after_ns():
             self.fail(errno.ETIMEDOUT)
             return
-        self._stalled = True
+        self._awaits_retry = True
         scheduler.at(scheduler.now + self._retry_ns, self._transmit)
         self._retry_ns = min(2 * self._retry_ns, MAX_RETRY_NS)
 
@@ -545,9 +560,9 @@ class TcpSocket(InetSocket):
     def _arrive(self, segment: Segment) -> None:
         """A segment of this socket reaches the other machine."""
         peer = self.peer
-        if not self.target.powered:
+        if not self.target.powered:  # keep trying, so that the rebooted machine can answer with a reset
             if self.state != CLOSED:
-                self._send(SYN if segment == SYN else PROBE)
+                self._send_segment(SYN if segment == SYN else PROBE)
         elif segment == SYN:
             self._on_syn()
         elif peer is not None and peer.state != CLOSED:
@@ -562,11 +577,12 @@ class TcpSocket(InetSocket):
             self.peer.peer = self
             self.peer.target = self.machine
             self.peer.state = CLOSED
-            self.peer._lost = True
+            self.peer._connection_lost = True
             self.peer.unbind()
-        self.peer._send(RESET)
+        self.peer._send_segment(RESET)
 
     def _on_syn(self) -> None:
+        """This socket's SYN has arrived. Act as the other machine's kernel: create the accepting end, or refuse."""
         if self.state != CONNECTING or self.remote is None:
             return
         listeners = [sock for sock in self.network.find(self.target, self.kind, self.remote) if sock.is_listening()]
@@ -588,7 +604,7 @@ class TcpSocket(InetSocket):
         peer.remote = self.local
         peer._connect_returned = True
         peer.options.values.update(listener.options.values)
-        peer._send(SYN_ACK)
+        peer._send_segment(SYN_ACK)
 
     def _retransmit_syn_later(self) -> None:
         scheduler = self.machine.scheduler
@@ -599,7 +615,7 @@ class TcpSocket(InetSocket):
         if self.state == CONNECTING and self.machine.scheduler.now - self.last_sent_ns >= self._give_up_after_ns():
             self.fail(errno.ETIMEDOUT)
         elif self.state == CONNECTING:
-            self._send(SYN)
+            self._send_segment(SYN)
 
     def _receive(self, segment: Segment) -> None:
         if isinstance(segment, bytes) or segment == FIN:
@@ -611,7 +627,7 @@ class TcpSocket(InetSocket):
             self.state = OPEN
             self.option_changed()
             self._unplug()
-            self._send(ACK)
+            self._send_segment(ACK)
         elif segment == ACK and self._listener is not None:
             if self._listener.is_listening():
                 self.state = OPEN
@@ -622,6 +638,7 @@ class TcpSocket(InetSocket):
                 self.abort()
 
     def _fill_buffer(self) -> None:
+        """Move arrived segments into the socket pair, where the program can read them, until it is full."""
         end = self.end
         unread = self._unread
         congested = False
@@ -671,6 +688,7 @@ class TcpSocket(InetSocket):
                 peer._unplug()
 
     def _plug(self, thread: Thread, fd: int) -> None:
+        """Make the program's end unwritable. The last byte is the one that ``_unplug`` leaves unread."""
         with thread.process.borrowed(fd) as own_fd:
             os.write(own_fd, bytes(PLUG_BYTES // 2))
             os.write(own_fd, b"!")

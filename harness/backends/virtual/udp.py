@@ -155,7 +155,7 @@ class UdpSocket(InetSocket):
             self.put(None)
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        return self.receive(thread, fd, spans, flags, 0, 0)
+        return self.receive(thread, fd, spans, flags, name=0, size_at=0)
 
     def receive(
         self, thread: Thread, fd: int, spans: Spans, flags: int, name: int, size_at: int, header: int = 0

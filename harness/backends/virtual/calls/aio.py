@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from harness.backends.boxes.disk.unsynced import END_OF_FILE
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import PlainFile, describe
+from harness.backends.virtual.descriptors import Description, PlainFile, describe
 from harness.backends.virtual.disk import DiskFile, check_alignment, sync_flags
 from harness.backends.virtual.injected_code import CODE
 from harness.backends.virtual.tracee import Thread, Waiting, signed
@@ -57,6 +57,7 @@ class Request(NamedTuple):
 class Context:
     def __init__(self, capacity: int) -> None:
         self.capacity = capacity
+        self.destroyed = False
         self.in_flight = 0
         self.events: deque[bytes] = deque()
         self.waiters: list[Thread] = []
@@ -90,7 +91,7 @@ def destroy(thread: Thread, number: int, *_: int) -> Waiting:
     del thread.process.aio_contexts[number]
     while context.in_flight:
         yield from thread.machine.scheduler.delay(thread, TRANSFER_NS)
-    context.capacity = 0
+    context.destroyed = True
     for waiter in context.waiters:
         thread.machine.scheduler.wake(waiter)
     return 0
@@ -116,20 +117,14 @@ def submit(thread: Thread, number: int, count: int, addresses: int, *_: int) -> 
 
 
 def _start(thread: Thread, context: Context, address: int) -> None:
+    """Start the request at ``address``. Timers drive it from then on."""
     machine = thread.machine
     request = Request(*_REQUEST.unpack(thread.read(address, _REQUEST.size)))
     file = describe(thread, request.fd)
     boots = machine.boots
     if context.in_flight + len(context.events) >= context.capacity:
         raise OSError(errno.EAGAIN, "too many requests")
-    forbidden = {READ: os.O_WRONLY, READ_VECTOR: os.O_WRONLY, WRITE: os.O_RDONLY, WRITE_VECTOR: os.O_RDONLY}
-    known = request.operation in forbidden or request.operation in (SYNC, SYNC_DATA)
-    if not known or not isinstance(file, DiskFile | PlainFile) or min(request.offset, request.length) < 0:
-        raise OSError(errno.EINVAL, "not a request on a file")
-    if file.flags(thread, request.fd) & os.O_ACCMODE == forbidden.get(request.operation):
-        raise OSError(errno.EBADF, "not open for this")
-    if request.flags & _NOTIFY_EVENTFD:
-        describe(thread, request.eventfd)
+    _validate(thread, request, file)
     # The program may close its descriptors before the request completes.
     own_fd = thread.process.borrow(request.fd)
     eventfds = [thread.process.borrow(request.eventfd)] if request.flags & _NOTIFY_EVENTFD else []
@@ -137,9 +132,10 @@ def _start(thread: Thread, context: Context, address: int) -> None:
     context.in_flight += 1
 
     def advance() -> None:
+        """Run the request to its next delay. If it ends instead, post its event."""
         result = -errno.EIO
         try:
-            if machine.boots == boots:
+            if machine.boots == boots:  # a power cut drops the request
                 machine.scheduler.at(machine.scheduler.now + next(steps), advance)
                 return
         except StopIteration as stop:
@@ -156,6 +152,18 @@ def _start(thread: Thread, context: Context, address: int) -> None:
             os.close(fd)
 
     advance()
+
+
+def _validate(thread: Thread, request: Request, file: Description) -> None:
+    """Raises OSError."""
+    wrong_access_mode = {READ: os.O_WRONLY, READ_VECTOR: os.O_WRONLY, WRITE: os.O_RDONLY, WRITE_VECTOR: os.O_RDONLY}
+    known = request.operation in wrong_access_mode or request.operation in (SYNC, SYNC_DATA)
+    if not known or not isinstance(file, DiskFile | PlainFile) or min(request.offset, request.length) < 0:
+        raise OSError(errno.EINVAL, "not a request on a file")
+    if file.flags(thread, request.fd) & os.O_ACCMODE == wrong_access_mode.get(request.operation):
+        raise OSError(errno.EBADF, "not open for this")
+    if request.flags & _NOTIFY_EVENTFD:
+        describe(thread, request.eventfd)
 
 
 def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: int) -> Steps:
@@ -179,7 +187,9 @@ def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: in
     at = os.fstat(own_fd).st_size if flags & os.O_APPEND else request.offset
     written = file.store(thread, own_fd, at, data)
     if flags & os.O_DSYNC:
-        return (yield from _sync(file, flags & os.O_SYNC != os.O_SYNC, at, at + written)) or written
+        data_only = flags & os.O_SYNC != os.O_SYNC
+        error = yield from _sync(file, data_only, at, at + written)
+        return error or written
     return written
 
 
@@ -200,7 +210,7 @@ def get_events(
         return -errno.EINVAL
     deadline = machine.monotonic() + thread.read_ns(timeout) if timeout else None
     while len(context.events) < min_count and (deadline is None or machine.monotonic() < deadline):
-        if not context.capacity:
+        if context.destroyed:
             return -errno.EINVAL
         if thread.signalled and takes_signal(thread):
             if not context.events:

@@ -193,7 +193,7 @@ def _simulated_option(thread: Thread, fd: int, sock: TcpSocket | UdpSocket, key:
         return sock.take_error(thread, fd)
     if key == (socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
         return sock.linux_state() == LISTEN
-    if key in (SEND_BUFFER, RECEIVE_BUFFER):
+    if key in (SEND_BUFFER, RECEIVE_BUFFER):  # the defaults are Linux's
         if not isinstance(sock, TcpSocket):
             default = BUFFER_BYTES
         elif key == RECEIVE_BUFFER:
