@@ -89,7 +89,8 @@ class KeyValueModel:
             else:
                 held = held and (current == wanted if test == "is" else current != wanted)
         answers = []
-        for f, key, value in lists[0 if held else 1]:
+        then_steps, else_steps = lists
+        for f, key, value in then_steps if held else else_steps:
             if f == "add":
                 current = state.get(key)
                 state[key] = value + (current if isinstance(current, int) else 0)

@@ -32,11 +32,14 @@ def mark_not_tested(checks: Sequence[CheckResult], missing: Mapping[str, str]) -
 
 def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
     """The "Not tested: …" suffix for the summary of a passing run, or "" if nothing was unavailable."""
-    simulated = [kind for kind in missing if kind in KINDS and KINDS[kind].device in ("clock", "simulation")]
-    others = [kind for kind in missing if kind not in simulated]
-    here = [check.name for check in checks if check.not_tested and NEEDS.get(check.name) in missing] + _grouped(others)
-    groups = ((here, "unavailable here"), (_grouped(simulated), "only in virtual time"))
-    parts = [f"{', '.join(names)} ({why})" for names, why in groups if names]
+    need_virtual_time = [kind for kind in missing if kind in KINDS and KINDS[kind].device in ("clock", "simulation")]
+    other_kinds = [kind for kind in missing if kind not in need_virtual_time]
+    untested_checks = [check.name for check in checks if check.not_tested and NEEDS.get(check.name) in missing]
+    names_by_reason = {
+        "unavailable here": untested_checks + _grouped(other_kinds),
+        "only in virtual time": _grouped(need_virtual_time),
+    }
+    parts = [f"{', '.join(names)} ({why})" for why, names in names_by_reason.items() if names]
     return f" Not tested: {'; '.join(parts)}." if parts else ""
 
 

@@ -80,10 +80,8 @@ class Op(msgspec.Struct, frozen=True, gc=False):
         value = show_value(freeze(self.value))
         result = show_value(freeze(self.result))
         if self.f == "cas" and isinstance(self.value, list | tuple) and len(self.value) == 2:
-            applied, *found = self.result if isinstance(self.result, list | tuple) and self.result else [self.result]
-            instead = f", found {show_value(freeze(found[0]))}" if found else ""
-            outcome = f" (no match{instead})" if self.type == "ok" and not applied else ""
-            return f"{call}: {show_value(freeze(self.value[0]))} → {show_value(freeze(self.value[1]))}{outcome}"
+            expected, new = (show_value(freeze(argument)) for argument in self.value)
+            return f"{call}: {expected} → {new}{self._cas_mismatch()}"
         if self.f == "write":
             return f"{call} = {value}"
         if self.f == "txn" and self.type == "ok":
@@ -92,6 +90,14 @@ class Op(msgspec.Struct, frozen=True, gc=False):
             return f"{call} → {result}" if self.type == "ok" else call
         silent = self.type != "ok" or self.result is None or self.result == self.value
         return f"{call} {value}" if silent else f"{call} {value} → {result}"
+
+    def _cas_mismatch(self) -> str:
+        """A compare-and-set returns whether it was applied, optionally followed by the value that it found."""
+        reply = self.result if isinstance(self.result, list | tuple) and self.result else [self.result]
+        applied, *found = reply
+        if applied or self.type != "ok":
+            return ""
+        return f" (no match, found {show_value(freeze(found[0]))})" if found else " (no match)"
 
 
 class InjectedFault(msgspec.Struct, frozen=True):
@@ -126,8 +132,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
         """Whether the fault targeted the node or one of its processes,
         or left it outside the largest side of a partition."""
         if len(self.groups) > 1:
-            sizes = sorted(map(len, self.groups))
-            return any(node in group and len(group) <= sizes[-2] for group in self.groups)
+            second_largest = sorted(map(len, self.groups))[-2]  # in a tie, no side is the largest
+            return any(node in group and len(group) <= second_largest for group in self.groups)
         return not self.nodes or any(target.partition(".")[0] == node for target in self.nodes)
 
     def __str__(self) -> str:
@@ -140,9 +146,11 @@ class InjectedFault(msgspec.Struct, frozen=True):
         if self.action:
             return f"`{self.action}` was called for {who}"
         if self.kind == "partition":
-            return f"{f'the links of {who}' if who else 'some links'} were partly cut"
+            links = f"the links of {who}" if who else "some links"
+            return f"{links} were partly cut"
         if self.kind in _FAULT_VERBS and who:
-            return f"{who} {_FAULT_VERBS[self.kind][len(self.nodes) != 1]}"
+            singular, plural = _FAULT_VERBS[self.kind]
+            return f"{who} {singular if len(self.nodes) == 1 else plural}"
         return f"the fault `{self.kind}` hit {who or 'the cluster'}"
 
 
@@ -213,13 +221,24 @@ class Recording:
             if begin.edge != "begin" or (later and not took_effect(begin.kind, begin.targets, evidence)):
                 continue
             end_ns = later[-1].time_ns if later else self._case.ended_ns
-            groups = self._sides(evidence.get("groups", ()))
-            everywhere = len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes)
-            times = begin.time_ns - zero_ns, end_ns - zero_ns
-            planned = self._case.plan.faults[begin.fault : begin.fault + 1] if begin.kind == "action" else ()
-            action = "".join(str(fault.params.get("name", "")) for fault in planned)
-            faults.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere, action))
+            fault = InjectedFault(
+                kind=begin.kind,
+                nodes=begin.targets,
+                start_ns=begin.time_ns - zero_ns,
+                end_ns=end_ns - zero_ns,
+                index=begin.fault,
+                groups=self._sides(evidence.get("groups", ())),
+                everywhere=len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes),
+                action=self._action_name(begin),
+            )
+            faults.append(fault)
         return faults
+
+    def _action_name(self, row: FaultEvent) -> str:
+        planned = self._case.plan.faults
+        if row.kind == "action" and row.is_planned and row.fault < len(planned):
+            return str(planned[row.fault].params.get("name", ""))
+        return ""
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
         """Turn a partition's recorded groups into disjoint sides: unlisted nodes form a side,

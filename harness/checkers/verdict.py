@@ -64,13 +64,8 @@ def assemble(
     ``world`` is the backend's name in results.json; ``reproduce`` is the replay command."""
     case = Case(RecordedRun(directory), plan)
     checks = list(check_case(case))
-    steps: list[FaultResult] = []
-
-    def check_evidence(case: Case) -> CheckResult:
-        steps.extend(evidence.fault_results(case))
-        return evidence.check(case, tuple(step for step in steps if step.kind != VERIFY))
-
-    checks.append(guarded(evidence.NAME, evidence.ABOUT, check_evidence, case))
+    steps, evidence_check = _check_evidence(case)
+    checks.append(evidence_check)
     faults = [step for step in steps if step.kind != VERIFY]
     missing = not_tested.unavailable(case)
     checks = not_tested.mark_not_tested([derive_verdict(check) for check in checks], missing)
@@ -81,13 +76,16 @@ def assemble(
     started = case.started_ns
     exit_code = EXIT_INTERRUPTED if interrupted and verdict is not Verdict.FAIL else EXIT_CODES[verdict]
     by_kind: Any = next((check.stats.get("by_kind", {}) for check in checks if check.name == AVAILABILITY), {})
+    measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case))
+    summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted)
+    if verdict is Verdict.PASS:
+        summary += not_tested.mention(checks, missing)
     return Results(
         schema_version=SCHEMA_VERSION,
         name=plan.name,
         verdict=verdict,
         exit_code=exit_code,
-        sentence=sentence(verdict, checks, faults, case.calls, interrupted=interrupted)
-        + (not_tested.mention(checks, missing) if verdict is Verdict.PASS else ""),
+        sentence=summary,
         not_tested=missing,
         interrupted=interrupted,
         seed=plan.seed,
@@ -102,12 +100,26 @@ def assemble(
         faults=tuple(_fault_since(started, fault) for fault in faults),
         verifications=tuple(_fault_since(started, step) for step in steps if step.kind == VERIFY),
         counts=counts(case),
-        metrics=metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case))
-        | {"availability_by_kind": by_kind},
+        metrics=measured | {"availability_by_kind": by_kind},
         environment=dict(environment),
         warnings=warnings_of(case),
         files={name: about for name, about in FILES.items() if (directory / name).exists()},
     )
+
+
+def _check_evidence(case: Case) -> tuple[list[FaultResult], CheckResult]:
+    """What each step of the plan did (a fault or a verification), and whether the faults took effect.
+
+    Both are computed inside ``guarded``, so that an exception in either becomes an ERROR of this check.
+    """
+    steps: list[FaultResult] = []
+
+    def check(case: Case) -> CheckResult:
+        steps.extend(evidence.fault_results(case))
+        return evidence.check(case, tuple(step for step in steps if step.kind != VERIFY))
+
+    result = guarded(evidence.NAME, evidence.ABOUT, check, case)
+    return steps, result
 
 
 def _since(started_ns: int, time_ns: int | None) -> int | None:
@@ -122,6 +134,7 @@ def _fault_since(started_ns: int, fault: FaultResult) -> FaultResult:
 
 
 def _check_since(started_ns: int, check: CheckResult) -> CheckResult:
+    """Convert the violations' times. One without a time has 0, and keeps it."""
     violations = (replace(one, time_ns=one.time_ns and max(0, one.time_ns - started_ns)) for one in check.violations)
     return replace(check, violations=tuple(violations))
 
@@ -179,7 +192,8 @@ def metrics(
     for call in calls:
         if call.ret_ns is not None:
             latency.setdefault(call.type, []).append(call.ret_ns - call.intended_ns)
-            done += call.type == "ok" and call.ret_ns < end_ns
+            if call.type == "ok" and call.ret_ns < end_ns:
+                done += 1
     recovered = [fault.first_ok_after_heal_ns for fault in faults if fault.landed]
     known = sorted(time for time in recovered if time is not None)
     return {

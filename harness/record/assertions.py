@@ -65,12 +65,14 @@ def move_aside(path: Path) -> None:
 
 def truncated(directory: Path) -> list[str]:
     """The names of the shared files that have lost lines."""
-    shared = (path.with_suffix("") for path in (directory / FOLDER).glob(f"*.jsonl.{PARTS_MAX}"))
-    return [
-        path.name
-        for path in shared
-        if not part(path, PARTS_MAX + 1).exists() and not (path.exists() and path.read_bytes().startswith(SHARED))
-    ]
+    names = []
+    for last_part in (directory / FOLDER).glob(f"*.jsonl.{PARTS_MAX}"):
+        path = last_part.with_suffix("")
+        is_shared = not part(path, PARTS_MAX + 1).exists()  # ``move_aside`` itself has no limit
+        is_intact = path.exists() and path.read_bytes().startswith(SHARED)
+        if is_shared and not is_intact:
+            names.append(path.name)
+    return names
 
 
 def parse(line: str | bytes) -> Assertion | None:

@@ -22,7 +22,8 @@ def append(state: Path, row: Any) -> None:
         if size := file.tell():
             file.seek(-1, os.SEEK_END)
             if file.read() != b"\n":
-                file.truncate(state.read_bytes().rfind(b"\n", 0, size) + 1)
+                complete_bytes = state.read_bytes().rfind(b"\n", 0, size) + 1
+                file.truncate(complete_bytes)
         file.write(msgspec.json.encode(row) + b"\n")
 
 

@@ -100,8 +100,8 @@ def choose_workload(asked: str, offered: Collection[str], system: str, checks_it
     if not fitting:
         unchecked = "".join(f". To check only logs and crashes, pass --workload {name}" for name in supported)
         raise UserError(
-            f"{system}: its clients offer {methods}, which is not enough to check the results; `torture list workloads` "
-            f"shows what each workload needs. Implementing read and write is enough{unchecked}"
+            f"{system}: its clients offer {methods}, which is not enough to check the results; "
+            f"`torture list workloads` shows what each workload needs. Implementing read and write is enough{unchecked}"
         )
     for candidate in fitting:
         with suppress(UserError):
@@ -137,29 +137,33 @@ def _level(workload: type[Workload], name: str) -> str:
     levels = consistency_levels.LEVELS if is_register_or_set else consistency_levels.ISOLATION
     if name not in levels and (workload.model == "multi-register" or not is_own_file(workload.model)):
         raise UserError(
-            f"workload {workload.name}: unknown level {name!r}{did_you_mean(name, levels)}; the levels are {', '.join(levels)}"
+            f"workload {workload.name}: unknown level {name!r}{did_you_mean(name, levels)}; "
+            f"the levels are {', '.join(levels)}"
         )
     return name
 
 
-def _configured(found: type[Workload], words: list[str]) -> type[Workload]:
-    """Return a subclass of the workload with the options in ``words`` (level, settings, mix) applied."""
-    changes: dict[str, Any] = {"settings": dict(found.settings)}
-    mixable = list(found(lambda: 0.0, "", 1).weights)
+def _configured(workload: type[Workload], words: list[str]) -> type[Workload]:
+    """Apply the options in ``words``. Level, settings and mix are class attributes, so the result is a subclass."""
+    changes: dict[str, Any] = {"settings": dict(workload.settings)}
+    sample = workload(lambda: 0.0, "", 1)  # draw, writer, clients; some workloads set their weights only in __init__
+    mixable = list(sample.weights)
     for word in words:
         name, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
-            changes["level"] = _level(found, name)
-        elif name in found.settings and number.isdecimal() and int(number):
+            changes["level"] = _level(workload, name)
+        elif name in workload.settings and number.isdecimal() and int(number):
             changes["settings"][name] = int(number)
         elif name in mixable and (share := _share(number)) is not None:
             changes.setdefault("mix", {})[name] = share
         else:
             settings = (
-                f"it takes {', '.join(found.settings)}, each a number above 0" if found.settings else "it has none"
+                f"it takes {', '.join(workload.settings)}, each a number above 0"
+                if workload.settings
+                else "it has none"
             )
             mix = f"its mix has {', '.join(mixable)}" if mixable else "its mix is fixed"
-            raise UserError(f"workload {found.name}, setting {word!r}: {settings}; {mix}")
+            raise UserError(f"workload {workload.name}, setting {word!r}: {settings}; {mix}")
     if "mix" in changes and not any(changes["mix"].values()):
-        raise UserError(f"workload {found.name}: the mix is empty; give one function a positive share")
-    return type(found.__name__, (found,), changes)
+        raise UserError(f"workload {workload.name}: the mix is empty; give one function a positive share")
+    return type(workload.__name__, (workload,), changes)

@@ -26,9 +26,13 @@ class Decisions(Workload):
         self._requests = 0
         self._decided: set[str] = set()
 
+    def _newest_instance(self) -> int:
+        """Instances count from 1. A new one opens whenever the clients have sent two requests each."""
+        return OPEN_INSTANCES + self._requests // (2 * self.clients)
+
     def next(self, client: int) -> Request:
         self._requests += 1
-        newest = self._requests // (2 * self.clients) + OPEN_INSTANCES
+        newest = self._newest_instance()
         key = f"i{newest - self.choose(*range(OPEN_INSTANCES))}"
         if self.function() == "read":
             return Request("read", key)
@@ -45,13 +49,15 @@ class Decisions(Workload):
             self._decided.add(request.key)
 
     def is_complete(self, answers: list[Any]) -> bool:
+        """Whether no decided instance reads as empty. The answers begin with the reads of i1, i2 and so on."""
         empty = {f"i{at}" for at, answer in enumerate(answers, start=1) if answer is None}
         return empty.isdisjoint(self._decided)
 
     def last(self, client: int) -> list[Request]:
+        """Client 0 reads every instance, and then proposes again, which succeeds if a decision was lost."""
         if client:
             return []
-        newest = self._requests // (2 * self.clients) + OPEN_INSTANCES
+        newest = self._newest_instance()
         instances = range(max(1, newest - FINAL_INSTANCES), newest)
         proposals = [Request("cas", f"i{at}", (None, self.unique())) for at in instances]
         reads = [Request("read", f"i{at}") for at in range(1, newest + 1)]

@@ -20,7 +20,8 @@ class Logs(Workload):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self._offset: dict[tuple[int, str], int] = {}
+        self._positions: dict[tuple[int, str], int] = {}
+        """(client, topic) -> the offset of its next poll."""
         self._sent: dict[Any, str] = {}
         """Acknowledged value -> its topic."""
         self._topics = [f"t{number}" for number in range(self.settings["keys"])]
@@ -29,11 +30,12 @@ class Logs(Workload):
         self._last_offsets: dict[str, int] = {}
         """Topic -> the highest offset that a send or a poll returned."""
         self._marked_offsets: dict[str, int] = {}
+        """``_last_offsets`` at the final heal. Every client must poll up to these."""
 
     def next(self, client: int) -> Request:
         topic: str = self.choose(*self._topics)
         if self.function() == "poll":
-            return Request("poll", topic, (self._offset.get((client, topic), 0),))
+            return Request("poll", topic, (self._positions.get((client, topic), 0),))
         self._count_of[topic] += 1
         if self._count_of[topic] == self.settings["writes"]:
             fresh = f"t{len(self._count_of)}"
@@ -51,13 +53,14 @@ class Logs(Workload):
         return [[as_integer(offset, "an offset"), value] for offset, value in records]
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
-        topic, offset = request.key, None
+        topic = request.key
+        offset = None
         if request.f == "send":
             self._sent[request.arguments[0]] = topic
             offset = answer
         elif answer:
             offset, _ = answer[-1]
-            self._offset[client, topic] = offset + 1
+            self._positions[client, topic] = offset + 1
         if offset is not None:
             self._last_offsets[topic] = max(offset, self._last_offsets.get(topic, offset))
 
@@ -66,7 +69,7 @@ class Logs(Workload):
 
     def backlog(self, client: int) -> Backlog | None:
         ends = self._marked_offsets
-        positions = {topic: self._offset.get((client, topic), 0) for topic in ends}
+        positions = {topic: self._positions.get((client, topic), 0) for topic in ends}
         behind = [topic for topic in ends if positions[topic] <= ends[topic]]
         if not behind:
             return None
@@ -79,8 +82,13 @@ class Logs(Workload):
         )
 
     def next_page(self, request: Request, received: Any) -> Request | None:
-        offset = received[-1][0] + 1 if received else 0
-        if offset > self._last_offsets.get(request.key, -1) and not self.is_behind(request, received):
+        offset = 0
+        if received:
+            last_offset, _value = received[-1]
+            offset = last_offset + 1
+        known_end = self._last_offsets.get(request.key)
+        is_past_end = known_end is None or offset > known_end
+        if is_past_end and not self.is_behind(request, received):
             return None
         return Request("poll", request.key, (offset,))
 

@@ -5,7 +5,7 @@ somebody reads it, instead of being overwritten within milliseconds.
 """
 
 import math
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 from msgspec.structs import replace
 
@@ -21,8 +21,18 @@ KEYS_PER_GROWTH_STEP = 200
 which limits the number of final reads in a long run."""
 DELEGATED_READ_SHARE = 0.7
 """The share of reads that is delegated to dedicated readers, each of which is pinned to one node."""
+PROBE_NEWEST_BELOW = 0.45
+PROBE_RECENT_BELOW = 0.65
+"""A pinned reader draws a number to choose between the newest key, a recent one and an old one."""
 MEAN_PROBE_AGE = 6
 """The mean age, in acknowledged writes, of the key that a pinned reader reads when it does not read the newest."""
+
+
+class _Write(NamedTuple):
+    """When a write was sent and acknowledged. The clock is the number of values that ``unique`` has generated."""
+
+    sent_at: int
+    acknowledged_at: int
 
 
 class Registers(Workload):
@@ -40,40 +50,40 @@ class Registers(Workload):
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._seen: dict[str, Any] = {}
+        """Key -> the value that was last seen or written, which the next compare-and-set expects."""
         self._live: dict[int, str] = {}
         """Key slot -> its current key."""
         self._writes_left: dict[str, int] = {}
         """Key -> its remaining writes, for every key used so far."""
-        self._next_number = self.settings.get("keys", len(KEYS))
-        self._slots = self._next_number
-        self._acknowledged: list[str] = []
+        self._slots = self.settings.get("keys", len(KEYS))
+        self._next_number = self._slots
+        """The number of the next fresh key. Each slot's first key has the slot's number."""
+        self._changed_keys: list[str] = []
         """The key of each acknowledged change, in order."""
         self._sampled_keys: list[str] = []
         """The last written key at each ``probe`` call. These are spread evenly over time, even during a write surge."""
-        self._values: dict[str, dict[Any, tuple[int, int]]] = {}
-        """Key -> acknowledged value -> its serial number,
-        and the number of values that existed when it was acknowledged."""
+        self._values: dict[str, dict[Any, _Write]] = {}
+        """Key -> acknowledged value -> its write."""
 
     def next(self, client: int) -> Request:
         slot = int(self.draw() * self._slots)
         function = self.function()
-        key = self._live.get(slot) or self._open(slot, slot)
+        key = self._live.get(slot) or self._start_key(slot, number=slot)
         if function == "read":
             return Request("read", key)
         self._writes_left[key] -= 1
         if self._writes_left[key] <= 0:
-            self._open(slot, self._next_number)
+            self._start_key(slot, self._next_number)
             self._next_number += 1
         if function == "write":
             return Request("write", key, (self.unique(),))
         return Request("cas", key, (self._seen.get(key), self.unique()))
 
-    def _open(self, slot: int, number: int) -> str:
+    def _start_key(self, slot: int, number: int) -> str:
         key = self._live[slot] = f"r{number}"
         retired = self._next_number - self._slots
-        self._writes_left[key] = self.settings.get("writes") or self.choose(*WRITES_PER_KEY) * (
-            1 + retired // KEYS_PER_GROWTH_STEP
-        )
+        growth = 1 + retired // KEYS_PER_GROWTH_STEP
+        self._writes_left[key] = self.settings.get("writes") or growth * self.choose(*WRITES_PER_KEY)
         return key
 
     def delegate_reads(self) -> float:
@@ -85,40 +95,59 @@ class Registers(Workload):
 
     def probe(self, node: int) -> Request:
         """Read the last written key (to expose a stale node), a recent key, or an old key (to expose lost data)."""
-        if not self._acknowledged:
+        if not self._changed_keys:
             return Request("read", KEYS[0])
-        if self._sampled_keys[-1:] != self._acknowledged[-1:]:
-            self._sampled_keys.append(self._acknowledged[-1])
-        kind = self.draw()
-        if kind >= 0.65:
-            return Request("read", self._sampled_keys[-int(len(self._sampled_keys) ** self.draw())])
-        age = 0 if kind < 0.45 else -MEAN_PROBE_AGE * math.log(1 - self.draw())
-        return Request("read", self._acknowledged[max(0, len(self._acknowledged) - 1 - int(age))])
+        newest = self._changed_keys[-1]
+        if not self._sampled_keys or self._sampled_keys[-1] != newest:
+            self._sampled_keys.append(newest)
+        choice = self.draw()
+        if choice < PROBE_NEWEST_BELOW:
+            return Request("read", newest)
+        return Request("read", self._recent_key() if choice < PROBE_RECENT_BELOW else self._old_key())
+
+    def _recent_key(self) -> str:
+        age = int(-MEAN_PROBE_AGE * math.log(1 - self.draw()))  # exponentially distributed
+        newest = len(self._changed_keys) - 1
+        return self._changed_keys[max(0, newest - age)]
+
+    def _old_key(self) -> str:
+        age = int(len(self._sampled_keys) ** self.draw())  # log-uniform, from 1
+        return self._sampled_keys[-age]
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
-        """The next compare-and-set expects the value that was last seen or written."""
-        may_name_found = request.f == "cas" and isinstance(answer, (list, tuple)) and answer
-        swapped, *found = answer if may_name_found else [answer]
         if request.f == "read":
             self._seen[request.key] = answer
-        elif request.f == "write" or swapped:
-            self._seen[request.key] = request.arguments[-1]
-            self._acknowledged.append(request.key)
-            value = request.arguments[-1]
-            if isinstance(value, str) and (serial := value.removeprefix(self.writer)).isdecimal():
-                self._values.setdefault(request.key, {})[value] = int(serial), self._count
-        elif found:
-            self._seen[request.key] = found[0]
+        elif request.f == "write":
+            self._record_write(request)
+        else:
+            # A compare-and-set returns whether it swapped, optionally followed by the value that it found.
+            is_sequence = request.f == "cas" and isinstance(answer, list | tuple) and answer
+            swapped, *found = answer if is_sequence else [answer]
+            if swapped:
+                self._record_write(request)
+            elif found:
+                self._seen[request.key] = found[0]
+
+    def _record_write(self, request: Request) -> None:
+        value = request.arguments[-1]
+        self._seen[request.key] = value
+        self._changed_keys.append(request.key)
+        serial = value.removeprefix(self.writer) if isinstance(value, str) else ""
+        if serial.isdecimal():  # a subclass may write values that do not come from ``unique``
+            self._values.setdefault(request.key, {})[value] = _Write(sent_at=int(serial), acknowledged_at=self._count)
 
     def refused(self, client: int, request: Request) -> None:
         if request.f != "read" and request.key in self._writes_left:
             self._writes_left[request.key] += 1
 
     def is_behind(self, request: Request, answer: Any) -> bool:
-        values = self._values.get(request.key, {})
-        if not isinstance(answer, str) or answer not in values:
-            return answer is None and bool(values)
-        return values[answer][1] < max(serial for serial, _ in values.values())
+        """Whether an acknowledged write was sent after the one that was read had been acknowledged."""
+        writes = self._values.get(request.key, {})
+        if answer is None:
+            return bool(writes)
+        if not isinstance(answer, str) or answer not in writes:
+            return False
+        return any(write.sent_at > writes[answer].acknowledged_at for write in writes.values())
 
     def with_key(self, request: Request, key: Any) -> Request:
         return replace(request, key=key)

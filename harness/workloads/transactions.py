@@ -10,36 +10,43 @@ MAX_WRITE_ONCE_KEYS = 500
 KEYS_PER_FINAL_READ = 5
 
 
+def _transaction(steps: list[Any]) -> Request:
+    return Request("txn", arguments=(steps,))
+
+
 class _Transactions(Workload):
-    """Settings: ``keys`` in use at a time, the most ``steps`` per transaction,
-    and ``writes`` per key (0: unlimited)."""
+    """A transaction is a list of steps, such as ``[["append", "list0.0", "7"], ["r", "list3.0", None]]``.
+
+    Settings: there are ``keys`` *slots*, each with one key in use. A slot *rotates* to a fresh key after ``writes``
+    writes (0: never). A transaction has at most ``steps`` steps.
+    """
 
     needs = ("txn",)
     model = "multi-register"
     stateless_clients = reads_may_lag = True
-    _write: ClassVar[str]
+    _write_function: ClassVar[str]
     """The function of the steps that write."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self._written: dict[str, int] = {}
+        self._write_counts: dict[str, int] = {}
         self._rotations = [0] * self.settings["keys"]
         """How often each key slot has been rotated."""
         self._acknowledged: dict[str, list[Any]] = {}
         """Key -> the values that acknowledged transactions wrote to it."""
 
     def next(self, client: int) -> Request:
-        max_steps = self.settings["steps"]
-        return Request("txn", None, ([self._step() for _ in range(self.choose(*range(1, max_steps + 1)))],))
+        length = self.choose(*range(1, self.settings["steps"] + 1))
+        return _transaction([self._step() for _ in range(length)])
 
     def convert(self, request: Request, answer: Any) -> Any:
         steps = as_rows(answer, "the result of txn", "function", "key", "value")
-        if not steps and any(f == "r" for f, _, _ in request.arguments[0]):
+        if not steps and any(f == "r" for f, _, _ in request.value):
             raise wrong_type("the result of txn", "its steps with the reads filled in", answer)
-        return steps or request.arguments[0]
+        return steps or request.value
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
-        for f, key, value in request.arguments[0]:
+        for f, key, value in request.value:
             if f != "r":
                 self._acknowledged.setdefault(key, []).append(value)
 
@@ -47,7 +54,7 @@ class _Transactions(Workload):
         return any(self._lacks(found, self._acknowledged[key]) for _, key, found in answer if key in self._acknowledged)
 
     def _lacks(self, found: Any, written: list[Any]) -> bool:
-        return found is None or (self._write == "append" and not set(written) <= set(found))
+        return found is None or (self._write_function == "append" and not set(written) <= set(found))
 
     def _key(self, slot: int, rotations: int) -> str:
         raise NotImplementedError
@@ -57,10 +64,10 @@ class _Transactions(Workload):
         key = self._key(slot, self._rotations[slot])
         if self.draw() < 0.5:
             return ["r", key, None]
-        self._written[key] = self._written.get(key, 0) + 1
-        if self._written[key] == self.settings["writes"]:
+        self._write_counts[key] = self._write_counts.get(key, 0) + 1
+        if self._write_counts[key] == self.settings["writes"]:
             self._rotations[slot] += 1
-        return [self._write, key, self.unique()]
+        return [self._write_function, key, self.unique()]
 
 
 class Appends(_Transactions):
@@ -69,14 +76,14 @@ class Appends(_Transactions):
     name = "append"
     about = "transactions of up to four appends to lists and reads of them"
     settings: ClassVar[dict[str, int]] = {"keys": 5, "steps": 4, "writes": 64}
-    _write = "append"
+    _write_function = "append"
 
     def _key(self, slot: int, rotations: int) -> str:
         return f"list{slot}.{rotations}"
 
     def last(self, client: int) -> list[Request]:
         return [
-            Request("txn", None, ([["r", self._key(slot, number), None]],))
+            _transaction([["r", self._key(slot, number), None]])
             for slot, latest in enumerate(self._rotations)
             for number in range(latest + 1)
         ]
@@ -88,7 +95,7 @@ class RegisterTransactions(_Transactions):
     name = "txn-register"
     about = "transactions of up to four writes to registers and reads of them"
     settings: ClassVar[dict[str, int]] = {"keys": 5, "steps": 4, "writes": 0}
-    _write = "w"
+    _write_function = "w"
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -101,13 +108,15 @@ class RegisterTransactions(_Transactions):
         """Some keys are written only once.
         Under weak isolation, any other lost write looks as if it was overwritten."""
         keys = self._write_once_keys
-        if self.generation > 1 and len(keys) < MAX_WRITE_ONCE_KEYS and self.draw() < WRITE_ONCE_SHARE:
-            keys.append(self._key(len(self._rotations) + len(keys), 0))
+        is_enabled = self.generation > 1  # stored plans of generation 1 must replay with the same requests
+        if is_enabled and len(keys) < MAX_WRITE_ONCE_KEYS and self.draw() < WRITE_ONCE_SHARE:
+            unused_slot = len(self._rotations) + len(keys)
+            keys.append(self._key(unused_slot, rotations=0))
             return ["w", keys[-1], self.unique()]
         return super()._step()
 
     def last(self, client: int) -> list[Request]:
         live = [self._key(slot, count) for slot, count in enumerate(self._rotations)]
-        retired = [key for key in (*self._written, *self._write_once_keys) if key not in live]
+        retired = [key for key in (*self._write_counts, *self._write_once_keys) if key not in live]
         groups = [retired[at : at + KEYS_PER_FINAL_READ] for at in range(0, len(retired), KEYS_PER_FINAL_READ)]
-        return [Request("txn", None, ([["r", key, None] for key in keys],)) for keys in (live, *groups)]
+        return [_transaction([["r", key, None] for key in keys]) for keys in (live, *groups)]

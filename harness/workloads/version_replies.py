@@ -41,20 +41,26 @@ def parse_version(version: Any, *, ordered: bool) -> Any:
 
 def parse_read(reply: Any, *, ordered: bool) -> Event | None:
     """None if the key has no value."""
-    if reply is None or (_is_pair(reply) and reply[1] is None):
-        return None
+    match reply:
+        case None | [_, None]:
+            return None
     return _event(reply, ordered)
 
 
 def parse_batch(reply: Any, after: int) -> Batch:
+    """Parse the reply to a watch that began after version ``after``.
+
+    It is ``[[version, value], …]`` or ``{"compacted": version}``. In a history, a map is a tuple of its items.
+    """
     if reply is None:  # Go encodes an empty list as null
         return Batch((), after)
     items = list(reply.items()) if isinstance(reply, dict) else reply
     if not isinstance(items, list | tuple):
         raise ValueError(f'expected a list of events or {{"compacted": version}}, found {reply!r:.60}')
-    if len(items) == 1 and _is_pair(items[0]) and items[0][0] in ("compacted", ":compacted"):
-        compacted = parse_version(items[0][1], ordered=True)
-        return Batch((), max(after, compacted), compacted)
+    match items:
+        case [["compacted" | ":compacted", version]]:
+            compacted = parse_version(version, ordered=True)
+            return Batch((), max(after, compacted), compacted)
     events = tuple(_event(item, ordered=True) for item in items)
     return Batch(events, max([after, *(event.version for event in events)]))
 

@@ -47,7 +47,8 @@ class Versions(Workload):
 
     def _recent_key(self) -> str:
         """Any key that has been used; the newer, the likelier."""
-        return self._keys[-int((len(self._keys) + 1) ** self.draw())]
+        age = int((len(self._keys) + 1) ** self.draw())  # log-uniform, from 1 to the number of keys
+        return self._keys[-age]
 
     def next(self, client: int) -> Request:
         return self._request(client, self.function())
@@ -68,8 +69,10 @@ class Versions(Workload):
         return Request(CAS, key, (expected, self.unique()))
 
     def with_key(self, request: Request, key: Any) -> Request:
-        arguments = (None, request.arguments[-1]) if request.f == CAS else request.arguments
-        return Request(request.f, key, arguments)
+        if request.f == CAS:
+            _version_of_old_key, value = request.arguments
+            return Request(CAS, key, (None, value))
+        return Request(request.f, key, request.arguments)
 
     def convert(self, request: Request, answer: Any) -> Any:
         try:

@@ -12,6 +12,8 @@ from harness.workloads.version_replies import DELETE, READ, WATCH, WRITE, parse_
 from harness.workloads.versions import Versions
 from harness.workloads.workload import Backlog, Request
 
+BEGINNING = 0
+"""The version before all changes."""
 REWIND_SHARE = 0.25
 FOLLOWED_KEYS = 3
 """A client follows this many retired keys to their end. It gives up older ones, to keep up with a surge of writes."""
@@ -23,6 +25,9 @@ class _Watcher:
         """For each key that it follows, the version after which it resumes."""
         self.waits_for: str | None = None
         """The key whose last watch delivered nothing, although a change was due."""
+
+    def follow_only(self, keys: list[str]) -> None:
+        self.positions = {key: self.positions.get(key, BEGINNING) for key in keys}
 
     def request(self, key: str) -> Request:
         return Request(WATCH, key, (self.positions[key],))
@@ -47,23 +52,28 @@ class Watches(Versions):
         """The version of each key when the last fault was healed."""
 
     def _newest(self, key: str) -> int:
-        return self._acknowledged.get(key, [0])[-1]
+        versions = self._acknowledged.get(key)
+        return versions[-1] if versions else BEGINNING
 
     def _request(self, client: int, function: str) -> Request:
         if function != WATCH:
             return super()._request(client, function)
         watcher = self._watchers[client]
-        positions = watcher.positions
         if watcher.waits_for is not None:  # watching anything else could replace a stalled subscription
             return watcher.request(watcher.waits_for)
-        if self._ends is None and self.draw() < REWIND_SHARE:
+        is_healed = self._ends is not None
+        if not is_healed and self.draw() < REWIND_SHARE:
             key = self._recent_key()
-            positions[key] = self.choose(0, *self._acknowledged.get(key, ()))
+            watcher.positions[key] = self.choose(BEGINNING, *self._acknowledged.get(key, ()))
             return watcher.request(key)
-        unfinished = [key for key in positions if key not in self._live and positions[key] < self._newest(key)]
-        watcher.positions = {key: positions.get(key, 0) for key in (*unfinished[-FOLLOWED_KEYS:], *self._live)}
-        behind = [key for key, position in watcher.positions.items() if position < self._newest(key)]
-        return watcher.request(self.choose(*(behind or self._live)))
+        unfinished = [key for key in self._keys_behind(watcher) if key not in self._live]
+        watcher.follow_only(unfinished[-FOLLOWED_KEYS:] + self._live)
+        candidates = self._keys_behind(watcher) or self._live
+        return watcher.request(self.choose(*candidates))
+
+    def _keys_behind(self, watcher: _Watcher) -> list[str]:
+        """The followed keys with an acknowledged change that the watcher has not received."""
+        return [key for key, position in watcher.positions.items() if position < self._newest(key)]
 
     def _validate(self, request: Request, answer: Any) -> None:
         if request.f == WATCH:
@@ -72,7 +82,7 @@ class Watches(Versions):
             super()._validate(request, answer)
 
     def with_key(self, request: Request, key: Any) -> Request:
-        return Request(WATCH, key, (0,)) if request.f == WATCH else super().with_key(request, key)
+        return Request(WATCH, key, (BEGINNING,)) if request.f == WATCH else super().with_key(request, key)
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == WATCH:
@@ -95,7 +105,7 @@ class Watches(Versions):
     def backlog(self, client: int) -> Backlog | None:
         watcher = self._watchers[client]
         ends = self._ends or {}
-        behind = {key: position for key, position in watcher.positions.items() if position < ends.get(key, 0)}
+        behind = {key: position for key, position in watcher.positions.items() if position < ends.get(key, BEGINNING)}
         if not behind:
             return None
         size = sum(behind[key] < version <= ends[key] for key in behind for version in self._acknowledged[key])
@@ -103,7 +113,7 @@ class Watches(Versions):
         return Backlog(watcher.request(key), size, f"watches {key} at version {behind[key]} of {ends[key]}")
 
     def last(self, client: int) -> list[Request]:
-        return [*super().last(client), *(Request(WATCH, key, (0,)) for key in reversed(self._acknowledged))]
+        return [*super().last(client), *(Request(WATCH, key, (BEGINNING,)) for key in reversed(self._acknowledged))]
 
     def resume(self, request: Request, answer: Any) -> Request | None:
         if request.f != WATCH:

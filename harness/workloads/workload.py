@@ -25,7 +25,8 @@ from nemesis.draws import weighted
 METHODS = {
     "read": "read(key) returns the value of a register, or None",
     "write": "write(key, value)",
-    "cas": "cas(key, expected, new) returns True if it replaced the expected value; else False, or (False, value found)",
+    "cas": "cas(key, expected, new) returns True if it replaced the expected value; "
+    "else False, or (False, value found)",
     "append": "append(key, value)",
     "add": "add(key, value) adds to a set",
     "members": "members(key) returns all elements of a set",
@@ -35,7 +36,8 @@ METHODS = {
     "dequeue": "dequeue(queue) returns the removed value, or None if the queue is empty",
     "transfer": "transfer(source, target, amount) raises Refused, or returns False, if it moves nothing",
     "balances": "balances() returns {account: balance} for all accounts at once",
-    "txn": 'txn([["append", key, value], ["r", key, None], ["w", key, value]]) returns the steps with the reads filled in',
+    "txn": 'txn([["append", key, value], ["r", key, None], ["w", key, value]]) '
+    "returns the steps with the reads filled in",
     "acquire": "acquire(lock) returns an increasing fencing token, or None",
     "release": "release(lock)",
     "send": "send(topic, value) returns the offset in the log",
@@ -227,7 +229,9 @@ class Workload:
 def ask(client: object, request: Request) -> Any:
     """Call the request's method on a system's client."""
     method = getattr(client, request.f.replace("-", "_"))
-    return method(*([] if request.key is None else [request.key]), *request.arguments)
+    if request.key is None:
+        return method(*request.arguments)
+    return method(request.key, *request.arguments)
 
 
 def missing_methods(client: object, workload: type[Workload]) -> list[str]:

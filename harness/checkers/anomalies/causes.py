@@ -2,9 +2,11 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
 from harness.record.results import Reruns
+from harness.record.rows import UNPLANNED
 
 CRASHES = frozenset({"wipe", "corrupt", "power", "sync_error", "io_error", "kill", "terminate", "upgrade"})
 """Faults that can destroy a write."""
@@ -13,23 +15,30 @@ MAX_DESCRIBED = 5
 """Further faults are only counted, by kind."""
 
 
-def describe(
-    run: Recording, since_ns: int, until_ns: int, reruns: Reruns | None, verified_ns: int = 0
-) -> tuple[list[InjectedFault], list[InjectedFault], str]:
-    """Return the faults without which a rerun passed, the other faults worth showing, and a text that describes both.
+class Causes(NamedTuple):
+    needed: list[InjectedFault]
+    """The faults without which a rerun passed."""
+    nearby: list[InjectedFault]
+    """The other faults that the text describes one by one."""
+    text: str
 
-    ``verified_ns``: when the system was last verified to work.
+
+def describe(run: Recording, since_ns: int, until_ns: int, reruns: Reruns | None, verified_ns: int = 0) -> Causes:
+    """Describe the faults for a violation whose evidence spans ``since_ns`` to ``until_ns``.
+
+    ``verified_ns``: when the system was last verified to work. Faults before that are listed only if none came later.
     """
     started = [fault for fault in run.faults if fault.start_ns <= until_ns]
     if not started:
         pieces = " Some TCP messages arrived in pieces (`virtual.split_share`)." if run.splits_messages else ""
-        return [], [], f"No fault had been injected yet.{pieces}"
+        return Causes([], [], f"No fault had been injected yet.{pieces}")
     needed = [fault for fault in started if reruns and fault.index in reruns.needed]
     harmless = [fault for fault in started if reruns and fault.index in reruns.not_needed]
     others = [fault for fault in started if fault not in needed and fault not in harmless]
     active = [fault for fault in others if fault.end_ns >= since_ns]
     earlier = [fault for fault in others if fault.end_ns < since_ns]
     recent = [fault for fault in earlier if fault.end_ns >= verified_ns] or earlier[-MAX_DESCRIBED:]
+    recent.reverse()  # the latest first
     sentences = []
     if needed:
         which = "this fault" if len(needed) == 1 else "any one of these faults"
@@ -42,13 +51,17 @@ def describe(
     spare = max(0, MAX_DESCRIBED - len(active))
     if recent:
         opening = "Earlier" if active or needed or harmless else "No fault was active. Earlier"
-        sentences.append(f"{opening}: {_describe_each(recent[::-1], spare)}.")
-    return needed, [*active[:MAX_DESCRIBED], *recent[::-1][:spare]], " ".join(sentences)
+        sentences.append(f"{opening}: {_describe_each(recent, spare)}.")
+    return Causes(needed, active[:MAX_DESCRIBED] + recent[:spare], " ".join(sentences))
 
 
 def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:
+    """Describe up to ``limit`` faults with their times, and count the rest."""
     parts = [_with_times(fault) for fault in faults[:limit]]
-    return "; ".join([*parts, f"{'also ' * bool(parts)}{_count_by_kind(faults[limit:])}"] if faults[limit:] else parts)
+    if len(faults) > limit:
+        rest = _count_by_kind(faults[limit:])
+        parts.append(f"also {rest}" if parts else rest)
+    return "; ".join(parts)
 
 
 def _count_by_kind(faults: Sequence[InjectedFault]) -> str:
@@ -58,7 +71,7 @@ def _count_by_kind(faults: Sequence[InjectedFault]) -> str:
 
 
 def _kind_name(fault: InjectedFault) -> str:
-    is_final = fault.index < 0
+    is_final = fault.index == UNPLANNED
     return f"final {fault.kind}".replace("power", "power cut") if is_final else fault.label
 
 

@@ -25,7 +25,7 @@ class Access(msgspec.Struct, frozen=True):
     key: str
     f: str
     value: Any
-    """The value written or seen. A read of a list or set sees a frozenset."""
+    """The value written or seen. A read of a list or set sees all its elements."""
 
     @property
     def writes(self) -> bool:
@@ -39,6 +39,7 @@ class Miss(msgspec.Struct, frozen=True):
     newer: Access
     """An acknowledged write; or, if there is none, a read of the newer value."""
     value: Any
+    """The value or element that ``read`` missed."""
     write: Access | None
     """The operation that wrote ``value``, acknowledged or not."""
     last_seen: Access | None
@@ -46,6 +47,7 @@ class Miss(msgspec.Struct, frozen=True):
 
 
 def accesses(op: Op) -> Iterator[Access]:
+    """What the operation saw, if it succeeded, and what it wrote or may have written."""
     if op.type == "fail":
         return
     ok = op.type == "ok"
@@ -56,8 +58,11 @@ def accesses(op: Op) -> Iterator[Access]:
     elif op.f == "poll":
         if ok and op.value == 0:  # only a poll from offset 0 reads the whole log
             yield Access(op, op.key, "read", freeze([value for _, value in op.result or ()]))
-    elif op.f not in ("vread", "watch", "final-watch") and (ok or op.f != "read"):
-        yield Access(op, op.key, op.f, freeze(op.result if op.f == "read" else op.value))
+    elif op.f == "read":
+        if ok:
+            yield Access(op, op.key, "read", freeze(op.result))
+    elif op.f not in ("vread", "watch", "final-watch"):  # versioned stores explain their own violations
+        yield Access(op, op.key, op.f, freeze(op.value))
 
 
 def _transaction_accesses(op: Op) -> Iterator[Access]:
@@ -107,7 +112,7 @@ class KeyHistory:
         """Find the write that the read missed: the given one, or else the most recent."""
         missed = self._missed_by(read)
         acknowledged = [access for access in missed if access.writes and (write is None or access.op == write)]
-        if not (acknowledged or missed):
+        if not missed:
             return None
         newer = max(acknowledged or missed, key=lambda other: other.op.time_ns)
         value = newer.value

@@ -14,10 +14,11 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.blackbox.facts import IO_ERRORS
+from harness.checkers.blackbox.facts import IO_ERRORS, node_of
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, listed, shortened
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
@@ -29,79 +30,130 @@ ABOUT = "The program's own Antithesis-style assertions hold."
 MAX_NAMED = 5
 _DISK_ERROR = re.compile(r"input/output error|no space left on device|\bEIO\b|\bENOSPC\b", re.IGNORECASE)
 
-Seen = tuple[Assertion, str, int, LogLine | None]
-"""(assertion, node, incarnation, log line). The line is None unless the assertion was printed to the node's log."""
+
+class _Event(NamedTuple):
+    """One evaluation or declaration of an assertion."""
+
+    assertion: Assertion
+    source: str
+    """The node, the node's process or the client process that wrote it."""
+    incarnation: int = 1
+    line: LogLine | None = None
+    """Set if it was printed to a node's log."""
 
 
 def check(case: Case) -> CheckResult | None:
-    advice = f"was opened over {PARTS_MAX:,} times and then truncated, so assertions were lost; open it for appending"
-    unreadable = [f"{FOLDER}/{name} {advice}" for name in truncated(case.run.directory)]
-    times_held: Counter[str] = Counter()
+    reader = _Reader(case)
+    times_held: Counter[tuple[str, str]] = Counter()  # by kind and name, for those that must hold at least once
     violations: dict[str, Violation] = {}
     names: set[str] = set()
     evaluated: set[str] = set()
-    for seen in _assertions(case, unreadable):
-        assertion = seen[0]
+    for event in reader.events():
+        assertion = event.assertion
+        kind = _kind(assertion)
         names.add(assertion.name)
-        forbidden = assertion.assert_type == "reachability" and not assertion.must_hit
-        if assertion.hit or forbidden:
+        if assertion.hit or kind == "unreachable":
             evaluated.add(assertion.name)
-        if assertion.hit and (forbidden or (assertion.assert_type == "always" and not assertion.condition)):
-            if assertion.name not in violations and not (forbidden and _reports_injected_error(case, seen)):
-                violations[assertion.name] = _violation(case, seen, forbidden)
-        elif assertion.assert_type == "sometimes":
-            times_held[f"sometimes: {assertion.name}"] += assertion.hit and assertion.condition
-        elif assertion.must_hit:
-            kind = "reachable" if assertion.assert_type == "reachability" else "always"
-            times_held[f"{kind}: {assertion.name}"] += assertion.hit
-    if not names and not unreadable:
+        if _has_failed(assertion):
+            if assertion.name not in violations and not _reports_injected_error(case, event):
+                violations[assertion.name] = _violation(case, event)
+        elif kind == "sometimes" or assertion.must_hit:
+            held = assertion.hit and (assertion.condition or kind != "sometimes")
+            times_held[kind, assertion.name] += 1 if held else 0
+    if not names and not reader.problems:
         return None
-    never = [label for label, times in times_held.items() if not times and label.partition(": ")[2] not in violations]
-    stats = {"assertions": len(names), "never_held": never, "reached": dict(times_held)}
-    if unreadable and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, summary=unreadable[0], violations=(), stats=stats, about=ABOUT)
-    summary = f"none of {len(names):,} failed"
-    if never:
-        more = [f"{len(never) - MAX_NAMED} more"] if len(never) > MAX_NAMED else []
-        named = [f"`{shortened(label, 80)}`" for label in never[:MAX_NAMED]]
-        summary += f"; never held or reached: {listed(named + more)}"
+
+    reached = {f"{kind}: {name}": times for (kind, name), times in times_held.items()}
+    never = [f"{kind}: {name}" for (kind, name), times in times_held.items() if not times and name not in violations]
+    stats = {"assertions": len(names), "never_held": never, "reached": reached}
+    if reader.problems and not violations:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, reader.problems[0], stats=stats, about=ABOUT)
+    summary = _summary(len(names), never)
     coverage = Coverage(len(evaluated), len(names), "assertions", why=summary, optional=True)
     return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats, coverage=coverage)
 
 
-def _reports_injected_error(case: Case, seen: Seen) -> bool:
+def _kind(assertion: Assertion) -> str:
+    """The SDK function that made the assertion. The format has one type for `reachable` and `unreachable`."""
+    if assertion.assert_type == "reachability":
+        return "reachable" if assertion.must_hit else "unreachable"
+    return "sometimes" if assertion.assert_type == "sometimes" else "always"
+
+
+def _has_failed(assertion: Assertion) -> bool:
+    if assertion.assert_type == "always":
+        return assertion.hit and not assertion.condition
+    return assertion.hit and _kind(assertion) == "unreachable"
+
+
+def _summary(count: int, never_held: list[str]) -> str:
+    summary = f"none of {count:,} failed"
+    named = [f"`{shortened(label, 80)}`" for label in never_held[:MAX_NAMED]]
+    if len(never_held) > MAX_NAMED:
+        named.append(f"{len(never_held) - MAX_NAMED} more")
+    return f"{summary}; never held or reached: {listed(named)}" if named else summary
+
+
+def _reports_injected_error(case: Case, event: _Event) -> bool:
     """Programs mark their handlers of disk errors as unreachable if their own tests inject no such errors."""
-    assertion, name, _, _ = seen
-    injected = any(row.kind in IO_ERRORS and name.partition(".")[0] in row.targets for row in case.faults)
-    return injected and bool(_DISK_ERROR.search(str(assertion.details)))
+    if _kind(event.assertion) != "unreachable":
+        return False
+    injected = any(row.kind in IO_ERRORS and node_of(event.source) in row.targets for row in case.faults)
+    return injected and bool(_DISK_ERROR.search(str(event.assertion.details)))
 
 
-def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:
-    for name, incarnation, text in recorded_lines(case.run.directory):
-        try:
-            assertion = parse(text)
-            if assertion is not None:
-                yield assertion, name, incarnation, None
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            if text.endswith(b"\n") and KEY.encode() in text:
-                unreadable.append(f"{FOLDER}/{name}.{incarnation}.jsonl has a line that cannot be read: {error}")
-    mentioning = (file for file in case.logs.files if KEY in file.text)
-    lines = (line for file in mentioning for line in file.lines if KEY in line.text)
-    for line in lines:
-        with suppress(msgspec.DecodeError):  # any text may mention the key
-            assertion = parse(line.text[max(0, line.text.find("{")) :])
-            if assertion is not None:
-                yield assertion, line.source, line.incarnation, line
-    for path in sorted((case.run.directory / "logs").glob("clients-*.log")):
-        for text in (text for text in path.read_bytes().splitlines() if KEY.encode() in text):
-            with suppress(msgspec.DecodeError, UnicodeDecodeError):
-                assertion = parse(text[max(0, text.find(b"{")) :])
-                if assertion is not None:
-                    yield assertion, path.stem, 1, None
+class _Reader:
+    """Streams a run's assertions. Once ``events`` is exhausted, ``problems`` says which could not be read."""
+
+    def __init__(self, case: Case) -> None:
+        self._case = case
+        self._directory = case.run.directory
+        why = f"was opened over {PARTS_MAX:,} times and then truncated, so assertions were lost; open it for appending"
+        self.problems = [f"{FOLDER}/{name} {why}" for name in truncated(self._directory)]
+
+    def events(self) -> Iterator[_Event]:
+        yield from self._in_sdk_files()
+        yield from self._in_node_logs()
+        yield from self._in_client_logs()
+
+    def _in_sdk_files(self) -> Iterator[_Event]:
+        for source, incarnation, text in recorded_lines(self._directory):
+            try:
+                if assertion := parse(text):
+                    yield _Event(assertion, source, incarnation)
+            except (msgspec.DecodeError, UnicodeDecodeError) as error:
+                cut_off_by_kill = not text.endswith(b"\n")
+                if KEY.encode() in text and not cut_off_by_kill:
+                    file = f"{FOLDER}/{source}.{incarnation}.jsonl"
+                    self.problems.append(f"{file} has a line that cannot be read: {error}")
+
+    def _in_node_logs(self) -> Iterator[_Event]:
+        for file in self._case.logs.files:
+            if KEY not in file.text:
+                continue
+            for line in file.lines:
+                if assertion := _parse_logged(line.text.encode()):
+                    yield _Event(assertion, line.source, line.incarnation, line)
+
+    def _in_client_logs(self) -> Iterator[_Event]:
+        for path in sorted((self._directory / "logs").glob("clients-*.log")):
+            for text in path.read_bytes().splitlines():
+                if assertion := _parse_logged(text):
+                    yield _Event(assertion, path.stem)
 
 
-def _violation(case: Case, seen: Seen, forbidden: bool) -> Violation:
-    assertion, name, incarnation, line = seen
+def _parse_logged(line: bytes) -> Assertion | None:
+    """The assertion after a logger's prefix. Any text may mention the key, so a line that is not JSON is no problem."""
+    if KEY.encode() in line:
+        _prefix, brace, rest = line.partition(b"{")
+        with suppress(msgspec.DecodeError, UnicodeDecodeError):
+            return parse(brace + rest)
+    return None
+
+
+def _violation(case: Case, event: _Event) -> Violation:
+    assertion, name, incarnation, line = event
+    forbidden = _kind(assertion) == "unreachable"
     location = assertion.location or {}
     where = f" at {location['file']}:{location.get('begin_line', 0)}" if location.get("file") else ""
     details = f", with {shortened(json.dumps(assertion.details, ensure_ascii=False), 200)}" if assertion.details else ""
@@ -110,7 +162,8 @@ def _violation(case: Case, seen: Seen, forbidden: bool) -> Violation:
     who = "in a client" if client else f"on {name} (incarnation {incarnation})"
     text = f"`{shortened(assertion.name)}`{where} {what} {who}{details}"
     rule = "assertion/unreachable" if forbidden else "assertion/always"
-    violation = Recording(case).violation(text, *([line] if line else []), rule=rule, anomaly="Failed assertion")
+    evidence = [line] if line else []
+    violation = Recording(case).violation(text, *evidence, rule=rule, anomaly="Failed assertion")
     facts = {
         "assertion": assertion.name,
         "incarnation": incarnation,

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from harness.checkers.blackbox.convergence import divergences
-from harness.checkers.blackbox.facts import note, notes, unreadable_answers
+from harness.checkers.blackbox.facts import final_rounds_ns, note, unreadable_answers
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.choice import make_model
@@ -41,5 +41,4 @@ def check(case: Case) -> CheckResult | None:
 
 def final_reads_ns(case: Case) -> int:
     """When the last round of final reads began, on the record's clock; ``NEVER`` if the run ended before."""
-    rounds = notes(case, "last_questions")
-    return rounds[-1].time_ns if rounds else NEVER
+    return max(final_rounds_ns(case), default=NEVER)

@@ -11,7 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import final_fault, notes
+from harness.checkers.blackbox.facts import final_fault, final_rounds_ns
 from harness.checkers.case import Call, Case
 from harness.checkers.model import shown
 from harness.checkers.recording import Recording, seconds
@@ -24,10 +24,10 @@ Round = dict[tuple[str, str], dict[int, Call]]
 
 
 def divergences(case: Case) -> Iterator[Violation]:
-    starts_ns = [row.time_ns for row in notes(case, "last_questions")]
+    starts_ns = final_rounds_ns(case)
     final = final_fault(case)
     # After a final power cut there are two series of rounds, with the writes of a verification between them.
-    split_ns = final[1].time_ns if final else case.ended_ns
+    split_ns = final.end.time_ns if final else case.ended_ns
     before = [start_ns for start_ns in starts_ns if start_ns <= split_ns]
     after = starts_ns[len(before) :]
     yield from list(_in_series(case, before, split_ns)) or _in_series(case, after, case.ended_ns)
@@ -39,7 +39,7 @@ def _in_series(case: Case, starts_ns: list[int], end_ns: int) -> Iterator[Violat
     previous, last = _rounds(case, starts_ns[-2:], end_ns)
     for request, reads in last.items():
         earlier = previous.get(request, {})
-        stable: dict[Any, Call] = {}
+        stable: dict[Any, Call] = {}  # one read for each answer that a node gave in both rounds
         for node, read in reads.items():
             if node in earlier and comparable(earlier[node].result) == comparable(read.result):
                 stable.setdefault(comparable(read.result), read)

@@ -19,11 +19,12 @@ from collections.abc import Iterator
 from itertools import takewhile
 
 from harness.checkers.blackbox import runtime_errors
-from harness.checkers.blackbox.facts import declared, may_stop, notes, restarts
+from harness.checkers.blackbox.facts import declared, may_stop, node_of, restarts, shutdown_ns
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording, listed, seconds, shortened
 from harness.record.results import CheckResult, Violation
+from harness.record.rows import NO_NODE
 
 NAME = "crashes"
 ABOUT = "No node panics, fails an assertion, exits on its own or fails to restart, unless its disk was made to fail."
@@ -36,6 +37,8 @@ _DELIBERATE = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + 
 """The exit codes of a clean shutdown, or of a kill from outside, such as by the kernel when memory runs out."""
 _REASON_NS = 1_000_000_000
 """How far before an exit the log is searched for its reason."""
+_ROUNDING_NS = 1_000_000
+"""Log stamps may be rounded to milliseconds, so a line can seem this much later than the exit."""
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 
 
@@ -47,6 +50,7 @@ def check(case: Case) -> CheckResult:
     violations = []
     excused = []
     for node in dict.fromkeys(ended.node for ended in run.exits):
+        # A negative time is before the load, when the cluster is still starting.
         exits = [ended for ended in run.exits if ended.node == node and ended.time_ns >= 0]
         unexplained = [ended for ended in exits if not _excused(case, ended, expected)]
         violation = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
@@ -54,9 +58,7 @@ def check(case: Case) -> CheckResult:
             violations.append(violation)
         elif exits:
             excused.append(node)
-    latest_first = sorted(reported, key=lambda report: -report.time_ns)
-    earliest = {(report.rule, report.agents): report for report in latest_first}
-    violations = sorted([*earliest.values(), *violations], key=lambda violation: violation.time_ns)
+    violations = sorted([*_earliest_per_rule_and_node(reported), *violations], key=lambda violation: violation.time_ns)
     summary = "no panic, failed assertion or crash"
     if excused:
         summary += f"; {listed(excused)} stopped deliberately or for a reason that faults explain"
@@ -65,13 +67,11 @@ def check(case: Case) -> CheckResult:
 
 
 def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> Iterator[Violation]:
-    shutdowns = notes(case, "disks")
-    until_ns = (shutdowns[-1].time_ns if shutdowns else case.ended_ns + SAME_CRASH_NS) - case.started_ns
+    """The first report of a bug in each log file, unless it is expected, excused or printed during the shutdown."""
+    until_ns = shutdown_ns(case, default=case.ended_ns + SAME_CRASH_NS) - case.started_ns
     for file in case.logs.files:
-        for kind, position in runtime_errors.reports(file):
-            line = file.lines[position]
-            # Rust prints the message on the next line.
-            lines = file.lines[position : position + (2 if line.text.endswith(":") else 1)]
+        for kind, lines in runtime_errors.reports(file):
+            line = lines[0]
             text = " ".join(line.text.strip() for line in lines)
             if line.time_ns > until_ns or (expected and expected.search(text)):
                 continue
@@ -80,6 +80,12 @@ def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> It
             message = f"{line.source} printed `{shortened(text, 200)}` at {seconds(line.time_ns)}"
             yield run.violation(message, *lines, rule=f"crash/{kind}", anomaly=ANOMALIES[kind])
             break  # what follows is usually part of the same report
+
+
+def _earliest_per_rule_and_node(reports: list[Violation]) -> list[Violation]:
+    latest_first = sorted(reports, key=lambda report: -report.time_ns)
+    earliest = {(report.rule, report.agents): report for report in latest_first}
+    return list(earliest.values())
 
 
 def _excused(case: Case, ended: Exit, expected: re.Pattern[str] | None) -> bool:
@@ -91,14 +97,14 @@ def _excused(case: Case, ended: Exit, expected: re.Pattern[str] | None) -> bool:
 def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
     """Whether the process exited during a restart, before it served any client."""
     exit_ns = ended.time_ns + case.started_ns
-    node = ended.node.partition(".")[0]
+    node = node_of(ended.node)
     outages = [(down_ns, up_ns) for down_ns, up_ns in restarts(case, ended.node) if down_ns < exit_ns]
     if not outages:
         return False
     down_ns, up_ns = max(outages)
     if exit_ns - up_ns > START_NS:
         return False
-    number = run.nodes.index(node) if node in run.nodes else -1
+    number = run.nodes.index(node) if node in run.nodes else NO_NODE
     served = (call for call in case.calls if call.node == number and call.type == "ok")
     return not any(down_ns < call.call_ns < exit_ns for call in served)
 
@@ -111,10 +117,10 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
     if not failed or case.healed_ns is None:
         return None
     last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0)
-    if failed[-1].time_ns + case.started_ns < last_down_ns:
+    if failed[-1].time_ns + case.started_ns < last_down_ns:  # a later start succeeded
         return None
     first = failed[0]
-    node = first.node.partition(".")[0]
+    node = node_of(first.node)
     crashes = (fault for fault in run.faults if fault.kind in ("kill", "power") and fault.hit(node))
     cause = [fault for fault in crashes if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
@@ -124,9 +130,10 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
 
 
 def _crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violation]) -> Violation | None:
+    """The first exit that is neither deliberate, nor a failed start, nor the end of a crash in ``reported``."""
     for ended in exits:
         at_ns = ended.time_ns + case.started_ns
-        node = ended.node.partition(".")[0]
+        node = node_of(ended.node)
         if any(node in report.agents and abs(at_ns - report.time_ns) < SAME_CRASH_NS for report in reported):
             continue
         signalled = ended.code is not None and (ended.code < 0 or ended.code in _MEMORY_ERRORS)
@@ -144,6 +151,6 @@ def _describe_exit(ended: Exit) -> str:
 
 def _reason(case: Case, ended: Exit) -> str:
     own_lines = (line for line in case.logs.lines if line.source == ended.node)
-    recent = [line.text for line in own_lines if -_REASON_NS <= line.time_ns - ended.time_ns <= 1_000_000]
+    recent = [line.text for line in own_lines if -_REASON_NS <= line.time_ns - ended.time_ns <= _ROUNDING_NS]
     reason = runtime_errors.reason(recent or ended.output.strip().splitlines())
     return f" after printing `{shortened(reason, 200)}`" if reason else ""

@@ -25,22 +25,25 @@ _LEVELS = f"{_ERROR_LEVELS}|warning|warn|wrn|notice|note|info|inf|log|debug|dbg|
 _ERROR_LEVEL = re.compile(f"{_ERROR_LEVELS}|e|f|50|60", re.IGNORECASE)  # 50 and 60: pino and Bunyan
 _WARNING_LEVEL = re.compile("warning|warn|w|40", re.IGNORECASE)
 _TEXT_LEVEL = re.compile(
-    r"^([IWEF])\d{4,8} [\d:.]+ +\d+ "  # glog
-    r"|\d ([DINWE]) \| "  # capnslog
+    r"^([IWEF])\d{4,8} [\d:.]+ +\d+ "  # glog: E0102 15:04:05.000001   42 raft.go:9] text
+    r"|\d ([DINWE]) \| "  # capnslog: 2024-01-02 15:04:05.000001 E | raft: text
     rf"|\b({_LEVELS.upper()})\b"  # in capitals, anywhere
     rf"|(?i:[\[<\t]({_LEVELS}|[iwe]) ?[\]>\t])"  # between brackets or tabs
     rf"|(?i:^[\d\W]*({_LEVELS}):)"  # at the start, or after a timestamp
 )
 _REDIS_ERROR = re.compile(r"^\d+:[MSCX] [\w :.]+ # (?P<text>.*(?:error|fail|can't|unable|corrupt).*)", re.IGNORECASE)
+"""Redis has no error level, and marks all important lines with #: ``7:M 02 Jan 2024 15:04:05.000 # Can't save``."""
 _LOGGER = re.compile(r"^(?:\[.*?\]|[\w.$]+) +- ")
 """The thread or class that Java's loggers print before the message."""
 _LOGFMT_FIELD = re.compile(r'(?<!\S)([\w.@]+)=("(?:[^"\\]|\\.)*"|\S*)')
+"""``level=error`` or ``msg="cannot save"``."""
 _LEVEL_KEYS = ("level", "lvl", "severity", "levelname", "log.level", "@level", "s")
 _MESSAGE_KEYS = ("msg", "message", "@message", "event")
 _ERROR_KEYS = ("error", "err", "exception")
 
 _EXCEPTION = re.compile(r'(?:Caused by: |Exception in thread ".*?" )?(?P<text>[\w.$]+(?:Exception|Error)(?:: .*)?)')
 _FRAME = re.compile(r"\s+at (?:\S+/)?(?P<function>[\w.$<>]+)")
+"""A frame of Java, .NET or Node.js: ``    at java.base/java.lang.Thread.run(Thread.java:829)``."""
 _PYTHON_FRAME = re.compile(r'\s+File ".*", line \d+, in (?P<function>\S+)')
 _GO_PANIC = re.compile(r"^panic: .*|\bpanic serving .*|\bruntime error: .*")
 
@@ -84,6 +87,7 @@ def error_at(lines: Sequence[str], position: int) -> LoggedError | None:
 
 
 def _logged(kind: Kind, text: str, position: int, function: str = "") -> LoggedError:
+    """Mask the text so that repeats are equal: ``peer 10.0.0.2:80 sent term 7`` becomes ``peer * sent term *``."""
     text = " ".join(text[:LONGEST_LINE].split())
     masked = _VARIABLE_WORD.sub("*", _UUID.sub("*", text))
     message = _WILDCARDS.sub("*", masked)[:LONGEST_MESSAGE]

@@ -1,6 +1,12 @@
-"""Look up the notes that the harness recorded during a run, for the black-box checkers."""
+"""Look up the notes that the harness recorded during a run, for the black-box checkers.
 
-from typing import Any
+A *note* is a row of the fault log that belongs to no fault of the plan; ``harness/runs/black_box.py`` writes most of
+them. A run ends in this order: the *final heal* of all faults, the *final fault*, a restart, one or more rounds of
+*final reads* at every node, a *verification* that every kind of operation works, more final reads, and the shutdown.
+All times here are on the record's clock.
+"""
+
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -21,9 +27,19 @@ _RECORDING_DELAY_NS = 250_000_000
 """A fault is recorded after it was injected, so its effects can be a little older than its record."""
 
 
+class FinalFault(NamedTuple):
+    begin: FaultEvent
+    end: FaultEvent
+    """Recorded after the final reads, because its evidence holds their outcome."""
+
+
+class Downtime(NamedTuple):
+    down_ns: int
+    up_ns: int
+
+
 def notes(case: Case, kind: str) -> list[FaultEvent]:
-    """A note is a row of the fault log that belongs to no fault of the plan."""
-    return [row for row in case.faults if row.fault == -1 and row.kind == kind]
+    return [row for row in case.faults if row.kind == kind and not row.is_planned]
 
 
 def note(case: Case, kind: str) -> dict[str, Any]:
@@ -43,12 +59,21 @@ def declared(case: Case) -> Declared:
     return msgspec.convert(note(case, NOTE), Declared)
 
 
-def final_fault(case: Case) -> tuple[FaultEvent, FaultEvent] | None:
-    """The rows that begin and end the fault that ends the run."""
-    own = [row for row in case.faults if row.fault == -1 and row.kind in FINAL_FAULTS]
-    begins = [row for row in own if row.edge == "begin"]
-    ends = [row for row in own if row.edge == "end"]
-    return (begins[0], ends[-1]) if begins and ends else None
+def final_fault(case: Case) -> FinalFault | None:
+    rows = [row for row in case.faults if not row.is_planned and row.kind in FINAL_FAULTS]
+    begins = [row for row in rows if row.edge == "begin"]
+    ends = [row for row in rows if row.edge == "end"]
+    return FinalFault(begins[0], ends[-1]) if begins and ends else None
+
+
+def final_rounds_ns(case: Case) -> list[int]:
+    """When each round of final reads began."""
+    return [row.time_ns for row in notes(case, "last_questions")]
+
+
+def shutdown_ns(case: Case, default: float) -> float:
+    """When the harness began to stop the nodes. It notes the state of their disks just before."""
+    return max((row.time_ns for row in notes(case, "disks")), default=default)
 
 
 def last_reads(case: Case) -> dict[str, Any]:
@@ -56,8 +81,7 @@ def last_reads(case: Case) -> dict[str, Any]:
     fault = final_fault(case)
     if fault is None:
         return note(case, "last_reads")
-    _, end = fault
-    return end.evidence
+    return fault.end.evidence
 
 
 def unreadable_answers(case: Case) -> list[str]:
@@ -67,18 +91,18 @@ def unreadable_answers(case: Case) -> list[str]:
 
 def _hits(row: FaultEvent, name: str) -> bool:
     """Whether the row targets ``name``, which is a node or one of its processes."""
-    return any(target in (name, _node_of(name)) or name == _node_of(target) for target in row.targets)
+    return any(target in (name, node_of(name)) or name == node_of(target) for target in row.targets)
 
 
-def _node_of(name: str) -> str:
+def node_of(name: str) -> str:
     """A process is named NODE.PROCESS."""
     return name.partition(".")[0]
 
 
-def restarts(case: Case, name: str) -> list[tuple[int, int]]:
-    """The periods (begin, end) in which the node was down, by a fault or after an exit, on the record's clock."""
-    periods: list[tuple[int, int]] = []
-    down_since_ns: dict[int, int] = {}
+def restarts(case: Case, name: str) -> list[Downtime]:
+    """The periods in which the node was down, by a fault or after an exit."""
+    periods: list[Downtime] = []
+    down_since_ns: dict[int, int] = {}  # by fault index
     exited_ns: int | None = None
     for row in case.faults:
         if not _hits(row, name):
@@ -88,11 +112,11 @@ def restarts(case: Case, name: str) -> list[tuple[int, int]]:
             down_since_ns[row.fault] = row.time_ns
             exited_ns = None
         elif takes_down and row.edge == "end" and row.fault in down_since_ns:
-            periods.append((down_since_ns.pop(row.fault), row.time_ns))
+            periods.append(Downtime(down_since_ns.pop(row.fault), row.time_ns))
         elif row.kind == "exit":
             exited_ns = row.time_ns
         elif row.kind in ("heal", "restart") and exited_ns is not None:
-            periods.append((exited_ns + 1, row.time_ns))
+            periods.append(Downtime(exited_ns + 1, row.time_ns))  # the exit itself belongs to the time before
     return periods
 
 

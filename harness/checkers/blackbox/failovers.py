@@ -14,7 +14,7 @@ from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.availability import READS, kind_of
 from harness.record.results import CheckResult, Coverage, Verdict
-from harness.record.rows import FaultEvent
+from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 
@@ -23,6 +23,7 @@ ABOUT = "The faults made another node take over from the leader."
 NO_FAILOVER = "no failover happened"
 OUTAGES = ("kill", "power", "pause", "partition", "terminate")
 STALL_NS = 200_000_000
+"""The shortest gap between two successful writes that counts as a stall."""
 
 
 def check(case: Case) -> CheckResult | None:
@@ -52,13 +53,21 @@ def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> 
 
 
 def _without_leader(case: Case) -> CheckResult:
+    """Infer the failovers from the writes that the other nodes served while one was away."""
     run = Recording(case)
     writes = [op for op in run.history if kind_of(op.f, op.value) not in READS]
-    planned = [fault for fault in run.faults if fault.kind in OUTAGES and fault.index >= 0]
+    planned = [fault for fault in run.faults if fault.kind in OUTAGES and fault.index != UNPLANNED]
     outages = [fault for fault in planned if not all(map(fault.hit, run.nodes))]
-    stalls_ns = [_stall_ns(run, fault, writes) for fault in outages]
     expects_none = note(case, "workload").get("failover_s") == 0
-    times_ns = [] if expects_none else [stall_ns for stall_ns in stalls_ns if stall_ns]
+    times_ns = []
+    some_write_succeeded = False
+    for outage in outages:
+        elsewhere = [op for op in writes if outage.start_ns < op.start_ns < outage.end_ns and not outage.hit(op.node)]
+        if _served_ns(outage, elsewhere):
+            some_write_succeeded = True
+        resumed_ns = _end_of_stall_ns(run, outage, elsewhere)
+        if resumed_ns is not None and not expects_none:
+            times_ns.append(resumed_ns - outage.start_ns)
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     longest_s = max((outage.end_ns - outage.start_ns for outage in outages), default=0) / 1e9
     if median_ns is not None:
@@ -69,7 +78,7 @@ def _without_leader(case: Case) -> CheckResult:
         summary = f"{NO_FAILOVER}: no fault took a node away from the others; use partition, kill or pause"
     elif expects_none:
         summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
-    elif 0 in stalls_ns:
+    elif some_write_succeeded:
         summary = (
             f"no failover was seen: writes never paused and resumed in an outage (the longest took {longest_s:.3g} "
             "s); if the system has a leader, define leader() so that faults can aim at it"
@@ -83,20 +92,26 @@ def _without_leader(case: Case) -> CheckResult:
     return _result(case, summary, len(times_ns), median_ns)
 
 
-def _stall_ns(run: Recording, fault: InjectedFault, writes: list[Op]) -> int | None:
-    """How long after the fault began the other nodes resumed writes. 0: they never stalled;
-    None: they never resumed."""
-    during = [op for op in writes if fault.start_ns < op.start_ns < fault.end_ns and not fault.hit(op.node)]
-    served_ns = sorted(op.time_ns for op in during if op.type == "ok" and op.time_ns < fault.end_ns)
-    for before_ns, after_ns in pairwise([fault.start_ns, *served_ns]):
-        if after_ns - before_ns < STALL_NS or any(before_ns < other.end_ns <= after_ns for other in run.faults):
+def _served_ns(outage: InjectedFault, writes: list[Op]) -> list[int]:
+    """When writes succeeded before the outage ended."""
+    return sorted(op.time_ns for op in writes if op.type == "ok" and op.time_ns < outage.end_ns)
+
+
+def _end_of_stall_ns(run: Recording, outage: InjectedFault, writes: list[Op]) -> int | None:
+    """When the writes at the other nodes first resumed after a stall; None if they never stalled or never resumed."""
+    for before_ns, after_ns in pairwise([outage.start_ns, *_served_ns(outage, writes)]):
+        if after_ns - before_ns < STALL_NS:
             continue
-        inside = [op for op in during if before_ns <= op.start_ns < after_ns]
-        slow = any(min(op.time_ns, after_ns) - op.start_ns >= STALL_NS for op in inside)
-        resumed_at = {op.node for op in during if op.time_ns == after_ns}
-        if slow or {op.node for op in inside if op.type != "ok"} >= resumed_at:
-            return after_ns - fault.start_ns
-    return 0 if served_ns else None
+        if any(before_ns < other.end_ns <= after_ns for other in run.faults):
+            continue  # the end of another fault may be why they resumed
+        # A light load leaves gaps too. In a stall a write had to wait, or failed at the node that later resumed.
+        in_gap = [op for op in writes if before_ns <= op.start_ns < after_ns]
+        waited = any(min(op.time_ns, after_ns) - op.start_ns >= STALL_NS for op in in_gap)
+        failing_nodes = {op.node for op in in_gap if op.type != "ok"}
+        resuming_nodes = {op.node for op in writes if op.time_ns == after_ns}
+        if waited or resuming_nodes <= failing_nodes:
+            return after_ns
+    return None
 
 
 def mention(checks: Sequence[CheckResult]) -> str:
@@ -147,7 +162,7 @@ def _interruption(case: Case, leader: FaultEvent) -> str:
     """Describe how the leader lost its role between the start of the load and the final fault, or return ""."""
     name = ", ".join(leader.targets)
     final = final_fault(case)
-    end_ns = final[0].time_ns if final else case.ended_ns + 1
+    end_ns = final.begin.time_ns if final else case.ended_ns + 1
     # A node is noted whenever leader() starts to name it, so a second note of the same node follows a gap.
     named = [row for row in notes(case, "leader")[1:] if case.started_ns < row.time_ns < end_ns]
     for row in named:
@@ -164,18 +179,21 @@ def _crashes_before_serving(case: Case) -> int:
     """How often a restarted node went down again before it had served a client."""
     served: dict[str, list[int]] = {name: [] for name in case.roster.names}
     for call in case.calls:
-        if call.type == "ok" and call.ret_ns is not None and call.node >= 0:
+        if call.type == "ok" and call.ret_ns is not None and call.node != NO_NODE:
             served[case.roster.names[call.node]].append(call.ret_ns)
     for times in served.values():
         times.sort()
     restarted_ns: dict[str, int] = {}
     count = 0
     for row in case.faults:
-        if row.fault < 0 or row.kind not in KINDS or KINDS[row.kind].leaves != "down":
+        if not row.is_planned or row.kind not in KINDS or KINDS[row.kind].leaves != "down":
             continue
         for name in row.targets:
             if row.edge == "end" and name not in row.evidence.get("still_down", ()):
                 restarted_ns[name] = row.time_ns
             elif row.edge == "begin" and name in restarted_ns and served.get(name):
-                count += bisect_left(served[name], restarted_ns.pop(name)) == bisect_left(served[name], row.time_ns)
+                served_before_restart = bisect_left(served[name], restarted_ns.pop(name))
+                served_before_crash = bisect_left(served[name], row.time_ns)
+                if served_before_crash == served_before_restart:
+                    count += 1
     return count

@@ -31,8 +31,21 @@ NAME = "agreement"
 ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."
 MAX_VALUE_LENGTH = 100
 
-Claim = tuple[LogLine, str, str | None]
-"""A log line with its key and its value. The value is None if the pattern has no value group."""
+
+class Claim(NamedTuple):
+    """A log line that matches a pattern, with the text of the pattern's groups ``key`` and ``value``."""
+
+    line: LogLine
+    key: str
+    value: str | None
+    """None if the pattern has no such group."""
+
+
+class _DigestComparison(NamedTuple):
+    violation: Violation | None = None
+    gap: str = ""
+    """Why the digests prove nothing."""
+    summary: str = ""
 
 
 class _Reading(NamedTuple):
@@ -53,7 +66,7 @@ def claims(logs: Logs, pattern: str) -> list[Claim]:
     keys = groups(compiled, "key")
     values = groups(compiled, "value")
     return [
-        (line, _joined(match, keys), _joined(match, values) if values else None)
+        Claim(line, _joined(match, keys), _joined(match, values) if values else None)
         for line, match in logs.search(compiled)
     ]
 
@@ -67,7 +80,7 @@ def check(case: Case) -> CheckResult | None:
     run = Recording(case)
     violations: list[Violation] = []
     matched: Counter[str] = Counter()
-    gaps: list[str] = []
+    gaps: list[str] = []  # the reasons why the check cannot pass
     for patterns, find_violations in (
         (settings.agreement, _conflicts),
         (settings.never_decreases, partial(_decreases, across_restarts=True)),
@@ -85,11 +98,12 @@ def check(case: Case) -> CheckResult | None:
     violations.sort(key=lambda violation: violation.time_ns)
     parts = [f"{name}: {count:,} matched" for name, count in matched.items()]
     if settings.digest:
-        differences, gap, summary = _digests(case)
-        violations += differences
-        if gap:
-            gaps.append(gap)
-        parts.append(summary)
+        digests = _compare_digests(case)
+        if digests.violation:
+            violations.append(digests.violation)
+        if digests.gap:
+            gaps.append(digests.gap)
+        parts.append(digests.summary)
     elif not any(matched.values()) and len(run.nodes) > 1:  # a single node often holds no elections
         gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
     stats: dict[str, Any] = {"matched_lines": dict(matched)}
@@ -105,6 +119,7 @@ def check(case: Case) -> CheckResult | None:
 
 
 def _conflicts(run: Recording, name: str, matches: Iterable[Claim]) -> Iterator[Violation]:
+    """One violation for each key that has two values. A line without a value claims the key for its own node."""
     first: dict[str, tuple[LogLine, str]] = {}
     reported: set[str] = set()
     for line, key, logged in matches:
@@ -133,6 +148,7 @@ def _conflicts(run: Recording, name: str, matches: Iterable[Claim]) -> Iterator[
 
 
 def _decreases(run: Recording, name: str, matches: Iterable[Claim], across_restarts: bool) -> Iterator[Violation]:
+    """Compare each number with the previous one of its process and key. Several, such as ``3 17``, compare in order."""
     losses = [fault for fault in run.faults if fault.kind in LOSES_DATA]
     last: dict[tuple[str, int, str], _Reading] = {}
     for line, key, value in matches:
@@ -169,12 +185,16 @@ def _number(text: str) -> float:
             raise _NotANumber(repr(shortened(text, 40))) from None
 
 
-def _digests(case: Case) -> tuple[list[Violation], str, str]:
-    """Returns the violations, the reason why the digests prove nothing (or ""), and a summary."""
-    compared_early = (row for row in verifications(case) if row.evidence.get("digests"))
-    rows = [*(replace(row, evidence=row.evidence["digests"]) for row in compared_early), *notes(case, "digests")]
+def _compare_digests(case: Case) -> _DigestComparison:
+    """The harness collects the digests in each verification, and after the final reads.
+
+    Its evidence has ``digests`` and ``errors`` by node, and ``stable``: whether the digests had stopped changing.
+    """
+    with_digests = (row for row in verifications(case) if row.evidence.get("digests"))
+    rows = [replace(row, evidence=row.evidence["digests"]) for row in with_digests]  # a verification nests it
+    rows += notes(case, "digests")
     if not rows:
-        return [], "the run ended before the state digests were compared", ""
+        return _DigestComparison(gap="the run ended before the state digests were compared")
     gap = ""
     compared = 0
     for row in rows:
@@ -182,7 +202,7 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
         for node, digest in row.evidence["digests"].items():
             nodes_by_digest.setdefault(digest, []).append(node)
         if len(nodes_by_digest) > 1 and row.evidence["stable"]:
-            return [_states_differ(row, nodes_by_digest)], "", ""
+            return _DigestComparison(_states_differ(row, nodes_by_digest))
         if len(nodes_by_digest) > 1 and row is rows[-1]:
             gap = "the state digests kept changing after the load stopped"
             gap += "; exclude timestamps and similar values from digest()"
@@ -190,7 +210,7 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
     if compared < min(2, len(case.roster.names)):
         node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))
         gap = f"digest() failed on {node}: {error}" if node else "digest() returned a value for fewer than two nodes"
-    return [], gap, f"state digests equal on {compared} of {len(case.roster.names)} nodes"
+    return _DigestComparison(gap=gap, summary=f"state digests equal on {compared} of {len(case.roster.names)} nodes")
 
 
 def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Violation:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from harness.checkers.blackbox.error_lines import HINT, LoggedError, error_at
+from harness.checkers.blackbox.facts import shutdown_ns
 from harness.checkers.case import Case
 from harness.record.log_lines import LogFile, LogLine
 from harness.record.log_warnings import LogWarning, LogWarnings
@@ -16,7 +17,7 @@ LONGEST_EXAMPLE = 400
 
 def warnings_of(case: Case) -> LogWarnings:
     first_fault_ns = min((row.time_ns for row in case.faults if row.edge == "begin"), default=math.inf)
-    shutdown_ns = max((row.time_ns for row in case.notes("disks")), default=math.inf)
+    until_ns = shutdown_ns(case, default=math.inf)
     without_faults: set[str] = set()
     counts: Counter[str] = Counter()
     first: dict[str, LogWarning] = {}
@@ -25,7 +26,7 @@ def warnings_of(case: Case) -> LogWarnings:
             logged_ns = case.started_ns + line.time_ns
             if logged_ns < first_fault_ns:
                 without_faults.add(error.message)
-            elif logged_ns <= shutdown_ns:
+            elif logged_ns <= until_ns:
                 counts[error.message] += 1
                 if error.message not in first or line.time_ns < first[error.message].time_ns:
                     example = line.text[:LONGEST_EXAMPLE]
@@ -38,10 +39,10 @@ def _errors(file: LogFile) -> Iterator[tuple[LogLine, LoggedError]]:
     texts = [line.text for line in file.lines]
     if texts and not file.text.endswith("\n"):
         texts.pop()  # a kill has cut it off
-    reported = -1
+    resume_at = 0  # an error can span lines, as a traceback does
     for position, text in enumerate(texts):
-        if position <= reported or not HINT.search(text.lower()):
+        if position < resume_at or not HINT.search(text.lower()):
             continue
         if error := error_at(texts, position):
-            reported = error.position
-            yield file.lines[reported], error
+            resume_at = error.position + 1
+            yield file.lines[error.position], error

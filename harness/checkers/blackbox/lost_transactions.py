@@ -34,8 +34,11 @@ def find_lost(calls: Sequence[Call], final: Sequence[Call]) -> tuple[list[Violat
     last_read: dict[Any, Call] = {}
     for step in _steps(final):
         if step.f == "r":
-            values = step.value if isinstance(step.value, tuple) else {step.value} - {None}
-            seen.setdefault(step.key, set()).update(values)
+            values = seen.setdefault(step.key, set())
+            if isinstance(step.value, tuple):  # a list
+                values.update(step.value)
+            elif step.value is not None:
+                values.add(step.value)
             last_read[step.key] = step.call
     writes = [step for step in _steps(calls) if step.f != "r"]
     if final:

@@ -69,7 +69,7 @@ def find_lost(calls: Sequence[Call], final: Sequence[Call]) -> tuple[list[Violat
     final_reads, uncertain = _before_transfers_resume(final_reads, uncertain)
     distinct = {repr(read.held): read for read in final_reads}.values()
     mismatches = [_mismatch(read.held, expected, uncertain) for read in distinct]
-    if not all(mismatches):
+    if not all(mismatches):  # nothing is lost if any one read fits; the others may be stale
         return [], coverage
     if _may_skip_silently(calls, reads, transfers):
         advice = "if the bank skips a transfer for lack of funds, return False or raise Refused('no funds')"
@@ -137,13 +137,19 @@ def _mismatch(found: Balances, expected: Balances, uncertain: list[Transfer]) ->
 
 
 def _may_skip_silently(calls: Sequence[Call], reads: list[Read], transfers: list[Transfer]) -> bool:
-    """Whether the bank may acknowledge transfers that it skips for lack of funds."""
+    """Whether the bank may acknowledge transfers that it skips for lack of funds, which would look like lost ones.
+
+    That is plausible only if it never reported a lack of funds, never showed an overdraft, and could have run out.
+    """
     for call in calls:
         if call.f == "transfer" and (call.result is False or _NO_FUNDS.search(call.error or "")):
             return False
     lowest = min(min(read.held.values()) for read in reads)
     largest_amount = max((transfer.amount for transfer in transfers), default=0)
-    if not 0 <= lowest < 2 * largest_amount or all(read.held == reads[0].held for read in reads):
+    allows_overdrafts = lowest < 0
+    came_close_to_zero = lowest < 2 * largest_amount
+    never_moved_money = all(read.held == reads[0].held for read in reads)
+    if allows_overdrafts or never_moved_money or not came_close_to_zero:
         return False
     # The worst case for each account: it pays as early, and is paid as late, as possible.
     first_ns = reads[0].call.ret_ns or 0

@@ -14,13 +14,13 @@ Rules
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
 from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
 from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers, lost_versions
-from harness.checkers.blackbox.facts import final_fault, last_reads, note, notes
+from harness.checkers.blackbox.facts import final_fault, final_rounds_ns, last_reads, note
 from harness.checkers.case import Call, Case, conclude
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.models.fields import number
@@ -63,11 +63,11 @@ def check(case: Case) -> CheckResult | None:
 
 
 def _final_reads_ns(case: Case) -> int | None:
+    """From when on reads count as final. ``facts.py`` describes how a run ends."""
     final = final_fault(case)
     if final is not None:
-        return final[0].time_ns
-    rounds = notes(case, "last_questions")
-    return rounds[-1].time_ns if rounds else case.healed_ns
+        return final.begin.time_ns
+    return max(final_rounds_ns(case), default=case.healed_ns)
 
 
 def _result(case: Case, violations: list[Violation], summary: str, coverage: Coverage, reads: int) -> CheckResult:
@@ -98,7 +98,8 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
     lost: dict[int, Violation] = {}
     after_power_loss = final_fault(case) is not None
     for read in reads:
-        if in_real_time or isinstance(read.result, list | tuple | None):
+        is_register_value = not isinstance(read.result, list | tuple | None)
+        if in_real_time or not is_register_value:
             for change in missing_writes(by_key[read.key], read):
                 lost.setdefault(change.index, _violation(case, change, read, since_ns, after_power_loss))
     changes = [call for call in case.calls if call.type == "ok" and written_value(call) is not None]
@@ -114,31 +115,39 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
     return _result(case, list(lost.values()), summary, Coverage(covered, len(changes), UNIT, why=why), len(reads))
 
 
+class _Reader(NamedTuple):
+    node: int
+    key: str
+    after_first_series: bool
+    """A verification writes again after the first final reads. Later reads are kept apart, lest they hide a loss."""
+
+
 def _last_reads(case: Case, final_ops: list[Call], by_key: dict[str, list[Call]]) -> list[Call]:
     """Each node's last read of each key. The pages of a log are joined into one read."""
     final = final_fault(case)
-    # The verification after the final reads writes again. Keep its reads apart, so they cannot hide a loss.
-    verification_ns = final[1].time_ns if final is not None else case.ended_ns
-    rounds_ns = (row.time_ns for row in notes(case, "last_questions") if row.time_ns > verification_ns)
-    verified_ns = next(rounds_ns, math.inf)
-    reads: dict[tuple[int, str, bool], Call] = {}
-    exhausted: dict[tuple[int, str, bool], bool] = {}
+    verification_begin_ns = final.end.time_ns if final else case.ended_ns
+    later_rounds_ns = (round_ns for round_ns in final_rounds_ns(case) if round_ns > verification_begin_ns)
+    verification_end_ns = next(later_rounds_ns, math.inf)
+    reads: dict[_Reader, Call] = {}
+    last_pages: dict[_Reader, Call] = {}
     for call in final_ops:
-        reader = (call.node, call.key, call.call_ns > verification_ns)
+        reader = _Reader(call.node, call.key, after_first_series=call.call_ns > verification_begin_ns)
         if call.f != "poll":
-            reads.update((reader, read) for read in as_read(call))
-        elif verification_ns < call.call_ns < verified_ns:
-            continue  # a probe, which reads only one batch
+            for read in as_read(call):
+                reads[reader] = read
+        elif verification_begin_ns < call.call_ns < verification_end_ns:
+            continue  # the verification polls only one page
         elif call.value == FIRST_OFFSET:
             reads[reader] = msgspec.structs.replace(call, result=list(call.result or ()))
-            exhausted[reader] = not call.result
+            last_pages[reader] = call
         elif reader in reads and _continues(call, reads[reader]):
             reads[reader].result.extend(call.result or ())
-            exhausted[reader] = not call.result
+            last_pages[reader] = call
     if note(case, "workload").get("paged"):
         # A node that stopped answering in the middle of a log has not shown that the rest is lost.
-        for reader, at_end in exhausted.items():
-            if not at_end and missing_writes(by_key[reads[reader].key], reads[reader]):
+        for reader, page in last_pages.items():
+            reached_end = not page.result
+            if not reached_end and missing_writes(by_key[reader.key], reads[reader]):
                 del reads[reader]
     return list(reads.values())
 
@@ -155,7 +164,8 @@ def as_read(call: Call) -> Iterator[Call]:
     if call.f == "read" or (call.f == "poll" and call.value == FIRST_OFFSET):
         yield call
     elif call.f == "cas" and call.applied and isinstance(call.value, (list, tuple)):
-        yield msgspec.structs.replace(call, result=call.value[0])
+        expected = call.value[0]
+        yield msgspec.structs.replace(call, result=expected)
     elif call.f == "cas" and call.seen is not None:
         yield msgspec.structs.replace(call, result=call.seen)
 
@@ -165,7 +175,7 @@ def written_value(call: Call) -> Any:
     if call.f in ("write", *APPENDING_FUNCTIONS):
         return call.value
     if call.f == "cas" and call.applied is not False and isinstance(call.value, (list, tuple)):
-        return call.value[1]
+        return call.value[1]  # of [expected, new]
     return None
 
 
@@ -177,9 +187,8 @@ def missing_writes(calls: Sequence[Call], read: Call) -> Iterable[Call]:
         contents = {str(value) for _, value in read.result or ()}
         return [call for call in before if call.f == "send" and str(call.value) not in contents]
     if any(call.f in APPENDING_FUNCTIONS for call in before):
-        if any(call.f not in ("read", *APPENDING_FUNCTIONS) for call in calls) or not isinstance(
-            read.result, list | tuple | None
-        ):
+        only_grows = all(call.f in ("read", *APPENDING_FUNCTIONS) for call in calls)
+        if not only_grows or not isinstance(read.result, list | tuple | None):
             return []  # not a plain container; a counter's model checks its sum
         contents = set(map(str, read.result or ()))
         return [call for call in before if str(call.value) not in contents]

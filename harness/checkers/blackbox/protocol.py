@@ -43,7 +43,8 @@ def check(case: Case) -> CheckResult:
 
 
 def _exits(case: Case) -> Iterable[Violation]:
-    for name, row in {row.targets[0]: row for row in reversed(notes(case, "exit"))}.items():
+    first_exits = {row.targets[0]: row for row in reversed(notes(case, "exit"))}
+    for name, row in first_exits.items():
         output = str(row.evidence.get("said") or "").strip().splitlines()
         last = f"; its last output was: {output[-1]}" if output else ""
         text = f"{name} exited with code {row.evidence.get('code')}{last}"
@@ -53,7 +54,8 @@ def _exits(case: Case) -> Iterable[Violation]:
 def _bad_lines(case: Case) -> Iterable[Violation]:
     """One violation for each kind of bad line, whichever node wrote it."""
     rows = [row for row in notes(case, "mistake") if row.evidence["kind"] in BAD_LINES]
-    for row in {row.evidence["kind"]: row for row in reversed(rows)}.values():
+    first_of_kind = {row.evidence["kind"]: row for row in reversed(rows)}
+    for row in first_of_kind.values():
         name = row.targets[0]
         yield Violation("protocol/no-message", f"{name}: {row.evidence['text']}", row.time_ns, agents=(name,))
 

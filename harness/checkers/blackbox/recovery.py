@@ -32,7 +32,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.recording import listed, seconds
 from harness.record.availability import kind_of
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.record.rows import FaultEvent
+from harness.record.rows import NO_NODE, FaultEvent
 from nemesis.deadline import STARVED
 from nemesis.verification import FAILED
 
@@ -64,22 +64,34 @@ def check(case: Case) -> CheckResult:
     stuck = [violation for row in verified if row.evidence["outcome"] == FAILED for violation in _stuck(case, row)]
     violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
     violations += _stalled_consumers(case, bound_s)
-    starved = [row.evidence[STARVED] for row in case.faults if STARVED in row.evidence]
-    if starved and not violations:
-        text = (
-            f"the machine is overloaded: the system had not recovered after {seconds(starved[0]['waited_ns'])}, but "
-            f"its nodes spent {seconds(starved[0]['starved_ns'])} of that waiting for a processor; repeat the run "
+    doubt = _doubt(case)
+    if doubt and not violations:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT)
+    coverage = _coverage(case, case.healed_ns)
+    summary = _summary(case, coverage, bound_s)
+    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage=coverage)
+
+
+def _doubt(case: Case) -> str:
+    """Why the system missed the recovery time without being to blame, or ""."""
+    starved = next((row.evidence[STARVED] for row in case.faults if STARVED in row.evidence), None)
+    if starved is not None:
+        return (
+            f"the machine is overloaded: the system had not recovered after {seconds(starved['waited_ns'])}, but "
+            f"its nodes spent {seconds(starved['starved_ns'])} of that waiting for a processor; repeat the run "
             "with less load, or use `torture simulate`"
         )
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     slow = notes(case, "slow_consumers")
-    if slow and not violations:
-        text = f"the consumers advanced too slowly to reach the end ({slow[0].evidence['behind'][0]}); raise recovery_s"
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
-    coverage = _coverage(case, case.healed_ns)
+    if slow:
+        backlogs = slow[0].evidence["behind"]
+        return f"the consumers advanced too slowly to reach the end ({backlogs[0]}); raise recovery_s"
+    return ""
+
+
+def _summary(case: Case, coverage: Coverage, bound_s: float) -> str:
     back = "every node was" if coverage.checked == coverage.total else f"{coverage} were"
     summary = f"every client was served and {back} back within {bound_s:g} s"
-    final = [row.evidence for row in verified if row.fault < 0]
+    final = [row.evidence for row in verifications(case) if not row.is_planned]
     skipped = [evidence["why"] for evidence in final if "why" in evidence]
     if skipped:
         summary += f"; not every kind of operation was verified, because {skipped[0]}"
@@ -88,7 +100,7 @@ def check(case: Case) -> CheckResult:
         summary = f"{'reads' if excused else 'every kind of operation'} succeeded again, {summary}"
     if notes(case, "consumers"):
         summary += "; every consumer reached the end"
-    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage=coverage)
+    return summary
 
 
 def _coverage(case: Case, healed_ns: int) -> Coverage:
@@ -98,7 +110,7 @@ def _coverage(case: Case, healed_ns: int) -> Coverage:
     used = {call.node for call in case.calls if call.type != "info"}
     answered = {call.node for call in case.calls if call.type == "ok" and (call.ret_ns or 0) >= healed_ns}
     answered |= {node for node in used if states.get(names.get(node)) == "refuses"}
-    return Coverage(len(answered), len(used), "clusters" if used == {-1} else "nodes")
+    return Coverage(len(answered), len(used), "clusters" if used == {NO_NODE} else "nodes")
 
 
 def _stalled_consumers(case: Case, bound_s: float) -> Iterable[Violation]:
@@ -118,12 +130,13 @@ def _exits(case: Case) -> Iterable[Violation]:
     for row in notes(case, "exit"):
         name = row.targets[0]
         bug = row.evidence.get("bug")
-        deliberate = may_stop(case, name, row.time_ns) or (
-            expected and re.search(expected, str(row.evidence.get("said") or ""), re.MULTILINE)
-        )
-        if (bug or row.time_ns > case.healed_ns) and name not in seen and not deliberate:
+        printed = str(row.evidence.get("said") or "")
+        is_expected = expected and re.search(expected, printed, re.MULTILINE)
+        if name in seen or is_expected or may_stop(case, name, row.time_ns):
+            continue
+        if bug or row.time_ns > case.healed_ns:
             seen.add(name)
-            output = str(row.evidence.get("said") or "").strip().splitlines()
+            output = printed.strip().splitlines()
             last = f"; its last line was `{output[-1]}`" if output else ""
             how = f"after printing `{bug}`" if bug else f"after the last fault{last}"
             text = f"{name} exited with code {row.evidence.get('code')} {how}"
@@ -135,19 +148,20 @@ def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
     began_ns = row.time_ns - row.evidence["took_ns"]
     calls = [call for call in case.calls if call.call_ns <= row.time_ns]
     anything_works = any(call.type == "ok" and call.call_ns >= began_ns for call in calls)
-    missing: dict[str, list[int]] = {}
+    missing: dict[str, list[int]] = {}  # kind -> where it had to succeed; NO_NODE means anywhere
     for kind, node in row.evidence["missing"]:
         missing.setdefault(kind, []).append(node)
     for kind, nodes in missing.items():
-        at_nodes = (call for call in calls if call.node in nodes or -1 in nodes)
+        at_nodes = (call for call in calls if call.node in nodes or NO_NODE in nodes)
         of_kind = [call for call in at_nodes if kind_of(call.f, call.value) == kind]
         last = next((call for call in reversed(of_kind) if call.type == "ok" and call.call_ns < began_ns), None)
         attempts = [call for call in of_kind if call.call_ns >= began_ns]
-        names = [case.roster.names[node] for node in nodes if node >= 0]
+        names = [case.roster.names[node] for node in nodes if node != NO_NODE]
         errors = Counter(call.error for call in attempts if call.error).most_common(1)
         since = f"since {seconds((last.ret_ns or 0) - case.started_ns)}" if last else "or been declined"
         where = f"at {listed(names)} " if names else ""
         outcome = "no answer"
+        commonest = None
         if errors:
             commonest, times = errors[0]
             outcome = f"{times:,} of them ending in `{commonest}`"
@@ -162,7 +176,7 @@ def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
             row.time_ns,
             agents=tuple(names),
             operations=tuple(call.as_dict() for call in (last, *attempts[:1]) if call),
-            details={"operation": kind, "error": errors[0][0] if errors else None},
+            details={"operation": kind, "error": commonest},
         )
 
 
@@ -179,6 +193,10 @@ def _no_progress(case: Case, bound_s: float) -> Iterable[Violation]:
 
 
 def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
+    """The nodes that did not answer the final reads.
+
+    A node's state is "answered" (all of them), "answers" (some), "refuses", "asked" (no reply), or an error message.
+    """
     reads = last_reads(case)
     if reads.get("read_back") is not False or STARVED in reads:
         return

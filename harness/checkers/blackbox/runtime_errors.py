@@ -2,59 +2,63 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
+from harness.checkers.blackbox import python_tracebacks
 from harness.record.log_lines import LogFile, LogLine
 
 PANIC = "panic"
 ASSERTION = "assertion"
 SANITIZER = "sanitizer"
 
+
+class Signature(NamedTuple):
+    kind: str
+    substring: str
+    """For speed, the pattern is tried only on files that contain this."""
+    pattern: str
+    """A regular expression for one log line."""
+
+
+class Report(NamedTuple):
+    kind: str
+    lines: list[LogLine]
+    """The line that reports the bug, and its continuation if it has one."""
+
+
 _JAVA_BUGS = "(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception|StackOverflowError"
-SIGNATURES: tuple[tuple[str, str, str], ...] = (
-    (SANITIZER, "Sanitizer", r"(ERROR|WARNING): \w+Sanitizer: (?!ABRT)"),
-    (SANITIZER, "runtime error: ", r"^\S+:\d+:\d+: runtime error: "),  # UBSan
-    (SANITIZER, "DATA RACE", r"^WARNING: DATA RACE"),  # Go
-    (ASSERTION, "ssertion", r"\bAssertion [`'‘].*['’] failed|^Assertion failed: "),  # libc
-    (ASSERTION, "ssertion", r"\bAssertion failure in "),  # InnoDB
-    (ASSERTION, "ssertion", r"^AssertionError\b|\bjava\.lang\.AssertionError\b"),  # Python, Node.js, JVM
-    (ASSERTION, "ASSERTION FAILED", r"=== ASSERTION FAILED"),  # Redis
-    (ASSERTION, "Check failed: ", r"\] Check failed: "),  # glog, Abseil
-    (ASSERTION, "TRAP: ", r"^TRAP: "),  # PostgreSQL
-    (ASSERTION, "Invariant failure", r'"msg":"Invariant failure"'),  # MongoDB
-    (PANIC, "panic", r"^panic: |\bhttp2?: panic serving |^thread (?:'.*'|\d+) .*panic(ked at|:) "),  # Go, Rust, Zig
-    (PANIC, "panicked at ", r"^panicked at .*:\d+:\d+"),  # Rust, from a program's own panic hook
-    (PANIC, "Segmentation fault", r"(^|: line \d+: +\d+ )Segmentation fault( |$)"),  # a shell whose child crashed
-    (PANIC, "fatal error", r"^fatal error: |^# A fatal error has been detected by the Java Runtime"),  # Go, JVM
-    (PANIC, "Exception in thread", rf'^Exception in thread ".*" \S*({_JAVA_BUGS})'),
-    (PANIC, "Fatal Python error", r"^Fatal Python error: "),
-    (PANIC, "terminate called", r"^terminate called "),  # C++
-    (PANIC, "Unhandled exception.", r"^Unhandled exception\. "),  # .NET
-    (PANIC, "*** ", r"^\*\*\* (stack smashing|buffer overflow) detected"),  # glibc
-    (PANIC, "free", r"^(double free or corruption|free\(\): (invalid|double free))"),
-    (PANIC, "corrupted", r"^(malloc\(\): .*corrupted|corrupted (size|double-linked))"),
-    (PANIC, "by signal", r"crashed by signal: \d+|was terminated by signal (6|11): "),  # Redis, PostgreSQL
+SIGNATURES = (
+    Signature(SANITIZER, "Sanitizer", r"(ERROR|WARNING): \w+Sanitizer: (?!ABRT)"),
+    Signature(SANITIZER, "runtime error: ", r"^\S+:\d+:\d+: runtime error: "),  # UBSan
+    Signature(SANITIZER, "DATA RACE", r"^WARNING: DATA RACE"),  # Go
+    Signature(ASSERTION, "ssertion", r"\bAssertion [`'‘].*['’] failed|^Assertion failed: "),  # libc
+    Signature(ASSERTION, "ssertion", r"\bAssertion failure in "),  # InnoDB
+    Signature(ASSERTION, "ssertion", r"^AssertionError\b|\bjava\.lang\.AssertionError\b"),  # Python, Node.js, JVM
+    Signature(ASSERTION, "ASSERTION FAILED", r"=== ASSERTION FAILED"),  # Redis
+    Signature(ASSERTION, "Check failed: ", r"\] Check failed: "),  # glog, Abseil
+    Signature(ASSERTION, "TRAP: ", r"^TRAP: "),  # PostgreSQL
+    Signature(ASSERTION, "Invariant failure", r'"msg":"Invariant failure"'),  # MongoDB
+    # Go, Rust, Zig
+    Signature(PANIC, "panic", r"^panic: |\bhttp2?: panic serving |^thread (?:'.*'|\d+) .*panic(ked at|:) "),
+    Signature(PANIC, "panicked at ", r"^panicked at .*:\d+:\d+"),  # Rust, from a program's own panic hook
+    # a shell whose child crashed
+    Signature(PANIC, "Segmentation fault", r"(^|: line \d+: +\d+ )Segmentation fault( |$)"),
+    # Go, JVM
+    Signature(PANIC, "fatal error", r"^fatal error: |^# A fatal error has been detected by the Java Runtime"),
+    Signature(PANIC, "Exception in thread", rf'^Exception in thread ".*" \S*({_JAVA_BUGS})'),
+    Signature(PANIC, "Fatal Python error", r"^Fatal Python error: "),
+    Signature(PANIC, "terminate called", r"^terminate called "),  # C++
+    Signature(PANIC, "Unhandled exception.", r"^Unhandled exception\. "),  # .NET
+    Signature(PANIC, "*** ", r"^\*\*\* (stack smashing|buffer overflow) detected"),  # glibc
+    Signature(PANIC, "free", r"^(double free or corruption|free\(\): (invalid|double free))"),
+    Signature(PANIC, "corrupted", r"^(malloc\(\): .*corrupted|corrupted (size|double-linked))"),
+    Signature(PANIC, "by signal", r"crashed by signal: \d+|was terminated by signal (6|11): "),  # Redis, PostgreSQL
 )
-"""(kind, substring, regex for a log line). For speed, the regex is tried only on files that contain the substring."""
-_PYTHON_HANDLERS = (
-    "Exception in thread ",
-    "Exception ignored in thread started by",
-    "exception was never retrieved",  # an asyncio task or future
-    "Exception in callback ",
-    "Unhandled exception in client_connected_cb",
-    "Fatal error: protocol.",
-    "Exception occurred during processing of request",  # socketserver
-    "Process Process-",  # multiprocessing
-)
-"""Python's text before the traceback of an exception that ends a thread, a task, a handler or a worker."""
-_PYTHON_BUG = re.compile(r"^(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b")
-_PYTHON_EXCEPTION = re.compile(r"^[A-Za-z_][\w.]*(: |$)")
-_PYTHON_CHAIN = ("During handling of the above", "The above exception was the direct cause")
-_TRACEBACK_LINES = 200
-_HEADER_LINES = 6
+
 _REASONS = tuple(
     re.compile(pattern)
     for pattern in (
-        "|".join(pattern for _, _, pattern in SIGNATURES),
+        "|".join(signature.pattern for signature in SIGNATURES),
         r"\w(Exception|Error): ",
         r"""\b(FATAL|PANIC|CRITICAL|ERROR)\b|(?i:\b(fatal|panic|error)[:\]]|level"?[=:]"?(fatal|panic|error))""",
         r"(?i)\b(fatal|panic|error)\b",
@@ -64,39 +68,34 @@ _REASONS = tuple(
 """Patterns of a line that says why a program stopped, from the most to the least reliable."""
 
 
-def reports(file: LogFile) -> Iterator[tuple[str, int]]:
-    """(kind, position in ``file.lines``) of each line that reports a bug, in order."""
-    patterns = [(kind, re.compile(pattern)) for kind, hint, pattern in SIGNATURES if hint in file.text]
-    handlers = [text for text in _PYTHON_HANDLERS if text in file.text]
-    if not patterns and not handlers:
+def reports(file: LogFile) -> Iterator[Report]:
+    """The reports of bugs in one log file, in order."""
+    patterns = [(kind, re.compile(pattern)) for kind, substring, pattern in SIGNATURES if substring in file.text]
+    announcements = [text for text in python_tracebacks.ANNOUNCEMENTS if text in file.text]
+    if not patterns and not announcements:
         return
-    for position, line in enumerate(file.lines):
-        kind = next((kind for kind, pattern in patterns if pattern.search(line.text)), "")
-        if kind:
-            yield kind, position
-        elif any(text in line.text for text in handlers):
-            yield from _python_bug(file.lines, position)
-
-
-def _python_bug(lines: list[LogLine], start: int) -> Iterator[tuple[str, int]]:
-    """Report the traceback after ``start`` only if it shows a programming error.
-    Connection errors are normal under faults."""
-    texts = [line.text for line in lines[start : start + _TRACEBACK_LINES]]
-    first = next(
-        (position for position, text in enumerate(texts[:_HEADER_LINES]) if text.startswith("Traceback")), len(texts)
-    )
-    for position in range(first, len(texts)):
-        chained = any(text.startswith(_PYTHON_CHAIN) for text in texts[position + 1 : position + 3])
-        if texts[position - 1].startswith(" ") and _PYTHON_EXCEPTION.match(texts[position]) and not chained:
-            if _PYTHON_BUG.match(texts[position]):
-                yield PANIC, start + position
-            return
+    texts = [line.text for line in file.lines]
+    for index, text in enumerate(texts):
+        kind = next((kind for kind, pattern in patterns if pattern.search(text)), None)
+        if kind is not None:
+            yield Report(kind, file.lines[_message_at(texts, index)])
+        elif any(announcement in text for announcement in announcements):
+            exception = python_tracebacks.programming_error(texts, index)
+            if exception is not None:
+                yield Report(PANIC, file.lines[_message_at(texts, exception)])
 
 
 def reason(lines: Sequence[str]) -> str:
-    """The line that most likely says why a program stopped, with the next one if it ends in a colon."""
+    """The message that most likely says why a program stopped: the last one that the most reliable pattern matches."""
     for pattern in _REASONS:
-        for position in reversed(range(len(lines))):
-            if pattern.search(lines[position]):
-                return " ".join(line.strip() for line in lines[position : position + 1 + lines[position].endswith(":")])
+        for index in reversed(range(len(lines))):
+            if pattern.search(lines[index]):
+                message = lines[_message_at(lines, index)]
+                return " ".join(line.strip() for line in message)
     return ""
+
+
+def _message_at(lines: Sequence[str], index: int) -> slice:
+    """A message continues on the next line if it ends in a colon, as Rust's ``panicked at src/main.rs:4:5:`` does."""
+    length = 2 if lines[index].endswith(":") else 1
+    return slice(index, index + length)

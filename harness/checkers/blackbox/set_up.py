@@ -58,20 +58,24 @@ def check(case: Case) -> CheckResult:
 
 def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
     """Yield a message and the most frequent errors if every operation failed, or every operation of one function."""
-    by_function: dict[str, list[Call]] = {"": list(case.calls)}
+    if case.calls and not any(call.type == "ok" for call in case.calls):
+        yield _describe_failures("operations", case.calls)
+    by_function: dict[str, list[Call]] = {}
     for call in case.calls:
         by_function.setdefault(call.f, []).append(call)
     for function, calls in by_function.items():
-        min_calls = MIN_FAILURES if function else 1
-        if len(calls) < min_calls or any(call.type == "ok" for call in calls):
-            continue
-        errors = Counter(NO_ANSWER if call.error == TIMED_OUT else call.error or "no answer" for call in calls)
-        commonest, times = errors.most_common(1)[0]
-        first_error = next(iter(errors))
-        first = "" if first_error == commonest else f"; the first with: {first_error}"
-        what = f"operations {function}".rstrip()
-        text = f"all {len(calls):,} {what} failed, {times:,} of them with: {commonest}{first}"
-        yield text, dict(errors.most_common(10))
+        if len(calls) >= MIN_FAILURES and not any(call.type == "ok" for call in calls):
+            yield _describe_failures(f"operations {function}", calls)
+
+
+def _describe_failures(what: str, calls: list[Call]) -> tuple[str, dict[str, int]]:
+    errors = Counter(NO_ANSWER if call.error == TIMED_OUT else call.error or "no answer" for call in calls)
+    commonest, times = errors.most_common(1)[0]
+    first_error = next(iter(errors))
+    text = f"all {len(calls):,} {what} failed, {times:,} of them with: {commonest}"
+    if first_error != commonest:
+        text += f"; the first with: {first_error}"
+    return text, dict(errors.most_common(10))
 
 
 def _remarks(case: Case) -> Iterable[str]:

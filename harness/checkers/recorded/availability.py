@@ -10,6 +10,7 @@ from harness.record.results import CheckResult, Verdict
 NAME = "availability"
 ABOUT = "The share of time windows with a successful read, and with a successful write. It never fails a run."
 NOT_SIMULATED = "it gives numbers and no verdict"
+"""Why the simulator skips this check at the end of its runs."""
 
 
 def availability_of(case: Case) -> Availability:

@@ -19,7 +19,7 @@ from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
-from harness.record.rows import FaultEvent, joint_evidence
+from harness.record.rows import UNPLANNED, FaultEvent, joint_evidence
 from nemesis.describe import describe
 from nemesis.evidence import NOT_LANDED, took_effect
 from nemesis.faults import KINDS, Fault
@@ -36,13 +36,15 @@ DISABLING_KINDS = frozenset(kind.name for kind in KINDS.values() if kind.leaves 
 
 
 def fault_results(case: Case) -> tuple[FaultResult, ...]:
+    """What each fault of the plan did. ``FaultResult.landed`` is the stored name for "took effect"."""
     events: dict[int, list[FaultEvent]] = {}
     for event in case.faults:
         events.setdefault(event.fault, []).append(event)
-    ok = sorted(call.ret_ns for call in case.calls if call.type == "ok" and call.ret_ns is not None)
-    unknown = sorted(call.call_ns for call in case.calls if call.type == "info")
+    successes_ns = sorted(call.ret_ns for call in case.calls if call.type == "ok" and call.ret_ns is not None)
+    unknown_ns = sorted(call.call_ns for call in case.calls if call.type == "info")
     results = [
-        _result(case, index, fault, events.get(index, []), ok, unknown) for index, fault in enumerate(case.plan.faults)
+        _result(case, index, fault, events.get(index, []), successes_ns, unknown_ns)
+        for index, fault in enumerate(case.plan.faults)
     ]
     return tuple(_mark_overshadowed(result, results) if not result.landed else result for result in results)
 
@@ -69,6 +71,7 @@ def _mark_overshadowed(result: FaultResult, results: list[FaultResult]) -> Fault
 
 
 def _covers(other: FaultResult, result: FaultResult) -> bool:
+    """Whether ``other`` had disabled its targets when ``result`` began or, for a link fault, as long as it lasted."""
     if other.kind not in DISABLING_KINDS or other.begin_ns is None or result.begin_ns is None:
         return False
     end_ns = result.end_ns if KINDS[result.kind].device == "link" else result.begin_ns
@@ -77,8 +80,9 @@ def _covers(other: FaultResult, result: FaultResult) -> bool:
 
 
 def _result(
-    case: Case, index: int, fault: Fault, events: list[FaultEvent], ok: list[int], unknown: list[int]
+    case: Case, index: int, fault: Fault, events: list[FaultEvent], successes_ns: list[int], unknown_ns: list[int]
 ) -> FaultResult:
+    """The two lists are sorted: when operations succeeded, and when those with an unknown outcome began."""
     begin = next((event for event in events if event.edge == "begin"), None)
     end = next((event for event in reversed(events) if event.edge == "end"), None)
     if fault.kind == VERIFY and events and "not_begun" not in events[0].evidence:
@@ -90,7 +94,7 @@ def _result(
     end_ns = None if end is None else end.time_ns
     if not events:
         evidence["not_begun"] = "the record has no event of this fault"
-    window = (0, 0) if begin_ns is None else (begin_ns, max(end_ns or case.ended_ns, begin_ns + MIN_WINDOW_NS))
+    window = None if begin_ns is None else (begin_ns, max(end_ns or case.ended_ns, begin_ns + MIN_WINDOW_NS))
     return FaultResult(
         index=index,
         kind=fault.kind,
@@ -100,19 +104,21 @@ def _result(
         end_ns=end_ns,
         evidence=evidence,
         landed=begin is not None and took_effect(fault.kind, targets, evidence),
-        operations_ok_inside=_inside(ok, window),
-        operations_unknown_inside=_inside(unknown, window),
-        first_ok_after_begin_ns=_first_after(ok, begin_ns),
-        first_ok_after_heal_ns=_first_after(ok, end_ns),
+        operations_ok_inside=_count_inside(successes_ns, window),
+        operations_unknown_inside=_count_inside(unknown_ns, window),
+        first_ok_after_begin_ns=_delay_until_next(successes_ns, begin_ns),
+        first_ok_after_heal_ns=_delay_until_next(successes_ns, end_ns),
     )
 
 
-def _inside(times: list[int], window: tuple[int, int]) -> int:
+def _count_inside(times: list[int], window: tuple[int, int] | None) -> int:
+    if window is None:
+        return 0
     begin_ns, end_ns = window
-    return bisect_right(times, end_ns) - bisect_left(times, begin_ns) if end_ns else 0
+    return bisect_right(times, end_ns) - bisect_left(times, begin_ns)
 
 
-def _first_after(times: list[int], at: int | None) -> int | None:
+def _delay_until_next(times: list[int], at: int | None) -> int | None:
     if at is None:
         return None
     position = bisect_left(times, at)
@@ -149,8 +155,9 @@ def _by_role(run: Recording) -> dict[str, int]:
             role = "node"
         else:
             role = "leader" if leader in hit else "follower"
-        counts[f"{fault.kind} {role}"] += fault.index >= 0
-    return dict(+counts)
+        if fault.index != UNPLANNED:
+            counts[f"{fault.kind} {role}"] += 1
+    return dict(counts)
 
 
 def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
@@ -185,16 +192,22 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if not stats["ok_inside"] and len(case.roster.names) > 1:  # a single node cannot serve while it is down
         text = "no operation succeeded while a fault was active"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
-    shadowed = len(faults) - stats["landed"]
-    text = f"all {len(faults)} faults took effect" if len(faults) > 1 else "the fault took effect"
-    if shadowed:
-        text = f"{stats['landed']} of {len(faults)} faults took effect; {shadowed} had nothing to affect"
-        if any(fault.begin_ns is None for fault in faults):
-            text += " or waited for an event that never happened"
-    raised = [fault for fault in faults if fault.landed and "raised" in fault.evidence]
-    if raised:
-        actions = "1 action" if len(raised) == 1 else f"{len(raised)} actions"
-        text += f" ({actions} with an unknown outcome: {next(iter(raised[0].evidence['raised'].values()))})"
-    summary = f"{text}; {stats['ok_inside']} operations succeeded during faults (summed per fault)"
+    summary = f"{_describe_effects(faults)}; {stats['ok_inside']} operations succeeded during faults (summed per fault)"
     coverage = Coverage(stats["landed"], len(faults), "faults")
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
+
+
+def _describe_effects(faults: tuple[FaultResult, ...]) -> str:
+    effective = [fault for fault in faults if fault.landed]
+    excused = len(faults) - len(effective)
+    text = f"all {len(faults)} faults took effect" if len(faults) > 1 else "the fault took effect"
+    if excused:
+        text = f"{len(effective)} of {len(faults)} faults took effect; {excused} had nothing to affect"
+        if any(fault.begin_ns is None for fault in faults):
+            text += " or waited for an event that never happened"
+    raised = [fault.evidence["raised"] for fault in effective if "raised" in fault.evidence]
+    if raised:
+        actions = "1 action" if len(raised) == 1 else f"{len(raised)} actions"
+        first_error = next(iter(raised[0].values()))
+        text += f" ({actions} with an unknown outcome: {first_error})"
+    return text

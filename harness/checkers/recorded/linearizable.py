@@ -31,12 +31,13 @@ from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
 from harness.record.results import RANK, CheckResult, Coverage, Verdict
 from harness.workloads.guarded import GUARDED, group_of
-from harness.workloads.multi_op import as_operation
+from harness.workloads.multi_op import ModelOperation, as_operation
 
 __all__ = ["ABOUT", "NAME", "check", "check_history", "histories_of"]
 STEPS = 2_000_000
 MAX_LEADERS_SHOWN = 10
 NOT_SIMULATED = "``witness`` compares the same results with the agreed log, in a fraction of the time"
+"""Why the simulator skips this check at the end of its runs."""
 
 
 def check(case: Case) -> CheckResult:
@@ -72,9 +73,9 @@ def _multi_key_histories(calls: Iterable[Call]) -> dict[str, History]:
     for call in calls:
         group = group_of(call.value)
         result = call.result if call.type == "ok" else None
-        model, f, value, returned = (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
-        history = histories.setdefault(model, History([], [], times_are_ns=True))
-        _add(history, replace(call, f=f, value=value), group, freeze(returned))
+        operation = ModelOperation(GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
+        history = histories.setdefault(operation.model, History([], [], times_are_ns=True))
+        _add(history, replace(call, f=operation.f, value=operation.argument), group, freeze(operation.result))
     return histories
 
 
@@ -90,14 +91,12 @@ def _add(history: History, call: Call, key: Any, result: Any) -> None:
 
 
 def check_history(case: Case, history: History, model: Model) -> CheckResult:
-    """Whether the model explains the history. A violation also describes the cluster's events at that time."""
+    """Whether the model explains the history. A violation also describes the cluster's events at that time.
+
+    Explanations count time from the start of the run. A history can be huge, so its times are changed in place.
+    """
     began_ns = case.started_ns
-    for op in (*history.ops, *history.failed):  # explanations use the run's clock
-        op.call -= began_ns
-        if not op.pending:
-            op.ret -= began_ns
-    if history.final_from is not None:
-        history.final_from -= began_ns
+    _subtract_from_times(history, began_ns)
     result = check_linearizable(history, model, steps=STEPS)
     if result.legal is not False:
         return to_check_result(result, history, model)
@@ -115,6 +114,15 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     operations = tuple(op | {"seq": case.operations[op["index"]].seq} for op in violation.operations)
     violation = replace(violation, time_ns=violation.time_ns + began_ns, operations=operations)
     return replace(checked, violations=(violation,))
+
+
+def _subtract_from_times(history: History, offset_ns: int) -> None:
+    for op in (*history.ops, *history.failed):
+        op.call -= offset_ns
+        if not op.pending:
+            op.ret -= offset_ns
+    if history.final_from is not None:
+        history.final_from -= offset_ns
 
 
 def to_history(calls: Iterable[Call]) -> History:
