@@ -21,6 +21,7 @@ from harness.errors import HarnessFault, UserError
 from harness.findings.symptoms import is_damage, is_same
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
+from harness.search.causes import SHORT_PLAN
 from harness.search.runner import Attempt, Runner, Tactics, discard_record, runner_for
 from harness.search.tactics import in_order
 from harness.search.trials import Trials, missed_faults
@@ -40,6 +41,8 @@ FIRST_MEASURED = 1_000_000
 """The number of the first measured variation. The search has not seen these, so its luck does not inflate the rate."""
 SEEDS_TO_REPRODUCE = 8
 """A failure from another backend depends on timing, so it is looked for under this many seeds."""
+SEEDS_WITHOUT_UNUSED = 3
+"""An unused fault can affect the timing, so a plan without it gets this many tries."""
 MAX_CONSECUTIVE_ERRORS = 3
 """A candidate whose run ends in ERROR is rejected; this many in a row end the shrink."""
 
@@ -161,6 +164,8 @@ class Shrinker:
                 stopped = str(stop)
             if not self.rule:
                 return self.result(stopped)
+            if self._measures:
+                self._drop_unused_faults()
             shown = self._repeat()
             if self._measures:
                 self._measure()
@@ -237,6 +242,21 @@ class Shrinker:
         self.last = attempt.showing(self._symptom) or attempt
         self.rule = self.last.rule
 
+    def _drop_unused_faults(self) -> None:
+        """Leave out the faults that never began, even if the budget is used up. A retest would wait for their sites."""
+        used = tuple(fault for index, fault in enumerate(self.plan.faults) if index in self.last.begun)
+        if not used or used == self.plan.faults or len(used) > SHORT_PLAN:
+            return
+        plans = [replace(self.plan, faults=used, seed=self.plan.seed + step) for step in range(SEEDS_WITHOUT_UNUSED)]
+        for plan in filter(_is_valid, plans):
+            self.replays += 1
+            (attempt,) = self._run([plan])
+            failure = self._failure(plan, attempt)
+            if failure is not None:
+                self._replace_best(plan, failure)
+                return
+            discard_record(attempt.directory)
+
     def _measure(self) -> None:
         """Run variations of the result. They are not charged to the budget."""
         least = self._tactics.measured_runs
@@ -302,13 +322,16 @@ class Shrinker:
         return failures
 
     def adopt(self, plan: Plan, attempt: Attempt) -> None:
+        self._replace_best(plan, attempt)
+        if self._enough is not None and self._enough(plan, attempt):
+            raise _Enough
+
+    def _replace_best(self, plan: Plan, attempt: Attempt) -> None:
         discard_record(self.last.directory)
         self.plan = plan
         self.last = attempt
         if self.progress is not None:
             self.progress(plan, self.replays)
-        if self._enough is not None and self._enough(plan, attempt):
-            raise _Enough
 
     def _failure(self, plan: Plan, attempt: Attempt) -> Attempt | None:
         """The attempt reduced to the failure that is being shrunk; None if that did not recur."""
