@@ -35,7 +35,9 @@ class Group(Generic[Run]):
     finding: Finding
     signatures: list[Signature] = field(default_factory=list)
     first: Member[Run] | None = None
+    """The failure that is kept and shrunk; None for a known finding that has not occurred."""
     waiting: list[Member[Run]] = field(default_factory=list)
+    """The later failures of an open group."""
     is_open: bool = False
 
 

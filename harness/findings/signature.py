@@ -78,11 +78,14 @@ class Signature(msgspec.Struct, frozen=True):
             return False
         needed = _effects(self.cause)
         present = _effects(before)
-        if is_specific(symptom):
+        if is_specific(symptom):  # the symptom identifies the bug, so further faults do not matter
             return (_unusual(needed) or needed & {POWER_LOSS}) <= present
-        if _unusual(needed):
-            return _unusual(needed) == _unusual(present) and (POWER_LOSS in needed or POWER_LOSS not in present)
-        if not needed <= present or present - needed - _TIMING:
+        if _unusual(needed):  # the cause identifies it, unless something else could explain the failure too
+            has_extra_power_loss = POWER_LOSS in present - needed
+            return _unusual(needed) == _unusual(present) and not has_extra_power_loss
+        # Neither does, so the effects and the sites must match.
+        extra = present - needed - _TIMING
+        if extra or not needed <= present:
             return False
         return _crash_sites(self.cause) == _crash_sites(before)
 
@@ -98,6 +101,7 @@ def _effects(cause: Cause) -> set[str]:
 
 
 def _unusual(effects: set[str]) -> set[str]:
+    """The effects that few episodes have, such as a disk error, a wrong clock or an operator action."""
     return effects - _TIMING - {RESTART, POWER_LOSS}
 
 

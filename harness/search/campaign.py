@@ -132,7 +132,8 @@ class _Campaign:
     def __post_init__(self) -> None:
         self._runner = self._work.runner
         self.state = CampaignState(self._runner.coverage_points)
-        self.interrupted = self._exhausted = False
+        self.interrupted = False
+        self._exhausted = False
         self.error: HarnessFault | UserError | None = None
         # A queued run starts even after the time limit, so slow runs are not queued.
         self._batch_size = BATCH if self._runner.in_memory else 1
@@ -140,6 +141,7 @@ class _Campaign:
         self._errors = 0
         self._mismatches: list[tuple[Task, str]] = []
         self._pool: Pool[_Batch | Group[FailedTask]] = Pool(self._make_executor)
+        """A call runs either a batch of tasks, or the shrinking of a group of failures."""
 
     def run(self, progress: Progress | None) -> None:
         try:
@@ -153,6 +155,7 @@ class _Campaign:
             self.interrupted = True
         except (HarnessFault, UserError) as error:
             self.error = error
+        # Keep what was finished before the interrupt or the error.
         for batch, rows in self._pool.finished():
             if isinstance(batch, Group):
                 self._triage.finish(batch, rows)
@@ -160,30 +163,30 @@ class _Campaign:
                 self._add_all(batch.tasks, rows)
 
     def result(self, system: str) -> CampaignResult:
-        state, wall_s = self.state, self.state.wall_s
+        state = self.state
         return CampaignResult(
-            state.runs,
-            state.events,
-            state.commands,
-            state.failures,
-            state.reruns,
-            wall_s,
-            self.interrupted,
-            self._clusters(state.by_rule),
-            dict(state.by_strategy),
-            str(self._store.directory),
-            dict(state.cells),
-            dict(state.situations),
-            state.digest if self._runner.deterministic else "",
-            tuple(self._store.unwritten),
-            str(self.error or ""),
-            self._runner.backend,
-            system,
-            self._clusters(state.undecided),
-            self._explained_mismatches(),
-            tuple(sorted(state.untested)),
-            self._runner.coverage_points,
-            round(state.processor_s, 3),
+            runs=state.runs,
+            events=state.events,
+            commands=state.commands,
+            failures=state.failures,
+            reruns=state.reruns,
+            wall_s=state.wall_s,
+            interrupted=self.interrupted,
+            clusters=self._clusters(state.by_rule),
+            strategies=dict(state.by_strategy),
+            directory=str(self._store.directory),
+            cells=dict(state.cells),
+            situations=dict(state.situations),
+            digest=state.digest if self._runner.deterministic else "",
+            unwritten=tuple(self._store.unwritten),
+            trouble=str(self.error or ""),
+            backend=self._runner.backend,
+            system=system,
+            undecided=self._clusters(state.undecided),
+            mismatches=self._explained_mismatches(),
+            untested=tuple(sorted(state.untested)),
+            coverage_points=self._runner.coverage_points,
+            processor_s=round(state.processor_s, 3),
             findings=self._triage.grouping.findings(),
             absent=self._triage.grouping.absent(),
             log_warnings=state.log_warnings,
@@ -191,7 +194,7 @@ class _Campaign:
 
     def _clusters(self, counts: Counter[str]) -> list[FailureCluster]:
         return [
-            FailureCluster(group, count, self.state.first[group][1], str(self._store.first[group]))
+            FailureCluster(group, count, self.state.first[group].row, str(self._store.first[group]))
             for group, count in counts.most_common()
         ]
 
@@ -199,7 +202,7 @@ class _Campaign:
         """Describe each digest mismatch. Finding a cause takes further runs, so that is done only for the first."""
         lines = [line for _, line in self._mismatches]
         if lines and not self.interrupted:
-            task = self._mismatches[0][0]
+            task, _ = self._mismatches[0]
             record = next((path.parent for path in self._store.directory.glob(f"*-{task.seed}/plan.json")), None)
             try:
                 lines[0] += f": {self._runner.explain_mismatch(task.make_plan(), record)}"
@@ -260,7 +263,7 @@ class _Campaign:
         if first_error is not None:
             raise first_error
         if self._errors >= MAX_CONSECUTIVE_ERRORS:
-            first = self.state.first[Verdict.ERROR][1]
+            first = self.state.first[Verdict.ERROR].row
             raise HarnessFault(f"{self._errors} runs in a row ended in an error; the first error: {first.sentence}")
 
     def _add_result(self, batch: _Batch, result: Callable[[], list[RunRow]]) -> None:

@@ -78,24 +78,25 @@ class CampaignMemory:
         added = msgspec.msgpack.decode(learned, type=_Packet)
         if self._resumed and added.coverage.programs:
             self._resumed = False
-            if self.coverage.programs and not added.coverage.programs.keys() <= self.coverage.programs.keys():
+            unknown_programs = added.coverage.programs.keys() - self.coverage.programs.keys()
+            if self.coverage.programs and unknown_programs:  # rebuilt since the earlier campaign
                 self._forget_lines(added.coverage)
         self.sites.add(added.sites)
         corpus.trim(self.sites)
         self._unsaved += added.sites.records
         self._recent += added.sites.records
         self.coverage = self.coverage.merge(added.coverage)
-        struck = [kinds for site, kinds in self.sites.strikes.items() if not site.startswith(CODE)]
         self.search.next_seed = max(self.search.next_seed, seed + 1)
-        self.search.progress.append(
-            Step(
-                self.sites.episodes,
-                len(self.sites.observable_sites()),
-                sum(map(len, struck)),
-                len(self.sites.strikes) - len(struck),
-                sum(int.from_bytes(one.reached).bit_count() for one in self.coverage.programs.values()),
-            )
-        )
+        self.search.progress.append(self._progress())
+
+    def _progress(self) -> Step:
+        """One point of the report's curves. Source lines are counted apart from the other sites."""
+        kinds_by_site = [kinds for site, kinds in self.sites.strikes.items() if not site.startswith(CODE)]
+        sites = len(self.sites.observable_sites())
+        pairs_struck = sum(map(len, kinds_by_site))
+        lines_struck = len(self.sites.strikes) - len(kinds_by_site)
+        lines_reached = sum(int.from_bytes(one.reached).bit_count() for one in self.coverage.programs.values())
+        return Step(self.sites.episodes, sites, pairs_struck, lines_struck, lines_reached)
 
     def avoid(self, causes: Iterable[Sequence[tuple[str, str]]]) -> None:
         """Make episodes rare that have all the faults of a cause, each given as its kind and its site or ""."""

@@ -6,7 +6,7 @@ On a deterministic backend a replay is exact: the same verdict and the same dige
 import os
 import shutil
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import msgspec
@@ -39,6 +39,7 @@ class Try(msgspec.Struct, frozen=True):
 class ReplayResult(msgspec.Struct, frozen=True):
     plan: str
     world: str
+    """The older name of ``backend``."""
     tries: tuple[Try, ...]
     """Each has the ``rule`` that it broke (or ""), a ``sentence`` and a ``digest``."""
     recorded_rule: str | None
@@ -103,40 +104,48 @@ def replay_plan(
         raise UserError(f"--tries {tries}: at least one try is needed")
     rule, digest = (None, None) if run is None else recorded(run)
     backend = runner_for(search_backend(plan, run, world))
-    results: list[Try] = []
     changed: tuple[str, ...] = ()
-    reproduced, kept, mismatch = 0, "", ""
+    kept = ""
+    mismatch = ""
     keep_record = run is not None and not backend.in_memory and os.access(run, os.W_OK)
     with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keep_record else None) as scratch:
-        for _ in range(tries):
-            attempt = _attempt(backend, plan, Path(scratch), rule)
-            results.append(_try(attempt))
-            reproduced += as_recorded(results[-1], rule, backend.same_failure)
-            if reproduced and attempt.rule and not backend.deterministic:
-                break
-        if run is not None and attempt.directory:
-            changed = _changed_programs(run, Path(attempt.directory))
-            if digest and attempt.digest not in ("", digest) and isinstance(backend, RecordedRunner):
-                mismatch = backend.difference(run, Path(attempt.directory))
+        attempts = list(_attempts(backend, plan, Path(scratch), rule, tries))
+        last = attempts[-1]
+        if run is not None and last.directory:
+            changed = _changed_programs(run, Path(last.directory))
+            if digest and last.digest not in ("", digest) and isinstance(backend, RecordedRunner):
+                mismatch = backend.difference(run, Path(last.directory))
         if run is not None and keep_record:
             shutil.rmtree(run / REPLAY, ignore_errors=True)
-            backend.keep(plan, attempt, run / REPLAY)
+            backend.keep(plan, last, run / REPLAY)
             kept = str(run / REPLAY)
+    results = tuple(map(_try, attempts))
     repeatable = len({one.digest for one in results}) == 1
     return ReplayResult(
-        name,
-        find_backend(plan, backend.backend).world,
-        tuple(results),
-        rule,
-        digest if backend.deterministic else None,
-        reproduced,
-        repeatable,
-        backend.backend,
-        changed,
-        mismatch if repeatable else backend.explain_mismatch(plan),
-        kept,
-        "" if run is None else _other_harness(run),
+        plan=name,
+        world=find_backend(plan, backend.backend).world,
+        tries=results,
+        recorded_rule=rule,
+        recorded_digest=digest if backend.deterministic else None,
+        reproduced=sum(as_recorded(one, rule, backend.same_failure) for one in results),
+        deterministic=repeatable,
+        backend=backend.backend,
+        changed_programs=changed,
+        mismatch=mismatch if repeatable else backend.explain_mismatch(plan),
+        directory=kept,
+        recorded_by="" if run is None else _other_harness(run),
     )
+
+
+def _attempts(backend: BackendRunner, plan: Plan, scratch: Path, rule: str | None, tries: int) -> Iterator[Attempt]:
+    """Run the plan ``tries`` times, or in real time until the recorded failure has recurred."""
+    is_reproduced = False
+    for _ in range(tries):
+        attempt = _attempt(backend, plan, scratch, rule)
+        yield attempt
+        is_reproduced = is_reproduced or as_recorded(_try(attempt), rule, backend.same_failure)
+        if is_reproduced and attempt.rule and not backend.deterministic:
+            return
 
 
 def _attempt(backend: BackendRunner, plan: Plan, scratch: Path | None, recorded_rule: str | None) -> Attempt:

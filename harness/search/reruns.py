@@ -22,6 +22,8 @@ from harness.search.tally import CampaignResult
 from nemesis.plan import Plan, PlanError, load_plan
 from reports.wording import count
 
+FINAL_CUT = -1
+"""Stands for the index of the final power cut, which is not among the plan's faults."""
 MAX_RERUNS = 12
 BUDGET_S = 30.0
 """No rerun starts after this time. The remaining faults are then marked neither as needed nor as not needed."""
@@ -37,13 +39,7 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
     failure = runner.read(results, directory)
     if not failure.rule or results.interrupted or any(fault.scenario for fault in plan.faults):
         return None
-    candidates = {
-        fault.index: replace(plan, faults=plan.faults[: fault.index] + plan.faults[fault.index + 1 :])
-        for fault in results.faults
-        if fault.landed and (fault.begin_ns or 0) <= failure.time_ns
-    }
-    if plan.final_power_cut and _after_final_cut(directory, results.started_ns + failure.time_ns):
-        candidates[-1] = replace(plan, final_power_cut=False)
+    candidates = _without_each_fault(plan, results, directory, failure.time_ns)
     if not 0 < len(candidates) <= MAX_RERUNS:
         return None
     announce(f"rerunning without each fault, to find the cause (up to {count(len(candidates), 'run')})")
@@ -52,24 +48,40 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
     with suppress(KeyboardInterrupt):  # the verdict is already known
         for index, candidate in candidates.items():
             recurs[index] = _recurs(runner, candidate, failure.rule) if time.monotonic() < until_s else None
-    needed, not_needed = (tuple(index for index in recurs if recurs[index] is outcome) for outcome in (False, True))
+    needed = tuple(index for index in recurs if recurs[index] is False)
+    not_needed = tuple(index for index in recurs if recurs[index] is True)
     with suppress(OSError):
         write_json(directory / RERUNS, Reruns(failure.rule, needed, not_needed))
         return check_run(directory)
     return None
 
 
+def _without_each_fault(plan: Plan, results: Results, directory: Path, failed_ns: int) -> dict[int, Plan]:
+    """The index of each fault that took effect before the failure -> the plan without it."""
+    plans = {}
+    for fault in results.faults:
+        if fault.landed and (fault.begin_ns or 0) <= failed_ns:
+            plans[fault.index] = replace(plan, faults=plan.faults[: fault.index] + plan.faults[fault.index + 1 :])
+    if plan.final_power_cut and _after_final_cut(directory, results.started_ns + failed_ns):
+        plans[FINAL_CUT] = replace(plan, final_power_cut=False)
+    return plans
+
+
 def explain_first_failure(runner: Runner, campaign: CampaignResult, announce: Callable[[str], None]) -> None:
     """Find the causes of the campaign's most frequent failure, and put them into its sentence."""
-    for cluster in campaign.clusters[:1]:
-        if results := find_causes(runner, Path(cluster.directory), announce):
-            found = (one for one in results.violations if one.rule == cluster.rule)
-            cluster.first = replace(cluster.first, sentence=next(found).sentence)
-            for finding in campaign.findings:
-                if (finding.directory, finding.rule) == (cluster.directory, cluster.rule):
-                    finding.sentence = cluster.first.sentence
-            with suppress(OSError):
-                write_json(Path(campaign.directory, "campaign.json"), campaign)
+    if not campaign.clusters:
+        return
+    cluster = campaign.clusters[0]
+    results = find_causes(runner, Path(cluster.directory), announce)
+    if results is None:
+        return
+    sentence = next(one.sentence for one in results.violations if one.rule == cluster.rule)
+    cluster.first = replace(cluster.first, sentence=sentence)
+    for finding in campaign.findings:
+        if finding.directory == cluster.directory and finding.rule == cluster.rule:
+            finding.sentence = sentence
+    with suppress(OSError):
+        write_json(Path(campaign.directory, "campaign.json"), campaign)
 
 
 def _after_final_cut(directory: Path, time_ns: int) -> bool:

@@ -127,6 +127,7 @@ class Shrinker:
         self.progress = progress
         self.replays = 0
         self.rule = ""
+        """The rule that the plan breaks; empty until the failure has been reproduced."""
         self.last = Attempt("", "")
         self.runner = runner or runner_for(search_backend(plan))
         self._tactics = tactics or self.runner.tactics(as_recorded=as_recorded)
@@ -180,16 +181,16 @@ class Shrinker:
         targets = [begun[index].targets if index in begun else () for index in range(len(faults))]
         reproducer = self._reproducer()
         return ShrinkResult(
-            replace(self.plan, reproducer=reproducer) if self._measures and self.rule else self.plan,
-            self.last.rule or None,
-            self.last.sentence if self.rule else "",
-            self._faults_before,
-            len(faults),
-            self.replays,
-            time.monotonic() - self._began_s,
-            bool(self.rule) and not stopped,
-            tuple(map(describe, faults, itertools.count(), targets)) if self.rule else (),
-            self.runner.backend,
+            plan=replace(self.plan, reproducer=reproducer) if self._measures and self.rule else self.plan,
+            rule=self.last.rule or None,
+            sentence=self.last.sentence if self.rule else "",
+            faults_before=self._faults_before,
+            faults_after=len(faults),
+            replays=self.replays,
+            wall_s=time.monotonic() - self._began_s,
+            minimal=bool(self.rule) and not stopped,
+            sentences=tuple(map(describe, faults, itertools.count(), targets)) if self.rule else (),
+            backend=self.runner.backend,
             stopped=stopped,
             summary=narrative((faults[index], targets[index]) for index in in_order(self)) if self.rule else "",
             variations=reproducer.variations,
@@ -302,7 +303,7 @@ class Shrinker:
                     self.adopt(plan, failure)
                     continue
                 if taken is not None:
-                    self._tried.discard(encode_plan(plan))
+                    self._tried.discard(encode_plan(plan))  # with one job, it would not have been tried
                 discard_record(attempt.directory)
             if taken is not None:
                 return taken
@@ -341,6 +342,7 @@ class Shrinker:
         return failure
 
     def _showing(self, attempt: Attempt) -> Attempt | None:
+        """The attempt reduced to the original symptom, or else to one that followed it in the original run."""
         for one in attempt.failures:
             if any(is_same(one.symptom, later) for later in self._consequences):
                 return attempt.showing(self._symptom) or attempt.showing(one.symptom)

@@ -1,6 +1,7 @@
 """Shrinking moves that know nothing about the system: delta debugging, and simpler faults."""
 
 import itertools
+import math
 from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
@@ -63,18 +64,19 @@ def sweep(best: Best, moves: Moves) -> bool:
     helped = False
     while True:
         names: list[str] = []
-
-        def untried(names: list[str] = names) -> Iterator[Plan]:
-            for name, candidate in moves(best):
-                if name not in failed and name not in names:
-                    names.append(name)
-                    yield candidate
-
-        taken = best.take_first(untried())
+        taken = best.take_first(_untried(moves(best), failed, names))
         if taken is None:
             return helped
         failed.update(names[:taken])
         helped = True
+
+
+def _untried(moves: Iterable[Move], failed: set[str], offered: list[str]) -> Iterator[Plan]:
+    """Yield the plan of each move that has not failed before, and append its name to ``offered``."""
+    for name, candidate in moves:
+        if name not in failed and name not in offered:
+            offered.append(name)
+            yield candidate
 
 
 def drop_early_faults(best: Best) -> None:
@@ -97,10 +99,11 @@ def leave_out_faults(best: Best, replays: int) -> None:
     pieces = 2
     last_replay = best.replays + replays
     while (count := len(best.plan.faults)) > 1 and best.replays < last_replay:
-        size = -(-count // pieces)
+        size = math.ceil(count / pieces)
+        # The subsets are generated as they are run, so the limit on replays also holds within a round.
         starts = itertools.takewhile(lambda _: best.replays < last_replay, range(0, count, size))
         subsets = ([*range(start), *range(start + size, count)] for start in starts)
-        if _take_subset(best, subsets, size == 1 and count > FEW_FAULTS):
+        if _take_subset(best, subsets, persist=size == 1 and count > FEW_FAULTS):
             pieces = max(2, pieces - 1)
         elif size == 1:
             return

@@ -5,6 +5,7 @@ import time
 from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
@@ -104,11 +105,22 @@ class CampaignResult(msgspec.Struct):
         return EXIT_CODES[self.verdict]
 
 
+class FinishedTask(NamedTuple):
+    task: Task
+    row: RunRow
+
+
 class CampaignState:
+    """The counts of a campaign in progress. ``CampaignResult`` describes those of the same name."""
+
     def __init__(self, coverage_points: Iterable[str] = ()) -> None:
         self.started_s = time.monotonic()
         """The start time, advanced by any time that the process spent suspended (Ctrl-Z)."""
-        self.runs = self.events = self.commands = self.failures = self.reruns = 0
+        self.runs = 0
+        self.events = 0
+        self.commands = 0
+        self.failures = 0
+        self.reruns = 0
         self.repeating = 0
         """The number of runs that are being repeated to compare their digests."""
         self.shrinking = 0
@@ -121,7 +133,7 @@ class CampaignState:
         self.cells: Counter[str] = Counter()
         self.situations: Counter[str] = Counter(dict.fromkeys(coverage_points, 0))
         self.untested: set[str] = set()
-        self.first: dict[str, tuple[Task, RunRow]] = {}
+        self.first: dict[str, FinishedTask] = {}
         """The first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
         self._digests = 0
 
@@ -153,4 +165,4 @@ class CampaignState:
         elif row.undecided:
             self.undecided[row.undecided] += 1
         if row.rule or row.undecided:
-            self.first.setdefault(row.rule or row.undecided, (task, row.stored()))
+            self.first.setdefault(row.rule or row.undecided, FinishedTask(task, row.stored()))

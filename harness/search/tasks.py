@@ -148,16 +148,16 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
     planned = dict(Counter(f"{fault.kind} {target_class(fault)}" for fault in faults))
     passed = not attempt.rule and attempt.verdict is Verdict.PASS
     return RunRow(
-        plan.strategy or task.strategy,
-        plan.seed,
-        attempt.rule,
-        "" if passed else attempt.sentence,
-        attempt.time_ns,
-        attempt.events,
-        attempt.operations,
-        attempt.digest,
-        plan.cluster.deployment,
-        len(faults),
+        strategy=plan.strategy or task.strategy,
+        seed=plan.seed,
+        rule=attempt.rule,
+        sentence="" if passed else attempt.sentence,
+        violated_ns=attempt.time_ns,
+        events=attempt.events,
+        commands=attempt.operations,
+        digest=attempt.digest,
+        deployment=plan.cluster.deployment,
+        faults=len(faults),
         undecided="" if passed or attempt.rule else str(attempt.verdict),
         cells=planned if attempt.by_role is None else attempt.by_role,
         situations=tuple(name for name, count in attempt.reached.items() if count),
@@ -191,7 +191,8 @@ def extracted(packed: bytes, scratch: Path) -> str:
     directory = Path(tempfile.mkdtemp(prefix="run-", dir=scratch))
     with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
         for member in archive:
-            path, content = directory / member.name, archive.extractfile(member) if member.isfile() else None
+            path = directory / member.name
+            content = archive.extractfile(member) if member.isfile() else None
             if content is not None and path.resolve().is_relative_to(directory.resolve()):
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(content.read())

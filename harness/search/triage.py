@@ -1,4 +1,7 @@
-"""What a campaign does with its failed runs: it groups them, keeps a run of each finding, and decides what to shrink next."""
+"""What a campaign does with its failed runs: it groups them, keeps a run of each finding, and decides what to shrink next.
+
+A group is *open* until its first failure has been shrunk, and so has a cause (``harness/findings/grouping.py``).
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -51,7 +54,12 @@ class ShrinkBudget:
     """Shrinks in progress count with their whole allowance."""
 
     def allowance_s(self, elapsed_s: float, *, is_over: bool, is_repeat: bool, decides_verdict: bool) -> float:
-        """How long a shrink that starts now may take; 0 if it must wait."""
+        """How long a shrink that starts now may take; 0 if it must wait.
+
+        ``is_over``: the search has ended. ``is_repeat``: the failure probably duplicates a new finding.
+        ``decides_verdict``: it resembles a known finding, and fails the build unless shrinking confirms that. Such a
+        shrink may overrun the budget and the time limit.
+        """
         if is_repeat and self.spent_s > DUPLICATE_SHARE * elapsed_s * self.jobs + self.each_s:
             return 0
         left_s = SHARE * (self.limit_s or elapsed_s) * self.jobs - self.spent_s
@@ -59,6 +67,7 @@ class ShrinkBudget:
             left_s += self.each_s
         elif self.limit_s is not None:
             left_s = min(left_s, self.limit_s - elapsed_s)
+        # Without a time limit the budget grows, so it is better to wait for a full allowance.
         can_grow = self.limit_s is None and not is_over
         least_s = self.each_s if can_grow else min(self.each_s, SHORTEST_SHRINK_S)
         return min(left_s, self.each_s) if left_s >= least_s else 0
@@ -88,10 +97,10 @@ class Triage:
         run = FailedTask(replace(task, memory=b""), replace(row, learned=b""))
         plan = run.plan()
         attempt = row.attempt or Attempt(row.rule, row.sentence)
-        is_spare = False
+        is_spare = False  # whether the record stays on the disk, in case the run becomes the first of another group
         counted: list[Group[FailedTask] | None] = []
         for member in self._members(run, plan, attempt):
-            if self.grouping.explanation(member) in counted:
+            if self.grouping.explanation(member) in counted:  # a run counts once for each finding
                 continue
             group = self.grouping.add(member)
             counted.append(group)

@@ -2,6 +2,9 @@
 
 A site's weight does not grow with how often it occurs, so the one rename of a snapshot competes with ten thousand
 appends. Untried pairs of a site and a fault kind are preferred, and so are sites that only faults lead to.
+
+A *context* is a situation in which sites were recorded, such as an election. A site's *reach* is the chance that the
+context leads to it. The *subject* is the node that the episode's stimulus acts on.
 """
 
 import math
@@ -40,19 +43,28 @@ def triggers(scene: Scene, kind: str, context: str, subject: str, *, only_subjec
     weights = _weights(scene, kind, context, sites, reach)
     first = weighted(scene.dice.draw, weights)
     knowledge.note(f"{kind} in {context}: {first}")
-    least = weights.pop(first) * LESS
-    others = {site: weight for site, weight in weights.items() if {first, site} <= rare and weight >= least}
     chosen = [first]
-    while others and len(chosen) < tuning.ALTERNATIVES:
-        site = weighted(scene.dice.draw, others)
-        del others[site]
-        chosen.append(site)
+    if first in rare:
+        chosen += _alternatives(scene, first, {site: weights[site] for site in weights if site in rare})
     return [trigger_at(scene, site, sites[site], subject) for site in chosen]
+
+
+def _alternatives(scene: Scene, first: str, weights: Mapping[str, float]) -> list[str]:
+    """Sites that are nearly as valuable as the first. They keep the episode from being wasted if that is not reached."""
+    least = weights[first] * LESS
+    remaining = {site: weight for site, weight in weights.items() if site != first and weight >= least}
+    chosen = []
+    for _ in range(min(len(remaining), tuning.ALTERNATIVES - 1)):
+        site = weighted(scene.dice.draw, remaining)
+        del remaining[site]
+        chosen.append(site)
+    return chosen
 
 
 def _weights(
     scene: Scene, kind: str, context: str, sites: Mapping[str, Roles], reach: Mapping[str, float]
 ) -> dict[str, float]:
+    """The weight of each site. Sometimes only *landmarks* compete: elections and the events that the system declares."""
     knowledge = scene.knowledge
     usual = set() if context in WITHOUT_FAULTS else knowledge.usual_sites()
     named = {*scene.election_events(), *(site for site in sites if site.startswith(SAID))} - usual
@@ -117,10 +129,11 @@ def telltale_sites(scene: Scene) -> list[str]:
 
 def untried_lines(scene: Scene, context: str, role: str, label: str, count: int) -> list[str]:
     """Choose source lines that a node in this role reaches. Lines are stored in order of first execution. Neighbours
-    have much the same effect, so each line is chosen far from those that ``label`` has struck."""
+    have much the same effect, so each line is chosen far from those that were struck before. ``label`` is the name
+    under which those strikes are counted, usually the fault kind."""
     knowledge = scene.knowledge
     lines = [site for site, roles in knowledge.sites_in(context).items() if role in roles and site.startswith(CODE)]
-    tried: list[float] = [-math.inf, math.inf]
+    tried: list[float] = [-math.inf, math.inf]  # sorted positions in ``lines``; every line has two neighbours
     for place, line in enumerate(lines):
         if knowledge.strikes(line, label) or knowledge.misses(scene.stimulus, line) > 1:
             insort(tried, place)

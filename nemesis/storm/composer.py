@@ -30,6 +30,7 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     scene = scene.having(*_system_traits(scene))
     knowledge = scene.knowledge
     stimuli = only or stimuli_for(scene)
+    # Cheap stimuli are preferred. A sweep, if one is due, chooses the stimulus and the strike itself.
     weights = {name: weight / math.sqrt(knowledge.cost(name)) for name, weight in scene.weights(stimuli).items()}
     predictable = [name for name in weights if Trait.INTRICATE not in stimuli[name].traits]
     sweep = None if only else line_sweep(scene) or file_sweep(scene, predictable)
@@ -58,7 +59,7 @@ class Outline:
 
     def take(self, name: str, *traits: Trait) -> None:
         self.scene = self.scene.having(*traits)
-        if name:
+        if name:  # "" names the option of having no such part
             self.names.append(name)
 
     def choose(self, decision: str, parts: Mapping[str, AnyPart]) -> AnyPart:
@@ -72,6 +73,7 @@ class Outline:
     def choose_kind(self, among: tuple[str, ...]) -> str:
         """Choose the fault kind of the strike; among all enabled kinds if ``among`` is empty."""
         scene, knowledge = self.scene, self.scene.knowledge
+        # The factor for a kind that has never struck. It grows with time, so that even a rare kind gets its turn.
         overdue = MORE * max(1, knowledge.known.episodes / OVERDUE_EPISODES) ** SHARPNESS
         weights = {}
         for kind, weight in scene.kinds.items():
@@ -107,6 +109,7 @@ def _first_episode(scene: Scene, stimulus: Stimulus) -> Episode:
 
 
 def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> Episode:
+    """First choose all parts, and then build them, so that each can react to the traits of the others."""
     strikes: Mapping[str, Strike] = {sweep.name: sweep.strike} if sweep else STRIKES
     strike = outline.choose("strike", strikes)
     kind, follow_up = "", None

@@ -1,4 +1,7 @@
-"""A run's view of the search's memory, and the estimates that it derives from the counts."""
+"""A run's view of the search's memory, and the estimates that it derives from the counts.
+
+A *context* is a situation in which sites are recorded, such as an election. A *recording* is one occurrence of it.
+"""
 
 import math
 from collections.abc import Mapping
@@ -67,6 +70,7 @@ class Knowledge:
             return tuning.NORMAL
         average = overall.gain / overall.episodes
         own = parts[part]
+        # Imaginary episodes of average yield keep a few lucky ones from deciding the weight.
         ratio = (own.gain / average + tuning.PRIOR_EPISODES) / (own.episodes + tuning.PRIOR_EPISODES)
         return clamp(math.sqrt(ratio), *tuning.YIELD_FACTOR)
 
@@ -89,8 +93,10 @@ class Knowledge:
         return max(hits.nodes for hits in self.known.sites[context][site].values())
 
     def reach(self, context: str, site: str) -> float:
-        """The chance that the context reaches the site. Counts are doubled, as strikes cut recordings short."""
-        return min(1, 2 * self._sightings(context, site) / self.known.observed[context]) ** 2
+        """The chance that the context reaches the site. It is a heuristic weight, not a measured frequency."""
+        seen_share = self._sightings(context, site) / self.known.observed[context]
+        corrected = min(1, 2 * seen_share)  # strikes cut about half of the recordings short
+        return corrected**2  # pushes accidental sightings towards zero
 
     def reliability(self, context: str, site: str) -> float:
         """A cautious estimate of that chance, for comparing contexts. Periodic work, such as a snapshot, also happens

@@ -15,7 +15,10 @@ from nemesis.storm.parts import class_of
 from nemesis.storm.tuning import MORE, MOST_SITES, NORMAL, TIMES_KEPT
 
 # The contexts from which the search learns what a system does without faults, in an election and at a start.
-WITHOUT_FAULTS = STEADY, SURGE, QUIET = "steady load", "surge", "quiet period"
+STEADY = "steady load"
+SURGE = "surge"
+QUIET = "quiet period"
+WITHOUT_FAULTS = (STEADY, SURGE, QUIET)
 ELECTION = "election"
 NODE_RESTART = "restart"
 BASELINE = STEADY
@@ -46,6 +49,8 @@ def aftermath(kind: str) -> str:
 
 
 class Hits(NamedTuple):
+    """How many nodes reached a site, and how often in all. Both are summed over the recordings of a context."""
+
     nodes: int = 0
     times: int = 0
 

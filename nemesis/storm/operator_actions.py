@@ -26,10 +26,10 @@ class Operator:
         """(action, node) that would undo an earlier action -> attempts so far."""
         self._undo_chance = choice(draw, (USUALLY, USUALLY, SOMETIMES))
         """The chance that the next episode undoes an action. It is low in some runs, so that changes accumulate."""
-        most = max(0, len(nodes) - SMALLEST_CLUSTER) if offer.removals() else 0
-        self._vacancies = int(
-            knowledge.choose("removed nodes", {str(count): NORMAL for count in range(most + 1)}, draw)
-        )
+        spare_nodes = max(0, len(nodes) - SMALLEST_CLUSTER) if offer.removals() else 0
+        counts = {str(count): NORMAL for count in range(spare_nodes + 1)}
+        self._vacancies = int(knowledge.choose("removed nodes", counts, draw))
+        """How many nodes this run removes at its start."""
         self._removal_tries = TRIES * self._vacancies
 
     def next_action(self) -> tuple[str, str] | None:
@@ -38,16 +38,21 @@ class Operator:
             self._removal_tries -= 1
             members = [node for node in self._nodes if node not in self.removed]
             return choice(self._draw, self._offer.removals()), choice(self._draw, members)
-        kept = self.removed[: self._vacancies]
-        due = [(action, node) for action, node in self._to_undo if node not in kept]
-        key = next(iter(due or self._to_undo), None)
+        return self._next_undo()
+
+    def _next_undo(self) -> tuple[str, str] | None:
+        """Usually the oldest pending undo. One that would fill a vacancy comes last, and rarely."""
+        staying_out = self.removed[: self._vacancies]
+        due = [(action, node) for action, node in self._to_undo if node not in staying_out]
+        candidates = due or list(self._to_undo)
         chance = self._undo_chance if due else READMISSION
-        if key is None or self._draw() >= chance:
+        if not candidates or self._draw() >= chance:
             return None
-        self._to_undo[key] += 1
-        if self._to_undo[key] >= TRIES:
-            del self._to_undo[key]
-        return key
+        undo = candidates[0]
+        self._to_undo[undo] += 1
+        if self._to_undo[undo] >= TRIES:
+            del self._to_undo[undo]
+        return undo
 
     def note(self, action: str, outcomes: Mapping[str, str]) -> None:
         """Record the outcome of an action on each of its nodes."""
@@ -60,4 +65,6 @@ class Operator:
                 elif self._offer.undoes.get(action) in removals and node in self.removed:
                     self.removed.remove(node)
             tried = 0 if outcome == DONE else TRIES - 1  # a failed action may still have taken effect, so undo it once
-            self._to_undo |= {(undo, node): tried for undo, done in self._offer.undoes.items() if done == action}
+            for undo, undone in self._offer.undoes.items():
+                if undone == action:
+                    self._to_undo[undo, node] = tried

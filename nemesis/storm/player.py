@@ -21,7 +21,7 @@ from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.survey import Survey
-from nemesis.storm.sweeps import AMBUSH
+from nemesis.storm.sweeps import CUT_AT_RISK
 from nemesis.triggers import FAULT, SERVED, event_of
 
 OUTAGE_NS = REPORT_DELAY_NS + 4 * GRID_NS
@@ -45,13 +45,17 @@ class Player:
         self._outcome = Outcome(live.plan.seed, f"{number}: {' + '.join(parts)}", is_routine)
         self._operations_before = live.operations()
         self._unverified = False
+        """Whether a fault has begun since the last verification."""
         self._recorded = False
         self.from_ns = live.next_start_ns()
         self.indexes: list[int] = []
+        """The positions of the episode's faults in the plan."""
         self._active_ns = self._schedule(episode.faults, self.from_ns) + episode.opening.strike_ns
         """When a fault other than a background was last seen active or due."""
 
     def play(self) -> Steps:
+        """Run the three stages: up to the strike, during the recovery, and after it. If the strike never fires, the later
+        stages have nothing to expose, and are skipped."""
         episode, outcome = self._episode, self._outcome
         yield from self._until_struck()
         was_struck = outcome.struck_node is not None
@@ -70,11 +74,14 @@ class Player:
         self.finish()
 
     def _until_struck(self) -> Steps:
+        """Record the sites from the arming of the strike until it hits. Only those can be aimed at in later episodes."""
         episode = self._episode
         armed_ns = self._active_ns
         self._survey.begin("")
         yield lambda: self._live.wake_at(armed_ns - 1)
         self._survey.end(self.roles(episode.opening.subject))
+
+        # A mutation, or a wait that the strike ends, does not show what the stimulus usually reaches.
         is_cut_short = episode.hit.kind and Trait.PERIODIC in episode.traits
         context = "" if is_cut_short or episode.parent else episode.context
         is_undisturbed = context == episode.stimulus
@@ -83,6 +90,7 @@ class Player:
             yield self.settled
         else:
             yield lambda: self._outcome.struck_node is not None or self.settled()
+
         failovers_ns = self._failovers_ns() if is_undisturbed and Trait.DEPOSES in episode.traits else []
         self._knowledge.add(Memory(failovers_ns=failovers_ns))
         is_plain = episode.parts == (episode.stimulus,) and Trait.INTRICATE not in episode.traits
@@ -96,13 +104,14 @@ class Player:
                 self._knowledge.note_miss(self._episode.stimulus, event_of(fault.trigger))
         late = {index for index, fault in self._waiting().items() if _is_late(fault)}
         self._unverified = bool(self.indexes)
-        for spared in (late, set()):
-            yield from self._verify_except(spared)
+        yield from self._verify_except(late)
+        yield from self._verify_except(set())  # verifies again only if a late strike has fired
         polled_ns = live.now_ns + GRID_NS  # the next episode needs the current leader
         if self._scene.offer.names_leader:
             yield lambda: live.now_ns >= polled_ns
 
     def _verify_except(self, spared: set[int]) -> Steps:
+        """End or disarm all faults but the spared ones, and verify the system if a fault has begun since the last time."""
         live = self._live
         live.cut_off(index for index in self.indexes if index not in spared)
         yield lambda: live.waiting() <= spared and self._is_idle()
@@ -144,6 +153,7 @@ class Player:
         return origin_ns
 
     def _bound(self, faults: Sequence[Fault]) -> list[Fault]:
+        """The faults with the placeholders for the struck node and its peers filled in."""
         struck = self._struck_alias() or LEADER
         nodes = self._scene.cluster.nodes
         peers = [node for node in nodes if node != struck]
@@ -159,7 +169,7 @@ class Player:
         if not (live.busy() - live.open_ended()).isdisjoint(self.indexes):
             self._active_ns = max(self._active_ns, live.now_ns)
             return False
-        awaits_trigger = any(fault.name not in (AMBUSH, LOAD) for fault in self._waiting().values())
+        awaits_trigger = any(fault.name not in (CUT_AT_RISK, LOAD) for fault in self._waiting().values())
         is_surveying = self._outcome.struck_node is None and self._episode.context
         grace_ns = self._episode.opening.grace_ns if awaits_trigger or is_surveying else 0
         return live.now_ns >= self._active_ns + grace_ns
@@ -179,6 +189,7 @@ class Player:
             self._live.cut_off(index for index, fault in armed.items() if fault.name in fired)
 
     def on_begin(self, fault: Fault, targets: Sequence[int], trigger_node: int | None) -> None:
+        """Note that one of the episode's faults begins. ``trigger_node`` has reached the site that it waited for."""
         outcome = self._outcome
         if fault.kind != VERIFY:
             self._unverified = True
@@ -211,6 +222,7 @@ class Player:
         return self._live.alias_of(node, self.from_ns)
 
     def roles(self, subject: str) -> dict[int, str]:
+        """Node -> its role. If it has several, the subject counts before the old leader, and that before the new one."""
         live = self._live
         roles = {}
         if self._scene.offer.names_leader:

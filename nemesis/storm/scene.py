@@ -110,7 +110,11 @@ class Scene:
         return FAILOVER if self.fails_over else None
 
     def action_weights(self) -> dict[str, float]:
-        """An undo is forced where it is needed, so it is rarely chosen, and what it undoes costs a second episode."""
+        """The weight of each operator action.
+
+        Pairs such as "remove" and "add" get less. The first costs a second episode to undo it, and the scheduler runs the
+        second anyway when it is due.
+        """
         if not self.has(ACTION):
             return {}
         paired = dict.fromkeys(self.offer.undoes.values(), MINOR) | dict.fromkeys(self.offer.undoes, MARGINAL)

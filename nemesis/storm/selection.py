@@ -1,4 +1,7 @@
-"""Chooses the next episode: a fresh one or a mutation from the corpus, and rarely one that repeats a known finding."""
+"""Chooses the next episode: a fresh one or a mutation from the corpus, and rarely one that repeats a known finding.
+
+The package's docstring defines episodes and their parts. A *cause* is the set of faults that a finding needs.
+"""
 
 from nemesis.draws import weighted
 from nemesis.storm import corpus, tuning
@@ -9,22 +12,32 @@ from nemesis.storm.episode import Episode
 from nemesis.storm.memory import BRED
 from nemesis.storm.mutations import breed
 from nemesis.storm.scene import Scene
-from nemesis.storm.sweeps import with_ambush
+from nemesis.storm.sweeps import with_cuts_at_risks
 
 
 def next_episode(scene: Scene) -> Episode:
+    """The next episode of the search. ``scene`` describes the cluster and what the campaign has learned."""
+    memory = scene.knowledge.known
+    episode = _avoiding_known_causes(scene)
+    if episode.stimulus not in memory.observed:
+        return episode  # the first episode of a stimulus records its sites, which further faults would hide
+    extended = with_cuts_at_risks(episode, scene)
+    completes_a_cause = causes_in(memory, extended) != causes_in(memory, episode)
+    return episode if completes_a_cause else extended
+
+
+def _avoiding_known_causes(scene: Scene) -> Episode:
+    """Generate episodes until one is accepted. If none is, take the last, so that the search never stops."""
     memory = scene.knowledge.known
     for _ in range(tuning.REDRAWS):
         episode = _from_corpus(scene) or compose(scene)
         if scene.dice.chance(acceptance(memory, episode)):
             break
+        # A rejected site counts as tried. Otherwise it would stay the least tested one, and be chosen again and again.
         for cause in causes_in(memory, episode):
-            for _, site in cause:  # or the site would stay the least tested one, and be chosen again and again
+            for _kind, site in cause:
                 scene.knowledge.note_miss(episode.stimulus, site)
-    if episode.stimulus not in memory.observed:
-        return episode
-    ambushed = with_ambush(episode, scene)
-    return ambushed if causes_in(memory, ambushed) == causes_in(memory, episode) else episode
+    return episode
 
 
 def _from_corpus(scene: Scene) -> Episode | None:

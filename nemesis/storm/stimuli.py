@@ -1,4 +1,8 @@
-"""Stimuli: events that push a system out of its steady state. Each returns the opening that it makes for a strike."""
+"""Stimuli: events that push a system out of its steady state. Each returns the opening that it makes for a strike.
+
+Times count from the start of the stimulus, so a fault with a negative ``at_ns`` prepares it. The named probabilities
+and ranges of durations are in ``tuning.py``.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -136,6 +140,7 @@ def leader_churn(script: Script) -> Opening:
 
 
 def _cut_off_new_leader(script: Script, kind: str | None, event: str, **when: Any) -> None:
+    """Take the new leader away until the next election. It may keep a minority of allies, which then share its log."""
     dice, cluster = script.dice, script.cluster
     allies = script.former_members()
     if dice.chance(EVENLY):

@@ -1,4 +1,7 @@
-"""Strikes: the ways to aim one kind of fault at the steps that an episode's stimulus causes."""
+"""Strikes: the ways to aim one kind of fault at the steps that an episode's stimulus causes.
+
+Faults use the plan's targets: ``it`` is the node that reached the trigger's site, and ``others`` are its peers.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
@@ -106,18 +109,15 @@ def strike_at(script: Script, aim: Aim, triggers: Sequence[str]) -> Hit:
 
 
 def _target(scene: Scene, aim: Aim, triggers: Sequence[str]) -> str:
+    """The node at the site, or now and then another target, whose fault that node then has to cope with."""
     subject = aim.opening.subject
     here = "it"
     if not triggers:
         here = subject if subject and scene.dice.chance(EVENLY) else scene.node()
     followed = Trait.FOLLOWED in scene.traits
     at_new_leader = any(event_of(trigger) in scene.election_events() for trigger in triggers)
-    if (
-        aim.kind == STALL
-        or Trait.PRECISE in scene.traits
-        or not scene.cluster.followers
-        or (at_new_leader and followed)
-    ):
+    must_hit_here = aim.kind == STALL or Trait.PRECISE in scene.traits or (at_new_leader and followed)
+    if must_hit_here or not scene.cluster.followers:
         return here
     weights = {_HERE: CENTRAL, **_OTHER_TARGETS[class_of(aim.kind)]}
     if followed or aim.kind in DESTRUCTIVE:
@@ -173,36 +173,52 @@ def _length_ns(scene: Scene, kind: str, *, brief: bool) -> int:
 def _stall_at_lines(script: Script, opening: Opening) -> Hit:
     """Stall threads at several source lines, if any are known. Most lines are harmless, and a stall costs little."""
     cluster, subject = script.cluster, opening.subject
+    # The followers are listed twice, which makes them twice as likely.
     groups = (cluster.followers, cluster.followers, cluster.members, [subject or script.scene.node()])
     nodes = script.dice.pick([group for group in groups if group and (not subject or subject in group)])
-    stalled = tuple(node for node in nodes if _stall_node(script, opening, node, len(nodes)))
+    stalled = []
+    for node in nodes:
+        lines = _lines_to_stall(script.scene, opening, node, len(nodes))
+        if lines:
+            _stall_node(script, opening, node, lines, is_alone=len(nodes) == 1)
+            stalled.append(node)
     if stalled:
         script.probe_all(script.dice.short_ns - script.dice.within(script.dice.moment_ns), at_ns=opening.strike_ns)
-    return Hit(STALL, repeats=True, nodes=stalled)
+    return Hit(STALL, repeats=True, nodes=tuple(stalled))
 
 
-def _stall_node(script: Script, opening: Opening, node: str, nodes: int) -> bool:
-    scene, dice = script.scene, script.dice
-    role = LEADING if node == LEADER and scene.offer.names_leader else OTHER
+def _role(scene: Scene, node: str) -> str:
+    return LEADING if node == LEADER and scene.offer.names_leader else OTHER
+
+
+def _lines_to_stall(scene: Scene, opening: Opening, node: str, nodes: int) -> list[str]:
+    """Untried lines of the stimulus, or else of the steady state, for one of the ``nodes`` nodes that are stalled."""
+    dice = scene.dice
+    role = _role(scene, node)
     restarts = Trait.RESTARTS in scene.traits
     label = STALL_AND_CRASH if restarts else STALL
     count = LINES_PER_NODE if restarts else max(1, tuning.LINES_PER_EPISODE // nodes)
     lines = aiming.untried_lines(scene, scene.stimulus, SUBJECT if node == opening.subject else role, label, count)
     if not lines or dice.chance(SOMETIMES):
         lines = aiming.untried_lines(scene, BASELINE, role, label, count)
+    return lines
+
+
+def _stall_node(script: Script, opening: Opening, node: str, lines: Sequence[str], *, is_alone: bool) -> None:
+    """Add a stall for each line. If the follow-up restarts the node, the stalls last until then."""
+    scene, dice = script.scene, script.dice
     # Under steady load, wait until requests are in flight, and stagger the stalls: one early in a pipeline keeps
     # requests from the later lines. For the same reason the leader comes after its followers.
     step_ns = dice.short_ns // tuning.LINES_PER_EPISODE if Trait.FAULTLESS in scene.traits else 0
     first_step = LINES_PER_NODE
-    if role == LEADING and nodes > 1:
+    if _role(scene, node) == LEADING and not is_alone:
         first_step += LINES_PER_NODE
     for step, line in enumerate(lines, first_step):
         when: dict[str, Any] = {"on": f"agent {node} {line}", "at_ns": opening.strike_ns + step * step_ns}
-        if restarts:
+        if Trait.RESTARTS in scene.traits:
             script.add(STALL, "it", dice.short_ns + dice.moment_ns, until=f"agent {node} {FAULT}{FOLLOW_UP}", **when)
         else:
             script.add(STALL, "it", DOWNTIME, **when)
-    return bool(lines)
 
 
 def at_first_sign(script: Script, aim: Aim) -> Hit:

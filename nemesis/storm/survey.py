@@ -29,7 +29,9 @@ class Survey:
         self._knowledge = knowledge
         self._context = ""
         self._records_rare_lines = False
+        """Whether the backend watches only the rare lines, instead of all that the context has not yet reached."""
         self._reached: dict[str, int] = {}
+        """The sites of the current episode, each with the count 1."""
         self._discoveries: dict[str, Discovery] = {}
         self._known_roles: dict[str, set[str]] = defaultdict(set)
         for sites in knowledge.known.sites.values():
@@ -38,17 +40,21 @@ class Survey:
 
     def start(self) -> None:
         """Call this when the load begins."""
-        self._sightings()
+        self._sightings()  # discards those of the start-up
         self.begin(BASELINE, all_lines=True)
 
     def begin(self, context: str, *, all_lines: bool = False) -> None:
-        """Attribute what follows to this context, or with "" to none."""
+        """Attribute what follows to this context, or with "" to none.
+
+        ``all_lines``: the context is undisturbed, so its full set of lines may be recorded.
+        """
         self._context = context
         if self._code_host is None:
             return
         knowledge = self._knowledge
-        number = knowledge.known.observed.get(context, 0) + 1
-        if context and all_lines and number.bit_count() == 1:
+        recording = knowledge.known.observed.get(context, 0) + 1
+        is_power_of_two = recording.bit_count() == 1
+        if context and all_lines and is_power_of_two:
             skipped = [*knowledge.sites_in(BASELINE), *knowledge.sites_in(context)]
             self._records_rare_lines = False
         elif not self._records_rare_lines:
@@ -56,11 +62,15 @@ class Survey:
             skipped = [*knowledge.sites_in(BASELINE), *common]
             self._records_rare_lines = True
         else:
-            return
+            return  # the breakpoints at the rare lines are still set
         self._code_host.survey_code({site for site in skipped if site.startswith(CODE)})
 
     def end(self, roles: Mapping[int, str], *, late: bool = False, election: bool = False) -> None:
-        """Store the sites reached since the last call. ``election``: one undisturbed leader change happened."""
+        """Store the sites reached since the last call.
+
+        ``roles``: node -> its role in the episode. ``late``: the strike is over. ``election``: one undisturbed leader
+        change happened.
+        """
         sites: dict[str, Roles] = defaultdict(dict)
         for node, site, times in self._sightings():
             role = roles.get(node, OTHER)
@@ -72,6 +82,11 @@ class Survey:
             self._discoveries.setdefault(site, Discovery(site, is_new=not self._known_roles[site], late=late))
             self._known_roles[site].update(hits)
         self._reached |= dict.fromkeys(sites, 1)
+        self._remember(sites, novel)
+        self._context = ""
+
+    def _remember(self, sites: dict[str, Roles], novel: dict[str, Roles]) -> None:
+        """Store the sites under the current context, and the novel ones that do not belong there under ``ELSEWHERE``."""
         if self._context:
             # A rare line that ran by accident would be a poor target in this context.
             typical = {site: hits for site, hits in sites.items() if not self._is_rare_line(site)}
@@ -79,7 +94,6 @@ class Survey:
             novel = {site: hits for site, hits in novel.items() if site not in typical}
         if novel:
             self._knowledge.add(Memory(sites={ELSEWHERE: novel}))
-        self._context = ""
 
     def finish_episode(self) -> list[Discovery]:
         """Count the sites that the episode has reached, and return its discoveries."""

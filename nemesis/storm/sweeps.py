@@ -22,7 +22,7 @@ from nemesis.storm.script import Script
 from nemesis.storm.strikes import Aim, Strike, at_any_site, at_given_site, strike_at
 from nemesis.storm.tuning import MAJOR, MINOR, NEVER, NORMAL, RARELY, SOMETIMES
 
-AMBUSH = f"{LATE_STRIKE}-at-risk"
+CUT_AT_RISK = f"{LATE_STRIKE}-at-risk"
 _KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": MINOR}
 """A power cut usually undoes these operations, so only a kill tests a restart from the state after them."""
 
@@ -86,7 +86,7 @@ def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dic
     return scores
 
 
-def with_ambush(episode: Episode, scene: Scene) -> Episode:
+def with_cuts_at_risks(episode: Episode, scene: Scene) -> Episode:
     """Also cut the power if a node enters a rare risky disk state. Such a state needs an earlier fault at the right
     moment, so no stimulus reaches it reliably; but waiting for it costs nothing."""
     knowledge = scene.knowledge
@@ -98,6 +98,6 @@ def with_ambush(episode: Episode, scene: Scene) -> Episode:
     sites = [site for site in risks if scene.dice.chance(chances[site])]
     if not sites:
         return episode
-    script = Script(scene.having(Trait.PRECISE), AMBUSH)
+    script = Script(scene.having(Trait.PRECISE), CUT_AT_RISK)
     strike_at(script, Aim("power", episode.opening), sample(scene.dice.draw, sites, tuning.ALTERNATIVES))
     return replace(episode, faults=(*episode.faults, *script.faults))

@@ -1,4 +1,8 @@
-"""Cuts a short, self-contained plan out of a failed run."""
+"""Cuts a short, self-contained plan out of a failed run.
+
+The faults of an episode share their ``from_ns``. They name nodes by *aliases* such as ``@leader``, which are bound at that
+time, so an episode can be moved to another time or seed.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Sequence

@@ -97,11 +97,14 @@ def _episode_groups(run: FailedRun) -> Iterator[list[int]]:
         return
     last = len(episodes) - 1
     first = run.first_suspect_episode()
+    # A group is a set of positions in ``episodes``. The likeliest are the episode of the earliest evidence (``first``)
+    # and that of the violation (``last``). With each turn, ``other`` moves one episode further back.
     for turn in itertools.count():
         other = last - 1 - turn % max(1, last)
         groups = [{first}, {last}, {first, last}, {last}, {other, last}]
-        groups.append({first - 1, first, first + 1} if turn % 2 else {other})
-        if turn % 3 == 2:
+        neighbourhood = {first - 1, first, first + 1}
+        groups.append(neighbourhood if turn % 2 else {other})
+        if turn % 3 == 2:  # an ever longer tail of the run, which is the most expensive group
             groups.append(set(range(first - turn - 1, last + 1)))
         for places in groups:
             faults = [index for place in sorted(places) if 0 <= place <= last for index in episodes[place]]

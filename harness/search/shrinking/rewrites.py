@@ -148,6 +148,7 @@ def anchored(run: FailedRun, index: int, anchor: Anchor) -> Plan:
     begun = run.begun[index]
     fault = run.with_named_targets(index)
     visited_ns = begun.time_ns - anchor.delay_ns
+    # Arm the trigger between the previous visit of the site and this one, and after the earlier faults.
     earlier_ns = [other.time_ns for other in run.begun.values() if other.time_ns < visited_ns]
     armed_ns = max([(anchor.previous_ns + visited_ns) // 2, *earlier_ns])
     from_ns = armed_ns if fault.from_ns is None else fault.from_ns

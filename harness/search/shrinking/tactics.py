@@ -68,6 +68,8 @@ class BlackBoxTactics:
 
 
 class _Reduction:
+    """The state of one shrink. A *patient* step spends more runs before it rejects a candidate."""
+
     def __init__(self, best: Best, deterministic: bool) -> None:
         self._best = best
         self._deterministic = deterministic
@@ -137,6 +139,7 @@ class _Reduction:
     # -- removing
 
     def _remove(self, certainty: float) -> None:
+        """Remove faults until each remaining one is necessary with that probability. Then try to combine some."""
         beliefs = _priors(self._run)
         while True:
             run = self._run
@@ -154,6 +157,7 @@ class _Reduction:
             self._passes.update(_outline(plan) for plan in candidates[:taken] if plan is not run.plan)
             if taken is None:
                 break
+            # The faults are numbered anew in the smaller plan.
             left_out, known = offered[taken]
             beliefs = dict(enumerate(belief for index, belief in known.items() if index not in left_out))
         self._drop_idle_faults()
@@ -167,7 +171,8 @@ class _Reduction:
             return False
         self._has_provoked = True
         races = list(provoked_races(self._run))
-        plans = (replace(race, seed=seed) for race, seed in zip(races[:1] + races, self._seeds(), strict=False))
+        races = races[:1] + races  # the likeliest gets two tries
+        plans = (replace(race, seed=seed) for race, seed in zip(races, self._seeds(), strict=False))
         return self._best.take_first(plans) is not None
 
     @property
@@ -210,6 +215,7 @@ class _Reduction:
     # -- raising the failure rate
 
     def _tune(self, goal: float) -> None:
+        """Try rewrites of the best plan (*challengers*), until one fails at the rate ``goal``."""
         self._rate, _ = self._sample(self._best.plan, goal, is_patient=True)
         if self._rate < WORKABLE_RATE:
             self._passes.clear()  # they were likely even with all the necessary faults
@@ -220,6 +226,7 @@ class _Reduction:
             self._challenge(plan, max(WORKABLE_RATE, self._rate + 0.1))
 
     def _challengers(self) -> Iterator[Plan]:
+        """Yield earlier, anchored and steadier plans in turn, and then random variations without end."""
         run = self._run
         most_faults = FEW_FAULTS if self._rate < WORKABLE_RATE else len(run.plan.faults)
         earlier = [plan for plan in self._earlier if len(plan.faults) <= most_faults]
@@ -228,7 +235,8 @@ class _Reduction:
             yield from filter(None, plans)
         for seed in self._seeds():
             varied = variation(run.plan, seed, strength=2)
-            yield replace(varied, duration_ns=varied.duration_ns + seed % 3 * SECOND + seed)
+            extra_ns = seed % 3 * SECOND + seed  # the odd nanoseconds make even a plan without faults a new one
+            yield replace(varied, duration_ns=varied.duration_ns + extra_ns)
 
     def _is_new(self, plan: Plan) -> bool:
         unseeded = replace(plan, seed=0)
