@@ -194,6 +194,8 @@ def test_paxos_bug_is_shrunk_known_and_retested(tmp_path, torture):
 def test_fault_that_never_began_is_dropped_although_the_budget_is_used_up():
     plan = plan_of("disk_full")
     unused = Fault("kill", "it", trigger="file:rename a -> b", from_ns=SECOND, duration_ns=SECOND)
-    result = Shrinker(replace(plan, faults=(*plan.faults, unused)), 1, runner=BugModel("full"), measure=True).shrink()
+    result = Shrinker(
+        replace(plan, faults=(*plan.faults, unused)), 1, runner=BugModel("full", has_site=False), measure=True
+    ).shrink()
     assert result.stopped
     assert result.plan.faults == plan.faults
