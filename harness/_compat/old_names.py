@@ -166,6 +166,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Extras": "Debts",
         "owed": "debt_count",
     },
+    "harness.checkers.linearizability.containers": {
+        "FifoQueue": "harness.checkers.linearizability.queue_models:FifoQueue",
+        "UnorderedQueue": "harness.checkers.linearizability.queue_models:UnorderedQueue",
+    },
     "harness.checkers.linearizability.encode": {
         "Direct": "EncodingViolation",
         "follow": "split_text",

@@ -19,7 +19,7 @@ from harness.checkers.roster import Roster, roster_of
 from harness.plugins.registry import plugin_for
 from harness.record.log_lines import Logs
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.record.rows import AgentEvent, Ballot, Command, FaultEvent, Operation, RecordedRun, client_name
+from harness.record.rows import NO_NODE, AgentEvent, Ballot, Command, FaultEvent, Operation, RecordedRun, client_name
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
@@ -62,7 +62,7 @@ class Call(msgspec.Struct, gc=False):
     """The value of the completion."""
     applied: bool | None = None
     seen: Any = None
-    node: int = -1
+    node: int = NO_NODE
     error: str | None = None
 
     @property
@@ -114,7 +114,11 @@ class Replay(msgspec.Struct, frozen=True):
 
 
 class Case:
-    """The record of a run, as checkers use it. Each part is loaded on first use."""
+    """The record of a run, as checkers use it.
+
+    Each part is loaded on first use, and loading adds its defects to ``problems``. So use a part before you look up
+    its problems. Only the built-in Paxos records agents (its nodes) and an agreed log.
+    """
 
     def __init__(self, run: RecordedRun, plan: Plan) -> None:
         self.run = run
@@ -136,7 +140,7 @@ class Case:
 
     def notes(self, kind: str) -> list[FaultEvent]:
         """The rows of this kind that belong to no fault of the plan."""
-        return [row for row in self.faults if row.fault == -1 and row.kind == kind]
+        return [row for row in self.faults if row.kind == kind and not row.is_planned]
 
     # Information that only simulated runs record.
 
@@ -225,8 +229,9 @@ class Case:
     @cached_property
     def faults(self) -> list[FaultEvent]:
         rows = self._read("faults", self.run.faults)
-        errors = [row.evidence.get("error") for row in rows if row.fault == -1 and row.kind in ("error", "cut_short")]
-        finished = self.run.in_memory or any(row.fault == -1 and row.kind in _LAST_NOTES for row in rows)
+        notes = [row for row in rows if not row.is_planned]
+        errors = [row.evidence.get("error") for row in notes if row.kind in ("error", "cut_short")]
+        finished = self.run.in_memory or any(row.kind in _LAST_NOTES for row in notes)
         if not errors and not finished:
             errors = ["the harness was killed, could not write its record, or is still running"]
         self.problems["end"] += [f"the run did not finish: {error}" for error in errors]
@@ -346,7 +351,7 @@ class Case:
         """Time 0 of the run on the record's clock: the start of the load if recorded,
         or else the earliest timestamp."""
         if self._load_began_ns is None:
-            return min(self._times(0), default=0)
+            return min((rows[0].time_ns for rows in self._timed_parts()), default=0)
         return min([self._load_began_ns, *(row.time_ns for row in self.operations[:1])])
 
     @cached_property
@@ -360,16 +365,16 @@ class Case:
 
     @cached_property
     def ended_ns(self) -> int:
-        return max(self._times(-1), default=0)
+        return max((rows[-1].time_ns for rows in self._timed_parts()), default=0)
 
-    def _times(self, at: int) -> Iterable[int]:
-        """The time of the row at this position in each part of the record."""
+    def _timed_parts(self) -> list[Sequence[Any]]:
+        """The parts of the record that have rows, each in the order of time."""
         parts: list[Sequence[Any]] = [self.operations, self.faults, *self.decided.values()]
-        return (rows[at].time_ns for rows in parts if rows)
+        return [rows for rows in parts if rows]
 
     @cached_property
     def healed_ns(self) -> int | None:
-        """When the final heal was done (the event of fault -1 and kind ``heal``); None if it is not recorded."""
+        """When the final heal was done; None if it is not recorded."""
         return next((row.time_ns for row in reversed(self.notes("heal"))), None)
 
     @cached_property
@@ -399,14 +404,13 @@ class Case:
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut
-        compacted: dict[str, tuple[int, int]] = {}
-        for (name, incarnation), rows in sorted(self.trace.items()):
-            for row in rows:
-                if row.time_ns < begin_ns and row.kind in ("recovered", "restored", "cut"):
-                    before = compacted.get(name, (-1, 0))
-                    slot = max(row.slot, before[1]) if before[0] == incarnation else row.slot
-                    compacted[name] = (incarnation, slot)
-        return {name: slot for name, (_, slot) in compacted.items()}
+        compacted: dict[str, int] = {}
+        for (name, _), rows in sorted(self.trace.items()):  # a later incarnation replaces an earlier one
+            before_cut = (row for row in rows if row.time_ns < begin_ns)
+            slots = [row.slot for row in before_cut if row.kind in ("recovered", "restored", "cut")]
+            if slots:
+                compacted[name] = max(slots)
+        return compacted
 
     @cached_property
     def final_cut(self) -> tuple[int, int] | None:

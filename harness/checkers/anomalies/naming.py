@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from harness.checkers.anomalies import causes
 from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, accesses
-from harness.checkers.blackbox.facts import notes, verifications
+from harness.checkers.blackbox.facts import final_rounds_ns, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
@@ -187,6 +187,7 @@ class Explainer:
         return replace(violation, sentence=f"{violation.sentence.rstrip('.')}. {cause}", events=tuple(events))
 
     def _explain_operations(self, violation: Violation, ops: list[Op]) -> Explanation:
+        """Prefer what the rule itself says, then a read that missed a write, and last the checker's own sentence."""
         rule = violation.rule.partition("/")[2]
         if rule in _SELF_EXPLAINING:
             evidence = "; ".join(map(_describe_op, sorted(ops, key=lambda op: op.time_ns)))
@@ -257,8 +258,8 @@ class Explainer:
         return False
 
     def _is_final(self, op: Op) -> bool:
-        final_reads = notes(self._case, "last_questions")
-        return bool(final_reads) and op.start_ns + self._case.started_ns >= final_reads[0].time_ns
+        rounds_ns = final_rounds_ns(self._case)
+        return bool(rounds_ns) and op.start_ns + self._case.started_ns >= rounds_ns[0]
 
     def _could_be_lost(self, miss: Miss) -> bool:
         """Whether a crash or failover could have lost the value.

@@ -87,7 +87,8 @@ def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]
     broken = set(map(id, breaks))
     for op in sorted([*ops, *breaks], key=lambda op: (op.call, op.index)):
         names[id(op)] = (op.process, count.setdefault(op.process, 0))
-        count[op.process] += op.pending or id(op) in broken
+        if op.pending or id(op) in broken:
+            count[op.process] += 1
     return names
 
 
@@ -153,10 +154,12 @@ def _check_register(register: RegisterHistory, final: list[Op], level: str) -> N
     register.check_reads(fresh=level == READ_AFTER_WRITE)
     if final:
         register.check_converged(final)
-    if level in (SEQUENTIAL, SESSION) and not (
-        register.is_ambiguous() and search(register.ops, CasRegister(register.init), steps=register.steps // 4).legal
-    ):
-        register.search(register.check_sequential if level == SEQUENTIAL else register.check_sessions)
+    if level not in (SEQUENTIAL, SESSION):
+        return
+    # Repeated values make the search for sources expensive. Linearizability implies both levels, so try it first.
+    if register.is_ambiguous() and search(register.ops, CasRegister(register.init), steps=register.steps // 4).legal:
+        return
+    register.search(register.check_sequential if level == SEQUENTIAL else register.check_sessions)
 
 
 def weaker_levels(history: History, model: Model) -> dict[str, Any]:

@@ -1,6 +1,6 @@
-"""Backtracking for the search: the most promising configurations go first,
-and the others are postponed until those fail.
+"""Backtracking for the search: the most promising configurations go first, and the others wait until those fail.
 
+A *configuration*, or *path*, is a partial linearization (``configurations.py``); an *event* is a call or a return.
 While any are postponed, the configurations tried at each event are remembered, so that none is tried twice.
 """
 

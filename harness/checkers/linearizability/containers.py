@@ -1,13 +1,15 @@
-"""Models of lists, sets, queues, counters and mutexes."""
+"""Models of lists, sets, counters and mutexes.
+
+``step`` defines each model, and the search tries it on orders of the operations. The other methods are shortcuts
+(see ``sequential.Model``): ``dead_ends`` prunes that search, and ``check_history`` replaces it unless it returns None.
+"""
 
 import bisect
-from collections import Counter as Counts
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, ClassVar
 
-from harness.checkers.linearizability import queues
 from harness.checkers.linearizability.counting import check_counter
-from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, freeze, show_value
+from harness.checkers.linearizability.history import UNKNOWN, History, Op, by_key, freeze
 from harness.checkers.linearizability.registers import diverge
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.sequential import Illegal, Model
@@ -77,8 +79,11 @@ class SetModel(Model):
         sizes = [len(read) for read in reads]
 
         def dead(state: Any) -> bool:
-            at = bisect.bisect_left(sizes, len(state))
-            return (at < len(reads) and not state <= reads[at]) or (at > 0 and not reads[at - 1] <= state)
+            # The reads of a legal history contain one another, so the two that are nearest in size stand for all.
+            smaller_reads = bisect.bisect_left(sizes, len(state))
+            if smaller_reads > 0 and not state.issuperset(reads[smaller_reads - 1]):
+                return True
+            return smaller_reads < len(reads) and not state.issubset(reads[smaller_reads])
 
         return dead
 
@@ -102,20 +107,27 @@ class Counter(Model):
         return cls.signs[op.f] * (1 if op.value is None else op.value)
 
     def check_history(self, history: History) -> Result | None:
-        """Use the counting engine, which applies if only reads return values and the counter is monotonic."""
-        decided = True
+        """Try ``counting.py``, which applies to a key that moves in one direction and whose changes return nothing.
+
+        It tests bounds that every legal order obeys, so a violation is always real. Finding none is a proof only if
+        all changes have one size: with adds of 2 and 3, a read of 4 is within the bounds, yet impossible.
+        """
+        all_keys_proved = True
         for key, ops in by_key(history.ops).items():
             changes = [(op, self.amount(op)) for op in ops if op.f != "read"]
-            amounts = {amount for _, amount in changes} | {0}
-            if any(op.result not in (None, UNKNOWN) for op, _ in changes) or min(amounts) < 0 < max(amounts):
-                decided = False
+            amounts = {amount for _, amount in changes} - {0}
+            moves_both_ways = min(amounts, default=0) < 0 < max(amounts, default=0)
+            changes_return_values = any(op.result not in (None, UNKNOWN) for op, _ in changes)
+            if moves_both_ways or changes_return_values:
+                all_keys_proved = False
                 continue
-            decided = decided and len(amounts - {0}) <= 1
             reads = [op for op in ops if op.f == "read"]
             if finding := check_counter(changes, reads, self.init):
                 involved = (finding.read,) if finding.other is None else (finding.read, finding.other)
                 return Result.violation("counting", "wrong-count", key, finding.why, involved)
-        return Result.linearizable(history, "counting") if decided else None
+            if len(amounts) > 1:
+                all_keys_proved = False
+        return Result.linearizable(history, "counting") if all_keys_proved else None
 
     def step(self, state: Any, op: Op) -> Any:
         if op.f in self.signs:
@@ -130,141 +142,8 @@ class Counter(Model):
         return Illegal(f"cannot read {op.result!r} from a counter of {state}")
 
 
-class _Queue(Model):
-    queries = frozenset()
-    uses_process = False
-    functions = frozenset({"enqueue", "dequeue", "drain"})
-    keyed = True
-
-
-class FifoQueue(_Queue):
-    """A first-in, first-out queue. A dequeue that returns None means that the queue was empty."""
-
-    name = "fifo-queue"
-    about = "a queue: enqueue, dequeue, drain (until it is empty); first in, first out"
-
-    init: tuple[Any, ...]
-
-    def __init__(self, init: Any = ()) -> None:
-        self.init = freeze(init) if init is not None else ()
-
-    def step(self, state: Any, op: Op) -> Any:
-        if op.f == "enqueue":
-            return (*state, op.value)
-        if op.f == "drain":
-            if (op.result or ()) == state:
-                return ()
-            return Illegal(f"cannot drain {show_value(op.result or ())} from a queue that holds {show_value(state)}")
-        if op.f != "dequeue":
-            return Illegal(f"a queue does not support the function {op.f!r}")
-        if op.result is UNKNOWN:
-            return state[1:]
-        if not state:
-            if op.result is None:
-                return state
-            return Illegal(f"cannot dequeue {op.result!r}: the queue is empty")
-        if op.result == state[0]:
-            return state[1:]
-        return Illegal(f"cannot dequeue {op.result!r}: {state[0]!r} is first in the queue")
-
-    def check_history(self, history: History) -> Result | None:
-        groups = by_key(history.ops)
-        if self.init:
-            return None
-        if all(map(queues.fifo_applies, groups.values())):
-            return _check_queues(history, groups, queues.check_fifo)
-        guessed = {key: queues.guess_dequeued(ops) for key, ops in groups.items()}
-        if all(map(queues.fifo_applies, guessed.values())):
-            result = _check_queues(history, guessed, queues.check_fifo)
-            return result if result.legal else None
-        return None
-
-    def prepare(self, ops: list[Op]) -> list[Op]:
-        return queues.expand_drains(ops, only_shared=True, initial_size=len(self.init))
-
-    def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """A state is a dead end if a is ahead of b in the queue,
-        but b's dequeue returned before a's dequeue was called."""
-        enqueued = Counts(op.value for op in ops if op.f == "enqueue")
-        dequeues = [op for op in ops if op.f == "dequeue" and op.result is not UNKNOWN]
-        dequeue_of = {op.result: op for op in dequeues if enqueued[op.result] == 1 and op.result not in self.init}
-        if len(dequeue_of) < len({id(op) for op in dequeues if op.result is not None}):
-            return None  # duplicate values
-        has_pending_dequeue = any(op.f == "dequeue" and op.pending for op in ops)
-        call_if_never_dequeued = -NEVER if has_pending_dequeue else NEVER
-
-        def dead(state: Any) -> bool:
-            latest = -NEVER
-            for value in state:
-                op = dequeue_of.get(value)
-                if op is not None and op.ret < latest:
-                    return True
-                latest = max(latest, call_if_never_dequeued if op is None else op.call)
-            return False
-
-        return dead
-
-
-def _check_queues(
-    history: History, groups: dict[Any, list[Op]], check: Callable[[list[Op], list[Op]], queues.QueueFinding | None]
-) -> Result:
-    """Check queues whose values are each enqueued once."""
-    for key, ops in groups.items():
-        failed = [op for op in history.failed if op.key == key]
-        if finding := check(ops, failed):
-            return Result.violation("values", finding.rule, key, finding.why, finding.ops)
-    return Result.linearizable(history, "values")
-
-
-class UnorderedQueue(_Queue):
-    """A queue that delivers each value once, in any order.
-
-    An empty dequeue proves nothing, so a pending dequeue can be ignored: no operation needs a value to be gone.
-    """
-
-    name = "unordered-queue"
-    about = "a queue: enqueue, dequeue, drain (until it is empty); in any order, each value once"
-
-    init: frozenset[tuple[Any, int]]
-
-    def __init__(self, init: Any = ()) -> None:
-        self.init = frozenset(Counts(freeze(init) if init is not None else ()).items())
-
-    def prepare(self, ops: list[Op]) -> list[Op]:
-        return queues.expand_drains(ops)
-
-    def check_history(self, history: History) -> Result | None:
-        groups = by_key(history.ops)
-        if any(count > 1 for _, count in self.init) or not all(map(queues.values_are_unique, groups.values())):
-            return None
-        initial = frozenset(value for value, _ in self.init)
-        return _check_queues(history, groups, lambda ops, failed: queues.check_unordered(ops, failed, initial))
-
-    def is_query(self, op: Op) -> bool:
-        return op.f == "dequeue" and op.result in (None, UNKNOWN)
-
-    def step(self, state: Any, op: Op) -> Any:
-        if op.f not in self.functions:
-            return Illegal(f"a queue does not support the function {op.f!r}")
-        if self.is_query(op):
-            return state
-        counts = dict(state)
-        if op.f == "enqueue":
-            counts[op.value] = counts.get(op.value, 0) + 1
-        elif counts.get(op.result):
-            counts[op.result] -= 1
-        else:
-            return Illegal(f"cannot dequeue {op.result!r}: the queue holds {_show_some(value for value, _ in state)}")
-        return frozenset(item for item in counts.items() if item[1])
-
-
 def _is_completed_read(op: Op) -> bool:
     return op.f == "read" and op.result is not UNKNOWN
-
-
-def _show_some(values: Iterable[Any]) -> str:
-    shown = sorted(map(repr, values))
-    return (", ".join(shown[:5]) + (", …" if len(shown) > 5 else "")) or "nothing"
 
 
 class Mutex(Model):

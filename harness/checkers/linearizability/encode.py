@@ -25,6 +25,10 @@ from harness.checkers.linearizability.registers import is_list, tombstone
 from harness.checkers.linearizability.zones import CAS, NEVER, READ, WRITE, Columns, ambiguous
 from harness.checkers.model import LIST_BOUND
 
+_Row = tuple[int, int, int, int, int]
+"""(kind, cluster, source, call, ret), as in ``zones.Columns``. A plain tuple, because there may be millions."""
+_NO_SOURCE = -1
+
 
 class EncodingViolation(msgspec.Struct):
     """A violation found during encoding, which no order can explain."""
@@ -67,7 +71,7 @@ class _Encoder(msgspec.Struct):
     lists: bool
     texts: bool
     list_bound: int
-    rows: list[tuple[int, int, int, int, int]] = []
+    rows: list[_Row] = []
     ops: list[Op] = []
     keys: list[Any] = []
     key_of: list[int] = []
@@ -76,6 +80,7 @@ class _Encoder(msgspec.Struct):
     settled: set[Any] = set()
 
     def cluster(self, known: dict[Any, int], value: Any, *, initial: bool = False) -> int:
+        """The cluster of a value of the current key. A new value gets the next number, and is added to ``known``."""
         number = known.get(value)
         if number is None:
             number = known[value] = len(self.key_of)
@@ -84,7 +89,7 @@ class _Encoder(msgspec.Struct):
             self.values.append(value)
         return number
 
-    def emit(self, op: Op, kind: int, cluster: int, source: int = -1) -> None:
+    def emit(self, op: Op, kind: int, cluster: int, source: int = _NO_SOURCE) -> None:
         self.rows.append((kind, cluster, source, op.call, op.ret))
         self.ops.append(op)
 
@@ -119,11 +124,11 @@ class _Encoder(msgspec.Struct):
                 if op.result is UNKNOWN:
                     continue
                 result = None if op.result == () else op.result  # an empty list, where nothing was appended
-                row = (READ, cluster(known, result), -1, op.call, op.ret)
+                row = (READ, cluster(known, result), _NO_SOURCE, op.call, op.ret)
             elif f == "write":
-                row = (WRITE, cluster(known, value), -1, op.call, op.ret)
+                row = (WRITE, cluster(known, value), _NO_SOURCE, op.call, op.ret)
             elif f == "delete":
-                row = (WRITE, cluster(known, tombstone(value)), -1, op.call, op.ret)
+                row = (WRITE, cluster(known, tombstone(value)), _NO_SOURCE, op.call, op.ret)
             elif f == "cas":
                 row = self.compare_and_set(known, op)
             else:
@@ -133,7 +138,7 @@ class _Encoder(msgspec.Struct):
         if self.init is UNKNOWN:
             self.guess_initial(ops, known)
 
-    def compare_and_set(self, known: dict[Any, int], op: Op) -> tuple[int, int, int, int, int]:
+    def compare_and_set(self, known: dict[Any, int], op: Op) -> _Row:
         expected, new = op.value
         if op.result is UNKNOWN or op.result[0]:
             return CAS, self.cluster(known, new), self.cluster(known, expected), op.call, op.ret
@@ -142,7 +147,7 @@ class _Encoder(msgspec.Struct):
             raise _Unsuitable("a failed compare-and-set does not report what it found")
         if found == expected:
             raise _Violation("failed-on-a-match", "the compare-and-set failed although it found the expected value", op)
-        return READ, self.cluster(known, found), -1, op.call, op.ret
+        return READ, self.cluster(known, found), _NO_SOURCE, op.call, op.ret
 
     def guess_initial(self, ops: list[Op], known: dict[Any, int]) -> None:
         """An unknown initial value is the one value that was seen but never written."""
@@ -321,7 +326,7 @@ def encode(
         ops = list(ops)
         plain = plain_columns(ops, init)
         if plain is not None and not len(ambiguous(plain.columns)):
-            return Encoded(*plain, {}, [], set())
+            return Encoded(*plain, unsuitable={}, findings=[], settled=set())
     findings: list[EncodingViolation] = []
     for key, part in by_key(ops).items():
         if key in doubtful:
@@ -345,14 +350,14 @@ def encode(
 
 def _columns(encoder: _Encoder) -> Columns:
     table = np.array(encoder.rows, dtype=np.int64).reshape(-1, 5)
-    base = int(table[:, 3].min()) if len(table) else 0
-    ret = table[:, 4].copy()
+    kind, cluster, source, call, ret = (column.copy() for column in table.T)
+    base = int(call.min()) if len(table) else 0
     ret[ret < NEVER] -= base
     return Columns(
-        kind=table[:, 0].astype(np.int8),
-        cluster=table[:, 1].copy(),
-        source=table[:, 2].copy(),
-        call=table[:, 3] - base,
+        kind=kind.astype(np.int8),
+        cluster=cluster,
+        source=source,
+        call=call - base,
         ret=ret,
         key_of=np.array(encoder.key_of, dtype=np.int64),
         initial=np.array(encoder.initial, dtype=np.bool_),

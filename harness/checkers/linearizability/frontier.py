@@ -4,7 +4,8 @@ An operation must take effect before it returns. At each return, every configura
 extended with in-flight operations until it has. The extension stops there, because the others can still take effect
 later.
 
-``configurations`` defines *debts*, and ``transitions`` the *kind* of an operation.
+A *query* only reads, an *overwrite* sets the state whatever it was, and any other operation is a *change*. A *path* is
+one configuration. ``configurations`` defines *debts*, and ``transitions`` the *kind* of an operation.
 These prunings never lose a solution:
 1. *Queries* in flight take effect as soon as they fit.
 2. *Hidden overwrites*: an overwrite in flight can always be linearized unobserved: just before the next overwrite, or
@@ -37,8 +38,9 @@ class InFlight(msgspec.Struct):
     position: int
     kind: int
     bit: int
-    """The operation's bit in ``debts`` or, for a change, in ``done``.
-    An overwrite's next bit means "took effect visibly"."""
+    """The operation's bit in ``debts`` or, for a change, in ``done``."""
+    visible_bit: int = 0
+    """The next higher bit. In ``debts``, it says that an overwrite has taken effect visibly."""
 
 
 class Snapshot(msgspec.Struct, frozen=True):
@@ -151,19 +153,22 @@ class Frontier:
         self._enabled.clear()
 
     def call(self, position: int) -> None:
+        """Advance past an operation's call. A query or overwrite becomes a debt unless it fits the state at once."""
         op = self.ops[position]
         query = self.model.is_query(op)
         if op.pending and query:
             return
         kind = self.transitions.kind(op)
-        bit = self.free_bits.pop() if self.free_bits else 1 << self.next_bit
-        if bit == 1 << self.next_bit:
-            self.next_bit += 2
+        if self.free_bits:
+            bit = self.free_bits.pop()
+        else:
+            bit = 1 << self.next_bit
+            self.next_bit += 2  # room for ``visible_bit``
         self._enabled.clear()
         if op.pending:
             self.pending.setdefault(kind, []).append(bit)
             return
-        called = InFlight(position, kind, bit)
+        called = InFlight(position, kind, bit, bit << 1)
         overwrite = not query and op.f in self.model.overwrites
         if query:
             group = self.queries
@@ -198,7 +203,7 @@ class Frontier:
             if self._took_effect(path, target, group):
                 self._keep(path, target, group, kept)
                 _, _, debts = path
-                if group is not self.overwrites or debts & 2 * target.bit:
+                if group is not self.overwrites or debts & target.visible_bit:
                     continue  # otherwise it is a hidden overwrite: also try to make it take effect visibly
             if add(seen, *path):
                 todo.append(path)
@@ -229,7 +234,7 @@ class Frontier:
         if group is self.changes:
             add(kept, state, done & ~target.bit, debts)
         else:
-            add(kept, state, done, debts & ~(3 * target.bit))
+            add(kept, state, done, debts & ~(target.bit | target.visible_bit))
 
     def _extend(
         self, fresh: list[Path], target: InFlight, group: list[InFlight], kept: Configs, seen: Configs, width: int
@@ -244,7 +249,7 @@ class Frontier:
             overwrites=[(write, self.transitions.after(write.kind, any_state)) for write in self.overwrites],
             pending=[(kind, bits, kinds[kind].f in self.model.overwrites) for kind, bits in self.pending.items()],
         )
-        seen_bit = 2 * target.bit if group is self.overwrites else 0
+        visible_bit = target.visible_bit if group is self.overwrites else 0
         while fresh:
             if len(kept) >= width:
                 return fresh
@@ -264,7 +269,7 @@ class Frontier:
                         continue
                     # A returning overwrite must take effect visibly here: being hidden by another one does not end the
                     # path.
-                    is_complete = debts_left & seen_bit if seen_bit else self._took_effect(path, target, group)
+                    is_complete = debts_left & visible_bit if visible_bit else self._took_effect(path, target, group)
                     if is_complete:
                         self._keep(path, target, group, kept)
                     elif add(seen, *path):
@@ -278,7 +283,7 @@ class Frontier:
         moves: list[Path] = []
         tried: set[int] = set()
         for overwrite, new_state in candidates.overwrites:
-            visible_bit = 2 * overwrite.bit
+            visible_bit = overwrite.visible_bit
             if debts & visible_bit or overwrite.kind in tried:
                 continue
             tried.add(overwrite.kind)

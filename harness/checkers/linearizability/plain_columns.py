@@ -1,5 +1,6 @@
 """Encode read/write registers as columns, all keys at once. This is the common case for long histories.
 
+``zones.Columns`` defines the columns. A *cluster* is the number of a (key, value) pair; the initial values come first.
 The result equals that of ``encode``, except for the numbering of operations and values.
 """
 

@@ -13,7 +13,7 @@ dequeue that returns nothing also spans an instant with no value definitely pres
 import bisect
 import itertools
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -27,6 +27,18 @@ class QueueFinding(msgspec.Struct):
     rule: str
     why: str
     ops: tuple[Op, ...]
+
+
+class _Demand(NamedTuple):
+    """Every value that was enqueued before one time must be gone by another."""
+
+    enqueued_before: int
+    gone_by: int
+
+
+class _Span(NamedTuple):
+    begin: int
+    end: int
 
 
 def expand_drains(ops: Sequence[Op], *, only_shared: bool = False, initial_size: int = 0) -> list[Op]:
@@ -97,22 +109,23 @@ def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
     completed = [op for op in ops if op.f == "dequeue" and not op.pending]
     dequeued = {op.result: op for op in completed}
     lost = [op for value, op in enqueued.items() if value not in dequeued and not op.pending]
-    demands = [(enqueued[value].call, op.ret) for value, op in dequeued.items() if value in enqueued]
-    demands += [(op.call, op.ret) for op in completed if op.result is None]
-    demands.sort()  # (t1, t2): whatever was enqueued before t1 must be gone at t2
-    # soonest[n]: the earliest t2 among demands[n:]
-    soonest = list(itertools.accumulate((end for _, end in reversed(demands)), min))[::-1]
-    urgent: list[tuple[int, Any]] = []  # (deadline, value)
-    for op in lost:
-        at = bisect.bisect_right(demands, (op.ret, NEVER))
-        if at < len(demands):
-            urgent.append((soonest[at], op.value))
-    urgent.sort(key=lambda entry: entry[0])
+    # A dequeue needs the values ahead of its own to be gone, and an empty dequeue needs all earlier ones to be gone.
+    demands = [_Demand(enqueued[value].call, op.ret) for value, op in dequeued.items() if value in enqueued]
+    demands += [_Demand(op.call, op.ret) for op in completed if op.result is None]
+    demands.sort()
+    # soonest[n]: the earliest deadline among demands[n:]
+    soonest = list(itertools.accumulate((demand.gone_by for demand in reversed(demands)), min))[::-1]
+    deadlines: dict[Any, int] = {}
+    for enqueue in lost:
+        first_demand = bisect.bisect_right(demands, enqueue.ret, key=lambda demand: demand.enqueued_before)
+        if first_demand < len(demands):
+            deadlines[enqueue.value] = soonest[first_demand]
+    urgent = sorted(deadlines, key=lambda value: deadlines[value])
     pending = [op for op in ops if op.f == "dequeue" and op.pending]
     pending.sort(key=lambda op: op.call)
     instants = [op.call for op in ops] + [op.ret for op in ops]
     end = max((instant for instant in instants if instant < NEVER), default=0) + 1
-    taken = [replace(op, result=value, ret=end) for op, (_, value) in zip(pending, urgent, strict=False)]
+    taken = [replace(op, result=value, ret=end) for op, value in zip(pending, urgent, strict=False)]
     return [*(op for op in ops if op.f != "dequeue" or not op.pending), *taken]
 
 
@@ -203,26 +216,28 @@ def _impossible_empty(
     """Find a drain or an empty dequeue during which the queue cannot have been empty."""
     if not drains:
         return None
-    spans: dict[Any, tuple[int, int]] = {}  # value -> the interval in which it was definitely present
+    spans: dict[Any, _Span] = {}  # value -> the interval in which it was definitely present
     for value in (*enqueued, *(initial - enqueued.keys())):
         begin = enqueued[value].ret if value in enqueued else -NEVER
         end = dequeued[value].call if value in dequeued else NEVER
         if begin < end:
-            spans[value] = begin, end
+            spans[value] = _Span(begin, end)
     begins = sorted(begin for begin, _ in spans.values())
     ends = sorted(end for _, end in spans.values())
 
     def may_be_empty(time: int) -> bool:
         present = bisect.bisect_left(begins, time) - bisect.bisect_right(ends, time)
-        return present <= bisect.bisect_right(pending_calls, time)
+        may_have_been_taken = bisect.bisect_right(pending_calls, time)
+        return present <= may_have_been_taken
 
+    # The queue can become empty only when a removal is called.
     empty = [time for time in sorted({*ends, *pending_calls}) if may_be_empty(time)]
     for drain in drains:
         at = bisect.bisect_left(empty, drain.call)
         if may_be_empty(drain.call) or (at < len(empty) and empty[at] <= drain.ret):
             continue
         # Blame the value that stayed longest, preferring those that were present before the drain began.
-        lost = max(spans, key=lambda value: (spans[value][0] < drain.call, spans[value][1]))
+        lost = max(spans, key=lambda value: (spans[value].begin < drain.call, spans[value].end))
         why = f"{show_value(lost)} was still in the queue, but the queue was reported as empty"
         if lost not in dequeued:
             why = f"{show_value(lost)} is lost: it was enqueued but never dequeued, although the queue was drained"

@@ -144,10 +144,13 @@ class VersionedRegister(Model):
         return Illegal(f"cannot set from {expected!r}: the register holds {value!r}")
 
     def hopeless(self, state: Any, op: Op) -> bool:
+        """Versions only grow, so an operation can never fit once the register has passed its version."""
+        current, _ = state
         if op.f == "read":
-            version = op.result[0] if isinstance(op.result, tuple) else None
-            return version is not None and bool(state[0] > version)
-        return op.value[0] is not None and bool(state[0] >= op.value[0])
+            read_version = op.result[0] if isinstance(op.result, tuple) else None
+            return read_version is not None and bool(current > read_version)
+        created_version, _ = op.value
+        return created_version is not None and bool(current >= created_version)
 
 
 class Text(Model):

@@ -20,12 +20,12 @@ from harness.checkers.case import Call, Case
 from harness.checkers.consistency.check import weaker_levels
 from harness.checkers.linearizability.check import check as check_linearizable
 from harness.checkers.linearizability.check import find_mistake
-from harness.checkers.linearizability.containers import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze
 from harness.checkers.linearizability.models import Counter, KeyValue, Model, MultiRegister
 from harness.checkers.linearizability.models.bank import Bank
 from harness.checkers.linearizability.models.unique_ids import UniqueIds
 from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_result
+from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded

@@ -34,6 +34,7 @@ from harness.checkers.transactions.graph import (
     components,
 )
 
+# Sets of edge kinds, as bit masks: the ``kinds`` that the searches take. ``graph.py`` defines the kinds and *joints*.
 WRITES = 1 << WW | 1 << ON
 DATA = WRITES | 1 << WR
 SERIAL = DATA | 1 << RW | 1 << NEXT
@@ -109,6 +110,7 @@ def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycl
                 continue
             copy = first_copy[target]
             target_shift = len(transactions) if target < graph.transactions else len(joints)
+            # A node's second copy is ``shift`` after its first. No anti-dependency leaves it, and joints pass that on.
             if kind == RW:
                 doubled.edge(at, kind, copy + target_shift)
                 continue
@@ -123,7 +125,7 @@ def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycl
 def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], limit: int) -> tuple[Cycle | None, int]:
     """The shortest cycle through a transaction, if it is shorter than ``limit``, and the number of edges followed."""
     out = graph.out
-    parent: dict[int, tuple[int, int]] = {start: (-1, -1)}
+    parent: dict[int, tuple[int, int]] = {}  # node -> (its predecessor, the kind of that edge); none for the start
     length = {start: 0}
     queue = deque([start])
     used = 0
@@ -161,7 +163,7 @@ def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], li
 def _trace_back(graph: Graph, parent: dict[int, tuple[int, int]], node: int, last: int) -> Cycle:
     """Trace a cycle back from its end, omitting the graph's auxiliary nodes (joints)."""
     path = [(node, last)]
-    while parent[node][0] >= 0:
+    while node in parent:
         node, kind = parent[node]
         path.append((node, kind))
     path.reverse()

@@ -23,6 +23,9 @@ from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
 from harness.checkers.transactions.graph import NEXT, RW, WR, WW, Graph
 from harness.checkers.transactions.observed import MIXED, Anomaly, Key, Observed, observe
 
+_NOBODY = -1
+"""In place of a transaction's number, such as the writer of an initial value."""
+
 
 class Dependencies(msgspec.Struct):
     graph: Graph
@@ -156,14 +159,14 @@ class _Builder:
     def _add_list_edges(self, key: Key) -> None:
         first = tuple(key.first or ())
         reads = (*key.reads, *key.shown)
-        longest_reader, longest = max(reads, key=lambda read: len(read[1] or ()), default=(-1, first))
+        longest_reader, longest = max(reads, key=lambda read: len(read[1] or ()), default=(_NOBODY, first))
         longest = longest or ()
         if longest[: len(first)] != first:
             self._add_anomaly("incompatible-order", key, f"{key.name} began with {show_value(first)}", longest_reader)
             return
         if len(set(longest)) < len(longest):
             return  # already reported
-        writers = [-1] * len(first) + [key.writer.get(value, -1) for value in longest[len(first) :]]
+        writers = [_NOBODY] * len(first) + [key.writer.get(value, _NOBODY) for value in longest[len(first) :]]
         for reader, shown in key.shown:
             if shown != longest[: len(shown)]:
                 self._forked(key, shown, longest, reader, longest_reader)
@@ -173,16 +176,16 @@ class _Builder:
         self._lost_updates(key)
 
     def _add_append_edges(self, key: Key, longest: tuple[Any, ...], longest_reader: int, writers: list[int]) -> None:
-        """Order the appends as the longest read shows them. ``writers`` has each element's transaction, or -1."""
+        """Order the appends as the longest read shows them. ``writers`` has each element's transaction."""
         in_longest = set(longest)
         for at in range(len(key.first or ()), len(longest)):
             value = longest[at]
             after = writers[at]
-            before = writers[at - 1] if at else -1
-            if before != after and before >= 0 and after >= 0:
+            before = writers[at - 1] if at else _NOBODY
+            if before != after and _NOBODY not in (before, after):
                 self.graph.edge(before, WW, after)
             missing = value in key.earlier and key.earlier[value] not in in_longest
-            if missing or (before == after >= 0 and key.earlier.get(value) != longest[at - 1]):
+            if missing or (before == after != _NOBODY and key.earlier.get(value) != longest[at - 1]):
                 why = f"{show_value(value)} does not follow the element that was appended to {key.name} just before it"
                 self._add_anomaly("own-order", key, why, after, longest_reader)
 
@@ -204,14 +207,14 @@ class _Builder:
                 if writer == reader:
                     why = f"it read {show_value(version[-1])} from {key.name} before appending it"
                     self._add_anomaly("future-read", key, why, reader)
-                elif writer >= 0:
+                elif writer != _NOBODY:
                     if key.final[writer] != version[-1]:
                         why = f"it read {key.name} between two appends of another transaction: {show_value(version)}"
                         self._add_anomaly("G1b", key, why, reader, writer)
                     edge(writer, WR, reader)
             if length == len(longest):
                 last_readers.append(reader)
-            elif writers[length] >= 0 and writers[length] != reader:
+            elif writers[length] != _NOBODY and writers[length] != reader:
                 edge(reader, RW, writers[length])
         return last_readers
 
@@ -223,7 +226,7 @@ class _Builder:
         unread = (number for value, number in key.writer.items() if value not in in_longest and number in self.happened)
         free = list(dict.fromkeys(unread))
         if free:
-            if writers and writers[-1] >= 0:
+            if writers and writers[-1] != _NOBODY:
                 self.graph.all_to_all([writers[-1]], WW, free)
             self.graph.all_to_all(last_readers, RW, free)
             self.graph.all_to_all([reader for reader in last_readers if reader in key.final][:1], NEXT, free)
@@ -238,12 +241,12 @@ class _Builder:
         first = None if key.first == () else key.first
         readers: dict[Any, list[int]] = {}
         for reader, version in key.reads:
-            writer = key.writer.get(version, -1)
+            writer = key.writer.get(version, _NOBODY)
             if writer == reader:
                 why = f"it read {show_value(version)} from {key.name} before writing it"
                 self._add_anomaly("future-read", key, why, reader)
                 continue
-            if writer >= 0:
+            if writer != _NOBODY:
                 self.graph.edge(writer, WR, reader)
             elif version != first:
                 continue  # already reported
@@ -264,7 +267,9 @@ class _Builder:
             self.graph.all_to_all(readers[first], RW, heads)
         if first in follows:
             self.graph.all_to_all([follows[first]], NEXT, heads)
-        if len(heads) + (first in follows) > 1:
+        # Writers that read their predecessor form chains. Each begins at a head or at the initial version.
+        chains = len(heads) + 1 if first in follows else len(heads)
+        if chains > 1:
             self.found.complete = False
 
     def _lost_updates(self, key: Key) -> None:

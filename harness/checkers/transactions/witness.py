@@ -45,7 +45,11 @@ class _Choice(NamedTuple):
     second: int
 
 
-_Case = tuple[tuple[_Choice, ...], list[int]]
+class _Case(NamedTuple):
+    """Choices that together close a cycle."""
+
+    choices: tuple[_Choice, ...]
+    cycle: list[int]
 
 
 class _Decision(msgspec.Struct):
@@ -104,7 +108,8 @@ class _Search:
     def _by_time(self) -> list[int]:
         """A topological order that stays as close to real time as the known edges allow."""
         times = [op.call if op.pending else op.ret for op in self.ops]
-        times = [*times, *[-1] * (self.size - len(times)), *times]
+        joint_times = [-1] * (self.size - len(times))  # the graph's auxiliary nodes go as early as they can
+        times = times + joint_times + times  # commit nodes, joints, start nodes
         waiting = [0] * len(self.out)
         for targets in self.out:
             for target in targets:
@@ -121,6 +126,7 @@ class _Search:
         return order
 
     def run(self) -> bool | Anomaly | None:
+        """Repair neighbouring writers that the current order does not separate, until none are left."""
         if len(self.order) < len(self.out):
             return Anomaly("no-write-order", (), None, "the dependencies form a cycle")
         position = self.position
@@ -171,7 +177,7 @@ class _Search:
             self._undo(earlier)
             earlier.blamed |= decision.blamed - {depth}
             assumed = earlier.current
-            earlier.cases += [((assumed, *choices), path) for choices, path in decision.cases]
+            earlier.cases += [_Case((assumed, *choices), path) for choices, path in decision.cases]
             del earlier.cases[MAX_CASES + 1 :]
         return None
 
@@ -182,7 +188,7 @@ class _Search:
             path = self._reorder(source, target)
             if path:
                 decision.blamed |= {self.depth_of.get(edge, depth) for edge in pairwise(path)} - {depth}
-                decision.cases.append(((choice,), path))
+                decision.cases.append(_Case((choice,), path))
                 self._undo(decision)
                 return False
             if target not in self.out[source]:
@@ -194,9 +200,9 @@ class _Search:
     def _undo(self, decision: _Decision) -> None:
         """Remove the edges that the decision added. The topological order stays valid."""
         while decision.edges:
-            edge = decision.edges.pop()
-            self.out[edge[0]].pop()
-            del self.depth_of[edge]
+            source, target = decision.edges.pop()
+            self.out[source].pop()
+            del self.depth_of[source, target]
 
     def _reorder(self, source: int, target: int) -> list[int]:
         """Move ``target`` and its successors behind ``source``. If that is impossible, return the path between them."""
@@ -237,4 +243,5 @@ class _Search:
             cycle = [name(number) for number in numbers]
             lines.append(f"if {order}, there is a cycle {' → '.join([*cycle, cycle[0]])}")
         more = "; all other orders fail too" if len(cases) > MAX_CASES else ""
-        return Anomaly("no-write-order", tuple(names), cases[0][0][0].key, "; ".join(lines) + more)
+        first_choice = cases[0].choices[0]
+        return Anomaly("no-write-order", tuple(names), first_choice.key, "; ".join(lines) + more)

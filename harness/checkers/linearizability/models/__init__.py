@@ -16,7 +16,7 @@ where no answer was recorded: then any answer is right. For instance a counter::
 ``sequential.Model`` documents the optional attributes and methods.
 """
 
-from harness.checkers.linearizability.containers import AppendList, Counter, FifoQueue, Mutex, SetModel, UnorderedQueue
+from harness.checkers.linearizability.containers import AppendList, Counter, Mutex, SetModel
 from harness.checkers.linearizability.models.bank import Bank, CurrentBank, SolventBank
 from harness.checkers.linearizability.models.echo import Echo
 from harness.checkers.linearizability.models.leader import Leader
@@ -35,6 +35,7 @@ from harness.checkers.linearizability.models.versions.stores import (
     Versions,
 )
 from harness.checkers.linearizability.models.watch import Watch
+from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.registers import (
     CasRegister,
     KeyValue,

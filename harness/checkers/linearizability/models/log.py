@@ -14,7 +14,7 @@ Rules
 import bisect
 import itertools
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -26,10 +26,17 @@ Polled = tuple[tuple[Any, Any], ...]
 """((offset, value), …)"""
 
 
+class _Sighting(NamedTuple):
+    """An offset, and an operation that showed it."""
+
+    offset: Any
+    op: Op
+
+
 class _Log(msgspec.Struct):
     values: dict[Any, tuple[Any, Op]] = {}
     """Offset -> (value, the first operation that showed it)."""
-    offsets: dict[Any, tuple[Any, Op]] = {}
+    offsets: dict[Any, _Sighting] = {}
     """Value -> (offset, the first operation that showed it)."""
     polled: dict[Any, Op] = {}
     """Offset -> the first poll of it."""
@@ -40,7 +47,7 @@ class _Log(msgspec.Struct):
         if other != value:
             two = f"{show_value(other)} and {show_value(value)}"
             raise RuleViolation("two-values", f"{_log_name(key)} holds {two} at offset {offset}", op, before)
-        elsewhere, before = self.offsets.setdefault(value, (offset, op))
+        elsewhere, before = self.offsets.setdefault(value, _Sighting(offset, op))
         if elsewhere != offset:
             why = f"{_log_name(key)} holds {show_value(value)} at offsets {elsewhere} and {offset}"
             raise RuleViolation("two-places", why, op, before)
@@ -104,50 +111,57 @@ def _find_lost(key: Any, log: _Log) -> None:
 
 def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
     """Check that a send gets a higher offset than every send to the same log that returned before it began."""
-    sends: dict[Any, list[tuple[Any, Op]]] = {}
+    sends: dict[Any, list[_Sighting]] = {}
     for op in ops:
         for key, offset, value in _sends(op):
             if offset is None and key in logs and value in logs[key].offsets:
-                offset = logs[key].offsets[value][0]
+                offset = logs[key].offsets[value].offset
             if offset is not None:
-                sends.setdefault(key, []).append((offset, op))
+                sends.setdefault(key, []).append(_Sighting(offset, op))
     for key, offsets in sends.items():
-        latest: tuple[Any, Op] | None = None
-        for offset, op in sorted(offsets, key=lambda send: send[0]):
-            if latest is not None and op.ret < latest[1].call:
-                later = f"a send that began after it had completed got offset {latest[0]}"
+        latest: _Sighting | None = None  # the send that began last, among those with lower offsets
+        for offset, op in sorted(offsets, key=lambda send: send.offset):
+            if latest is not None and op.ret < latest.op.call:
+                later = f"a send that began after it had completed got offset {latest.offset}"
                 why = f"a send to {_log_name(key)} got offset {offset}, but {later}"
-                raise RuleViolation("send-order", why, op, latest[1])
-            if latest is None or op.call > latest[1].call:
-                latest = offset, op
+                raise RuleViolation("send-order", why, op, latest.op)
+            if latest is None or op.call > latest.op.call:
+                latest = _Sighting(offset, op)
 
 
 def _check_polls(logs: dict[Any, _Log], ops: list[Op]) -> None:
     """Check that each client continues where it stopped, and skips nothing."""
     known = {key: sorted(log.values) for key, log in logs.items()}
     may_rebalance = any(op.f == "subscribe" for op in ops)
-    last: dict[tuple[Any, Any], tuple[Any, Op]] = {}
-    """(client, log) -> (last polled offset, that poll)."""
+    last_polled: dict[Any, dict[Any, _Sighting]] = {}  # by client and log
     for op in sorted(ops, key=lambda op: op.call):
+        positions = last_polled.setdefault(op.process, {})
         if op.f == "assign":
-            last = {consumer: one for consumer, one in last.items() if consumer[0] != op.process}
+            positions.clear()
         for key, records in _polls(op):
-            consumer = (op.process, key)
-            polled = [(offset, op) for offset, _ in records]
-            if consumer in last and not may_rebalance and not _has_start_offset(op):
-                polled.insert(0, last[consumer])
-            if records and _has_start_offset(op):
-                _check_start(logs[key], known[key], key, op, records[0][0])
-            for (offset, by), (after, _) in itertools.pairwise(polled):
-                if after <= offset:
-                    why = f"offset {after} of {_log_name(key)} was polled after {offset}"
-                    raise RuleViolation("backwards", why, op, *([] if by is op else [by]))
-                following = known[key][bisect.bisect_right(known[key], offset)]
-                if following < after:
-                    why = f"offset {following} of {_log_name(key)} was skipped between {offset} and {after}"
-                    raise RuleViolation("skipped", why, op, logs[key].values[following][1])
-            if records:
-                last[consumer] = (records[-1][0], op)
+            offsets = [offset for offset, _ in records]
+            if not offsets:
+                continue
+            if _has_start_offset(op):
+                _check_start(logs[key], known[key], key, op, offsets[0])
+            elif key in positions and not may_rebalance:
+                previous = positions[key]
+                _check_consecutive(logs[key], known[key], key, [previous.offset, offsets[0]], op, previous.op)
+            _check_consecutive(logs[key], known[key], key, offsets, op, earlier_poll=op)
+            positions[key] = _Sighting(offsets[-1], op)
+
+
+def _check_consecutive(log: _Log, known: list[Any], key: Any, polled: list[Any], poll: Op, earlier_poll: Op) -> None:
+    """Check that the offsets increase, and skip none of ``known``. The first one came from ``earlier_poll``."""
+    for offset, after in itertools.pairwise(polled):
+        if after <= offset:
+            polls = [poll] if earlier_poll is poll else [poll, earlier_poll]
+            raise RuleViolation("backwards", f"offset {after} of {_log_name(key)} was polled after {offset}", *polls)
+        following = known[bisect.bisect_right(known, offset)]
+        if following < after:
+            _, proof = log.values[following]
+            why = f"offset {following} of {_log_name(key)} was skipped between {offset} and {after}"
+            raise RuleViolation("skipped", why, poll, proof)
 
 
 def _check_start(log: _Log, offsets: list[Any], key: Any, poll: Op, first: Any) -> None:
@@ -178,7 +192,11 @@ def _steps(value: Any) -> list[tuple[Any, ...]]:
 
 
 def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
-    """(log, offset or None, value) of every value that an operation sends."""
+    """(log, offset or None, value) of every value that an operation sends.
+
+    A plain send takes ``value`` or ``[log value]``, and returns the offset. In Jepsen's form, the step
+    ``[:send log value]`` comes back as ``[:send log [offset value]]``.
+    """
     answered = not op.pending and op.result is not UNKNOWN
     steps = _steps(op.result if answered and op.result is not None else op.value)
     if op.f == "send" and not steps:
@@ -195,6 +213,7 @@ def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
 
 
 def _polls(op: Op) -> Iterator[tuple[Any, Polled]]:
+    """(log, records) from a result: ``[[offset value] …]``, ``{log records}``, or steps ``[:poll {log records}]``."""
     if op.pending or op.result in (None, UNKNOWN):
         return
     steps = _steps(op.result)

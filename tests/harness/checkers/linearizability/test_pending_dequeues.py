@@ -7,8 +7,8 @@ import random
 import pytest
 
 from harness.checkers.linearizability.check import check
-from harness.checkers.linearizability.containers import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
+from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 
 
 def queueing(seed: int, count: int, clients: int, unanswered: float, spoilt: bool = False) -> History:

@@ -42,6 +42,12 @@ class _Update(NamedTuple):
 
 
 class _Key(Model):
+    """One key, as a model of three functions: its version ``is`` or ``is-not`` the argument, or it gets an ``update``.
+
+    Known changes must come in the order of ``versions``, which is empty if versions are opaque. A hidden change fits
+    anywhere, except after a version in ``followed``: a watch has shown what came directly after those.
+    """
+
     init = _State()
     queries = frozenset({"is", "is-not"})
     uses_process = False
@@ -88,6 +94,7 @@ def linearize(
 
 
 def _steps(accesses: list[Access], changes: dict[Any, Change]) -> Iterator[Op]:
+    """Translate the operations into those of ``_Key``. A change must have taken effect when a reply first showed it."""
     by_request = {change.request.index: change for change in changes.values()}
     for access in accesses:
         op = access.op

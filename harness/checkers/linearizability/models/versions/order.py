@@ -60,7 +60,7 @@ class Freshness:
         self._timeline = Timeline(changes.values(), attrgetter("version" if ordered else "request.call"))
         deletes = [one.op for one in accesses if one.op.f == DELETE and not one.is_empty]
         self._delete_calls = [op.call for op in deletes]
-        self._delete_returns = list(accumulate((op.ret for op in deletes), max))
+        self._latest_delete_returns = list(accumulate((op.ret for op in deletes), max))
 
     def check(self) -> None:
         reads = [one for one in self._accesses if one.op.f == READ and not one.op.pending]
@@ -84,10 +84,12 @@ class Freshness:
             return None
         version = access.events[0].version if access.op.f == READ and access.events else access.version
         if version is None:
+            # It found no value, which needs a delete between the newest change and this operation.
             deletes = bisect_right(self._delete_calls, access.op.ret)
-            is_outdated = not deletes or self._delete_returns[deletes - 1] < newest.request.call
+            is_outdated = not deletes or self._latest_delete_returns[deletes - 1] < newest.request.call
         elif self._ordered:
             is_outdated = version < newest.version
         else:
+            # Opaque versions have no order, so real time must show that the one found is older.
             is_outdated = version in self._changes and self._changes[version].known_at < newest.request.call
         return newest if is_outdated else None
