@@ -101,7 +101,7 @@ class FifoQueue(_Queue):
 def _check_queues(
     history: History, groups: dict[Any, list[Op]], check: Callable[[list[Op], list[Op]], queues.QueueFinding | None]
 ) -> Result:
-    """Check queues whose values are each enqueued once."""
+    """Apply ``check(operations, failed operations)`` to each queue."""
     for key, ops in groups.items():
         failed = [op for op in history.failed if op.key == key]
         if finding := check(ops, failed):
@@ -128,10 +128,15 @@ class UnorderedQueue(_Queue):
         return queues.expand_drains(ops)
 
     def check_history(self, history: History) -> Result | None:
-        """With unique values the fast check decides, because it can match each dequeue with its one enqueue."""
+        """With unique values the fast check decides, because it can match each dequeue with its one enqueue.
+
+        Repeated values can only be counted. That may refute the history, and otherwise the search decides.
+        """
         groups = by_key(history.ops)
         if any(count > 1 for _, count in self.init) or not all(map(queues.values_are_unique, groups.values())):
-            return None
+            initial_size = sum(count for _, count in self.init)
+            counted = _check_queues(history, groups, lambda ops, _failed: queues.lost_by_count(ops, initial_size))
+            return None if counted.legal else counted
         initial = frozenset(value for value, _ in self.init)
         return _check_queues(history, groups, lambda ops, failed: queues.check_unordered(ops, failed, initial))
 

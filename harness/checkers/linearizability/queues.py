@@ -153,11 +153,31 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
             if enqueue is not None and op.ret < enqueue.call:
                 why = f"{show_value(value)} was dequeued before it was enqueued"
                 return QueueFinding("too-early", why, (op, enqueue))
-    drains = [op for op in ops if op.f == "drain"]
+    return _impossible_empty(_conclusive_drains(ops), enqueued, dequeued, sorted(pending_calls), first)
+
+
+def lost_by_count(ops: list[Op], initial_size: int) -> QueueFinding | None:
+    """Find a drain before which more values went in than can have come out by its end.
+
+    This needs no unique values. A finding is always real, but None proves nothing.
+    """
+    enqueue_returns = sorted(op.ret for op in ops if op.f == "enqueue")
+    dequeues = (op for op in expand_drains(ops) if op.f == "dequeue")
+    removal_calls = sorted(op.call for op in dequeues if op.result is not None)
+    for drain in _conclusive_drains(ops):
+        went_in = initial_size + bisect.bisect_left(enqueue_returns, drain.call)
+        came_out = bisect.bisect_right(removal_calls, drain.ret)
+        if went_in > came_out:
+            why = f"the queue was drained, but at most {came_out} of its {went_in} values had been dequeued"
+            return QueueFinding("lost", why, (drain,))
+    return None
+
+
+def _conclusive_drains(ops: list[Op]) -> list[Op]:
+    """The drains that ended before one without a reply began, which may have emptied the queue at any later time."""
     unanswered = _first_unanswered_drain(ops)
-    if unanswered is not None:  # it may have emptied the queue at any time after its call
-        drains = [drain for drain in drains if drain.ret < unanswered.call]
-    return _impossible_empty(drains, enqueued, dequeued, sorted(pending_calls), first)
+    until = NEVER if unanswered is None else unanswered.call
+    return [op for op in ops if op.f == "drain" and op.ret < until]
 
 
 def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:

@@ -88,3 +88,18 @@ def test_timed_out_drain_excuses_only_values_that_go_missing_later(model, init, 
 def test_initial_value_may_be_enqueued_again() -> None:
     history = in_sequence(("enqueue", 2), ("enqueue", 1), ("dequeue", 1), ("dequeue", 2))
     assert check(history, FifoQueue([1])).legal is True
+
+
+@pytest.mark.parametrize(
+    ("steps", "legal"),
+    [
+        ([("drain", (1,))], False),
+        ([("drain", (1, 1)), ("enqueue", 1)], True),
+        ([("dequeue", UNKNOWN), ("drain", ())], False),
+        ([("dequeue", UNKNOWN), ("drain", (1,))], True),
+        ([("drain", UNKNOWN), ("drain", ())], True),
+    ],
+)
+def test_unordered_drain_must_return_repeated_values(steps, legal) -> None:
+    history = in_sequence(("enqueue", 1), ("enqueue", 1), *steps)
+    assert check(history, UnorderedQueue()).legal is legal
