@@ -24,6 +24,8 @@ from paxos_impl.parts import Parts
 
 SMALL = Plan(settle_ns=1500 * MILLISECOND, workload=Workload(clients=3, rate=100.0, keys=2))
 """A cluster of three replicas under a light load of writes, reads and compare-and-sets."""
+_AGENTS = st.integers(0, 6)
+"""Rules are declared before the cluster is known, so ``_agent`` takes these numbers modulo its size."""
 
 
 class SteppedSimulation(Simulation):
@@ -81,28 +83,28 @@ class ClusterMachine(RuleBasedStateMachine):
     def advance(self, length_ms: int) -> None:
         self.simulation.advance(length_ms * MILLISECOND)
 
-    @rule(agent=st.integers(0, 6), back=st.booleans())
+    @rule(agent=_AGENTS, back=st.booleans())
     def kill(self, agent: int, back: bool) -> None:
         self.simulation.nemesis.kill([self._agent(agent).id])
         if back:
             self.restart({agent})
 
-    @rule(agents=st.sets(st.integers(0, 6), min_size=1))
+    @rule(agents=st.sets(_AGENTS, min_size=1))
     def restart(self, agents: set[int]) -> None:
         self.simulation.nemesis.restart([process.id for process in map(self._agent, sorted(agents)) if not process.up])
         self.simulation.advance(10 * MILLISECOND)
 
-    @rule(agent=st.integers(0, 6))
+    @rule(agent=_AGENTS)
     def pause(self, agent: int) -> None:
         if self._agent(agent).up:
             self.simulation.nemesis.pause([self._agent(agent).id])
 
-    @rule(agent=st.integers(0, 6))
+    @rule(agent=_AGENTS)
     def resume(self, agent: int) -> None:
         self.simulation.nemesis.resume([self._agent(agent).id])
 
     @rule(
-        agents=st.sets(st.integers(0, 6), min_size=1),
+        agents=st.sets(_AGENTS, min_size=1),
         unsynced=st.sampled_from(["lost", "torn", "garbled", "kept"]),
         seed=st.integers(0, 3),
         back=st.booleans(),
@@ -112,12 +114,12 @@ class ClusterMachine(RuleBasedStateMachine):
         if back:
             self.restart(agents)
 
-    @rule(sender=st.integers(0, 6), receiver=st.integers(0, 6))
+    @rule(sender=_AGENTS, receiver=_AGENTS)
     def cut_link(self, sender: int, receiver: int) -> None:
         """Cuts one direction only."""
         self._disturb("partition", sender, receiver)
 
-    @rule(kind=st.sampled_from(["delay", "drop", "duplicate"]), sender=st.integers(0, 6), receiver=st.integers(0, 6))
+    @rule(kind=st.sampled_from(["delay", "drop", "duplicate"]), sender=_AGENTS, receiver=_AGENTS)
     def disturb_link(self, kind: str, sender: int, receiver: int) -> None:
         self._disturb(kind, sender, receiver)
 
@@ -139,7 +141,8 @@ class ClusterMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """Heal and check the run as at the end of a plan, unless it has already failed."""
-        if self.simulation.violations() or not self.simulation.processes[0].incarnation:
+        has_begun = self.simulation.processes[0].incarnation > 0
+        if self.simulation.violations() or not has_begun:
             return
         self.heal_links()
         violations = self.simulation.finish().violations

@@ -22,7 +22,9 @@ def measure_simulated(plan: Plan) -> Measured:
 
     def count(source: int, target: int, message: Any, arrivals: Any) -> None:
         nonlocal messages
-        messages += max(source, target) < FIRST_CLIENT_ADDRESS and simulation.loop.now_ns <= plan.duration_ns
+        between_agents = max(source, target) < FIRST_CLIENT_ADDRESS
+        if between_agents and simulation.loop.now_ns <= plan.duration_ns:
+            messages += 1
 
     simulation.cluster.network.on_message = count
     try:

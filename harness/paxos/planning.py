@@ -25,9 +25,11 @@ SEEDS_TRIED = 50
 LOAD = ("rate", "clients", "keys", "value_bytes")
 
 Given = dict[str, Any]
+"""The options that the user has set, by name. The others are absent."""
 
 
 def tasks(named: object, given: Given, backend: str | None, simulated: bool) -> TaskMaker:
+    """The plug-in's entry point: return a function that makes the task (one run) for a seed."""
     refuse(given, ("settings",), "this option needs --system")
     return simulated_tasks(given) if simulated else real_time_tasks(given)
 
@@ -112,7 +114,7 @@ def _deployment(given: Given) -> Deployment | None:
 
 
 def _one_of(given: Given, name: str, choices: tuple[str, ...]) -> Any:
-    if given.get(name, choices[0]) not in choices:
+    if name in given and given[name] not in choices:
         raise UserError(f"{name}: {given[name]!r} is not one of {', '.join(choices)}")
     return given.get(name)
 
@@ -123,24 +125,24 @@ def _load(given: Given) -> Workload | None:
     if "workload" in given and "mix" in given:
         raise UserError("--workload and --mix both choose the clients' operations; leave one out")
     if "workload" in given:
-        fields["mix"] = _mix_of(given["workload"])
+        fields["mix"] = _mix_of_workload(given["workload"])
     if "mix" in given:
-        fields["mix"] = _mix(given["mix"])
+        fields["mix"] = _parse_mix(given["mix"])
     return Workload(**fields) if fields else None
 
 
-def _mix_of(workload: str) -> dict[str, float]:
+def _mix_of_workload(workload: str) -> dict[str, float]:
     from harness.paxos.workload import MIXES
 
     if workload not in MIXES:
-        find_workload(workload)
+        find_workload(workload)  # raises if no system knows this name
         raise UserError(
             f"--workload {workload}: the built-in Paxos serves {', '.join(MIXES)}; another --system may serve this one"
         )
     return dict(MIXES[workload])
 
 
-def _mix(text: str) -> dict[str, float]:
+def _parse_mix(text: str) -> dict[str, float]:
     mix = {}
     for part in text.split(","):
         f, _, share = part.partition("=")
@@ -164,7 +166,9 @@ def plant_of(mutant: str | None) -> Plant | None:
 def with_options(plan: Plan, given: Given, note: Callable[[str], None]) -> Plan:
     """Apply ``--mutant`` to a user's plan. Without it, warn if the source file of the plan's stored bug has changed."""
     refuse(given, ("settings",), "this option needs --system")
-    allowed = ("plan", "faults", "mutant", *(("duration_ns", "seed") if given.get("plan") is None else ()))
+    allowed = ["plan", "faults", "mutant"]
+    if given.get("plan") is None:
+        allowed += ["duration_ns", "seed"]
     refuse(given, [name for name in given if name not in allowed], SET_BY_PLAN)
     if given.get("mutant") is not None:
         return replace(plan, mutant=plant_of(given["mutant"]))

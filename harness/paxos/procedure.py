@@ -5,6 +5,7 @@ from typing import cast
 from harness.paxos.backends.real.backend import ProcessesBackend
 from harness.paxos.system import make_parts
 from harness.record.availability import READS
+from harness.record.rows import UNPLANNED
 from harness.runs.run import Run
 from nemesis.plan import Plan
 from nemesis.port import Evidence
@@ -53,6 +54,7 @@ class PaxosProcedure:
         return len(set(self._backend.applied().values())) == 1
 
     def read_back(self) -> None:
+        """Cut the power of all nodes, wait until they have recovered the log, and read every key."""
         run = self._run
         backend = self._backend
         if not run.plan.final_power_cut:
@@ -60,13 +62,17 @@ class PaxosProcedure:
         run.phase = "power cut"
         everyone = list(range(len(run.names)))
         reached = max(backend.applied().values(), default=0)
-        run.record("begin", -1, "power", run.names, backend.power_cut(everyone, "lost", run.plan.seed))
+        run.record("begin", UNPLANNED, "power", run.names, backend.power_cut(everyone, "lost", run.plan.seed))
         evidence = backend.restart(everyone)
         back = run.wait_until(lambda: min(backend.applied().values(), default=0) >= reached, run.plan.settle_ns)
         backend.send_to_clients("read_back")
         read = run.wait_until(run.nothing_in_flight, run.plan.settle_ns)
         run.record(
-            "end", -1, "power", run.names, evidence | {"reached_slot": reached, "all_back": back, "read_back": read}
+            "end",
+            UNPLANNED,
+            "power",
+            run.names,
+            evidence | {"reached_slot": reached, "all_back": back, "read_back": read},
         )
 
     def stop(self) -> None:

@@ -120,9 +120,9 @@ def _has_users_bug(plan: Plan) -> bool:
 def _attempt_of(run: SimulatedRun) -> Attempt:
     first = run.violations[0] if run.violations else None
     return Attempt(
-        first.rule if first else "",
-        first.sentence if first else run.remark,
-        first.time_ns if first else 0,
+        rule=first.rule if first else "",
+        sentence=first.sentence if first else run.remark,
+        time_ns=first.time_ns if first else 0,
         operations=run.commands,
         violations=first_of_each_rule(run.violations),
         verdict=Verdict.FAIL if first else Verdict.PASS,
@@ -147,6 +147,7 @@ def lockstep(plan: Plan) -> Try:
 
 
 def free(plan: Plan) -> Try:
+    """Run the plan on processes that run freely, in real time."""
     return runner("processes")(plan)
 
 

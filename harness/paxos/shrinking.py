@@ -66,6 +66,9 @@ class _Event(NamedTuple):
 
 
 class SimulatorTactics:
+    """Implements ``harness.search.runner.Tactics``. ``best`` holds the smallest failing plan so far and, in ``last``,
+    its run. A *move* is a label and a candidate plan."""
+
     tries = 1
     final_runs = 0
     measured_runs = 30
@@ -77,10 +80,12 @@ class SimulatorTactics:
     def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
         began_s = time.monotonic()
         attempt = self._simulate(plan)
-        self._limit_s = self._limit_s or min(HANG_S, CANDIDATE_S + CANDIDATE_TIMES * (time.monotonic() - began_s))
+        if self._limit_s is None:  # the first replay sets the time limit for all candidates
+            self._limit_s = min(HANG_S, CANDIDATE_S + CANDIDATE_TIMES * (time.monotonic() - began_s))
         return attempt
 
     def confirms(self, best: Best, candidate: Plan) -> bool:
+        """Whether the candidate passes without its planted bug."""
         if candidate.mutant is None:
             return True
         best.count_replay()
@@ -105,7 +110,7 @@ class SimulatorTactics:
         begun = {
             row.fault: Begun(row.time_ns, row.targets, simulation.nemesis.leader_at[row.fault])
             for row in run.faults
-            if row.edge == "begin" and row.fault >= 0
+            if row.edge == "begin" and row.is_planned
         }
         if not run.violations:
             return Attempt("", "", begun=begun)

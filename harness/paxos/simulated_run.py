@@ -7,7 +7,7 @@ import msgspec
 from harness.checkers.case import SEEN
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.record.results import Results
-from harness.record.rows import FaultEvent
+from harness.record.rows import UNPLANNED, FaultEvent
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from harness.runs.checking import check_run
 from nemesis.plan import Plan
@@ -35,13 +35,13 @@ def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Resu
     write_plan(directory, plan)
     write_environment(directory, environment() | facts)
     clients = sorted(run.recording.clients.items())
-    summary = FaultEvent(run.duration_ns, "note", -1, "simulated", (), {"clients": clients})
+    summary = FaultEvent(run.duration_ns, "note", UNPLANNED, "simulated", (), {"clients": clients})
     write_rows(directory, run.recording.history, [*run.recording.faults, summary], run.recording.events)
     results = check_run(directory)
     shown = {violation.rule for check in results.checks for violation in check.violations}
     hidden = [violation for violation in run.violations if violation.rule not in shown]
     if not hidden:
         return results
-    notes = [FaultEvent(one.time_ns, "note", -1, SEEN, one.agents, msgspec.to_builtins(one)) for one in hidden]
+    notes = [FaultEvent(one.time_ns, "note", UNPLANNED, SEEN, one.agents, msgspec.to_builtins(one)) for one in hidden]
     add_faults(directory, notes)
     return check_run(directory)

@@ -86,21 +86,22 @@ def make_parts(plan: Plan) -> Parts:
         return CORRECT
     from paxos_impl.mutants.registry import MutantError, carry, find, plant
 
-    shown = {}
+    # An id such as "A15+bugs.py:X1" names a built-in bug and one from a user's file.
+    shown = {}  # registered id -> the id that the user knows
     ids = []
-    for one in plan.mutant.id.split("+"):
-        path, _, bug = one.rpartition(":")
+    for given_id in plan.mutant.id.split("+"):
+        path, _, bug = given_id.rpartition(":")
         source = plan.mutant.texts.get(path)
         if source is not None:
             # The registered name depends on the text, so that runs with different versions do not mix.
             path = str(Path(f"{path}@{sha256(source.encode()).hexdigest()[:8]}"))
             carry(path, source)
-        ids.append(one if source is None else f"{path}:{bug}")
-        shown[ids[-1]] = one
+        ids.append(given_id if source is None else f"{path}:{bug}")
+        shown[ids[-1]] = given_id
     try:
         return plant(find("+".join(ids), plan.mutant.source_hash))
     except MutantError as error:
         text = str(error)
-        for registered, one in shown.items():
-            text = text.replace(registered, one)
+        for registered, given_id in shown.items():
+            text = text.replace(registered, given_id)
         raise MutantError(text) from error

@@ -28,6 +28,8 @@ from paxos_impl.epochs import IN_EPOCH
 READS = ("read", "local-read")
 EXPECTS_NONE_SHARE = 0.1
 """The share of compare-and-sets that expect a never-written key, which a deleted key must not match."""
+LIST_READ_SHARE = 0.2
+"""The share of reads that read a list, if there are both lists and other keys."""
 MAX_LIST_LENGTH = 256
 """The number of values that one generator appends to a list."""
 MAX_READ_BACK = 100_000
@@ -74,13 +76,13 @@ class MixedWorkload:
     def __init__(self, workload: Load, draw: Callable[[], float], writer: str) -> None:
         total = sum(workload.mix.values())
         self._functions = list(workload.mix)
-        self._limits = list(accumulate(share / total for share in workload.mix.values()))
-        """Cumulative shares: a random number selects the first function whose limit is above it."""
-        self._appends = "append" in workload.mix and workload.lists_apart
-        self._only_lists = self._appends and workload.mix.keys() <= {"append", *READS}
+        self._cumulative_shares = list(accumulate(share / total for share in workload.mix.values()))
+        """A random number selects the first function whose entry is above it."""
+        self._has_list_keys = "append" in workload.mix and workload.lists_apart
+        self._only_lists = self._has_list_keys and workload.mix.keys() <= {"append", *READS}
         self._keys = workload.keys
-        self._pad = workload.value_bytes
-        self._bound = workload.bound
+        self._value_bytes = workload.value_bytes
+        self._epoch_bound_share = workload.bound
         self._draw = draw
         self._writer = writer
         self._count = 0
@@ -94,14 +96,14 @@ class MixedWorkload:
 
     def next(self) -> Intent:
         at = self._draw()
-        f = self._functions[min(bisect_right(self._limits, at), len(self._functions) - 1)]
+        f = self._functions[min(bisect_right(self._cumulative_shares, at), len(self._functions) - 1)]
         if f in self._multi_key:
             return self._maybe_bind_to_epoch(_multi_key_intent(self._multi_key[f].next(0)))
         if f == GUARDED:
             guard, lists = self._guarded.next()
             return self._maybe_bind_to_epoch(Intent("multi", "", lists, guard))
         number = int(self._draw() * self._keys)
-        if (f == "append" and self._appends) or (f in READS and self._reads_a_list()):
+        if (f == "append" and self._has_list_keys) or (f in READS and self._reads_a_list()):
             key = _list_key(number, self._appended[number] // MAX_LIST_LENGTH)
             if f in READS:
                 return Intent(f, key)
@@ -117,12 +119,13 @@ class MixedWorkload:
 
     def _maybe_bind_to_epoch(self, intent: Intent) -> Intent:
         """Possibly bind the operation to its client's latest epoch."""
-        if not self._bound or self._draw() >= self._bound:
+        if not self._epoch_bound_share or self._draw() >= self._epoch_bound_share:
             return intent
         return msgspec.structs.replace(intent, expected=[[IN_EPOCH, "", None], *intent.expected])
 
     def _reads_a_list(self) -> bool:
-        return (self._draw() < 0.2 and self._appends) or self._only_lists
+        prefers_list = self._draw() < LIST_READ_SHARE
+        return (prefers_list and self._has_list_keys) or self._only_lists
 
     def reads(self) -> list[Intent]:
         """Return one read of every key, up to ``MAX_READ_BACK`` of each kind."""
@@ -142,7 +145,7 @@ class MixedWorkload:
 
     def _unique(self) -> str:
         self._count += 1
-        return f"{self._writer}{self._count}".ljust(self._pad, ".")
+        return f"{self._writer}{self._count}".ljust(self._value_bytes, ".")
 
 
 def _multi_key_intent(request: Request | None) -> Intent:

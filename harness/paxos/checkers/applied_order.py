@@ -17,6 +17,7 @@ from typing import Any
 from harness.checkers.case import Case, Learner, brief, conclude, skipped
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.memory_damage import DamagePeriods
+from harness.paxos.oracles.events import recovered_commit
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent
 
@@ -31,17 +32,9 @@ def check(case: Case) -> CheckResult:
         for row, rule, what in _misapplied(case, rows):
             text = f"{_who(learner)} {what}"
             violations.append(Violation(f"applied-order/{rule}", text, row.time_ns, row.slot, agents=_names(learner)))
-    applied = 0
+    applied = sum(map(len, case.applied_rows.values()))
     damaged = DamagePeriods(case.decided)
-    for slot, all_rows in case.applied_rows.items():
-        applied += len(all_rows)
-        sound_rows = [(learner, row) for learner, row in all_rows if not damaged.has(learner, row.time_ns)]
-        sound_rows = sound_rows or all_rows[:1]
-        first, row = sound_rows[0]
-        for learner, other in sound_rows[1:]:
-            if other.extra != row.extra and other.extra is not None and row.extra is not None:
-                violations.append(_outcomes_differ(slot, first, row, learner, other))
-                break
+    violations.extend(_compare_outcomes(case, damaged))
     compared, states = _compare_states(case, damaged)
     violations.extend(states)
     violations.sort(key=lambda violation: violation.time_ns)
@@ -57,9 +50,9 @@ def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent
     position: int | None = None
     for row in rows:
         if row.kind == "started":
-            if position is None and isinstance(row.extra, dict):
-                position = int(row.extra.get("commit", 0))
-        elif row.kind == "state_damaged":
+            if position is None:
+                position = recovered_commit(row.extra)
+        elif row.kind == "state_damaged":  # the learner discards its state
             position = 0
         elif row.kind == "installed":
             if position is not None and row.slot < position:
@@ -84,6 +77,20 @@ def _who(learner: Learner) -> str:
 
 def _names(*learners: Learner) -> tuple[str, ...]:
     return tuple(name for name, _ in learners)
+
+
+def _compare_outcomes(case: Case, damaged: DamagePeriods) -> Iterator[Violation]:
+    """Yield at most one violation per slot. The outcome is the ``extra`` of an ``applied`` row, if it was recorded."""
+    for slot, rows in case.applied_rows.items():
+        undamaged = [(learner, row) for learner, row in rows if not damaged.has(learner, row.time_ns)]
+        if not undamaged:
+            continue
+        first, first_row = undamaged[0]
+        expected = first_row.extra
+        for learner, row in undamaged[1:]:
+            if row.extra != expected and row.extra is not None and expected is not None:
+                yield _outcomes_differ(slot, first, first_row, learner, row)
+                break
 
 
 def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner, other: AgentEvent) -> Violation:

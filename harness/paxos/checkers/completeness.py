@@ -40,6 +40,7 @@ def check(case: Case) -> CheckResult:
     }
     backwards = [] if case.deterministic else list(effects_before_causes(case))
     if backwards:
+        # This checker runs first, so the later ones see the problem too, and do not rely on the trace.
         case.problems["trace"].append(f"the clocks of the processes disagree: {backwards[0]}")
         counts["effects_before_causes"] = len(backwards)
     problems = [problem for part in case.problems.values() for problem in part]
@@ -70,7 +71,13 @@ def check(case: Case) -> CheckResult:
 
 def effects_before_causes(case: Case) -> Iterator[str]:
     """Pairs of events in different processes whose cause is recorded later than its effect."""
+    yield from _votes_before_proposals(case)
+    yield from _decisions_before_requests(case)
+
+
+def _votes_before_proposals(case: Case) -> Iterator[str]:
     proposed: dict[tuple[Ballot | None, int], tuple[int, str]] = {}
+    """(ballot, slot) -> the time and the leader of its earliest proposal."""
     for (name, _), rows in case.trace.items():
         for row in rows:
             if row.kind == "propose":
@@ -78,12 +85,18 @@ def effects_before_causes(case: Case) -> Iterator[str]:
                 proposed[key] = min(proposed.get(key, (row.time_ns, name)), (row.time_ns, name))
     for (name, _), rows in case.trace.items():
         for row in rows:
-            time_ns, leader = proposed.get((row.ballot, row.slot), (0, "")) if row.kind == "accepted" else (0, "")
+            if row.kind != "accepted" or (row.ballot, row.slot) not in proposed:
+                continue
+            time_ns, leader = proposed[row.ballot, row.slot]
             if row.time_ns < time_ns:
                 yield f"{name} voted in slot {row.slot} {time_ns - row.time_ns} ns before {leader} proposed there"
+
+
+def _decisions_before_requests(case: Case) -> Iterator[str]:
     for slot, chosen in case.log.items():
         for command in chosen.value:
             call = case.call_of.get((command.client, command.seq))
             if call is not None and chosen.time_ns < call.call_ns:
                 early_ns = call.call_ns - chosen.time_ns
-                yield f"{chosen.learner[0]} learned {call.name} in slot {slot} {early_ns} ns before it was requested"
+                name, _ = chosen.learner
+                yield f"{name} learned {call.name} in slot {slot} {early_ns} ns before it was requested"

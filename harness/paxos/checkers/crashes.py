@@ -79,7 +79,7 @@ def failed_disks(case: Case) -> list[str]:
 def without_memory(case: Case) -> set[str]:
     """Agents that end the run not voting because they lost durable state,
     provided that a fault really damaged their disk."""
-    last_incarnation = dict(sorted(case.trace))
+    last_incarnation = dict(sorted(case.trace))  # the keys are (name, incarnation), and the highest one wins
     lost = set()
     for name, incarnation in last_incarnation.items():
         events = [row.kind for row in case.trace[name, incarnation] if row.kind in ("memory_lost", "rejoined")]
@@ -89,6 +89,7 @@ def without_memory(case: Case) -> set[str]:
 
 
 def hit_by(case: Case, *kinds: str) -> set[str]:
+    """The agents that a fault of one of these kinds has targeted."""
     return {name for event in case.faults if event.kind in kinds for name in event.targets}
 
 
@@ -104,7 +105,8 @@ def lost_majority(case: Case) -> list[str]:
 
 
 def killed_by_others(case: Case, since_ns: int = 0) -> list[str]:
-    """Agents killed neither by the plan nor by their own code, for example by the out-of-memory killer."""
+    """Agents killed neither by the plan nor by their own code, for example by the out-of-memory killer.
+    A negative exit code means that a signal ended the process."""
     return [
         f"{event.targets[0]} was {event.evidence['meaning']}, not by the harness"
         for event in case.faults

@@ -35,7 +35,7 @@ def check(case: Case) -> CheckResult:
         counted = {case.roster.names[agent] for agent in electorate_of(case).latest.agents}
     needed = len(counted) // 2 + 1
     covered = sorted((slot for name, slot in positions.items() if name in counted), reverse=True)
-    safe_slot = covered[needed - 1] if len(covered) >= needed else 0
+    safe_slot = covered[needed - 1] if len(covered) >= needed else 0  # the last slot that a majority holds
     lost: list[tuple[Call, int]] = []
     for index, call in acknowledged.items():
         execution = case.execution_of.get(index)
@@ -61,6 +61,7 @@ def check(case: Case) -> CheckResult:
     summary = f"{len(acknowledged)} acknowledged writes are all present {how}"
     coverage = all_of(len(acknowledged), "acknowledged writes")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
-    if len(lost) < len(violations):
+    some_never_chosen = len(lost) < len(violations)
+    if some_never_chosen:  # no disk failure excuses that
         return result
     return excused(result, lost_majority(case) + failed_disks(case))

@@ -88,6 +88,7 @@ class Ledger:
         self.damaged.append((time_ns, agent))
 
     def on_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        """The agent compacts its log. This has nothing to do with the power cut of ``mark_cut``."""
         self.floor[agent] = max(slot, self.floor.get(agent, 0))
 
     def on_memory_lost(
@@ -129,6 +130,8 @@ def case_of(
     # The log holds the agents' own command objects, whose fields have the same names as recorded ones.
     case.log = {slot: ledger.log[slot] for slot in sorted(ledger.log)}
     case.applied_rows = ledger.applied
+    # Make up the few rows that the checkers read. They use neither the incarnations of a trace nor the times that are 0
+    # here, and they take a learner's final position from a ``started`` row.
     case.trace = {
         (name, 0): [AgentEvent(time_ns, "leader") for time_ns, agent in ledger.leaders if ledger.names[agent] == name]
         for name in ledger.names.values()

@@ -38,7 +38,7 @@ def check(case: Case) -> CheckResult:
     stats = {"events": len(events), "judged_until_ns": until_ns, "situations": situations}
 
     by_oracles = oracles.violations[:MAX_VIOLATIONS]
-    notes = [row.evidence for row in case.faults if row.fault == -1 and row.kind == SEEN]
+    notes = [row.evidence for row in case.faults if not row.is_planned and row.kind == SEEN]
     by_simulator = msgspec.convert(notes, list[Violation])
     problems = case.problems["trace"]
     # If a trace is missing or damaged (not just at its size limit), promises and votes seem to disappear.

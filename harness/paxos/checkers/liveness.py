@@ -136,11 +136,12 @@ def _late_elections(case: Case, healed: int) -> Iterable[Violation]:
     # Ignore the very end, when agents that were left broken return with stale state.
     late = [(time_ns, name) for time_ns, name in leaders if settled < time_ns < healed + case.plan.settle_ns]
     if late:
+        first_ns, first_leader = late[0]
         yield Violation(
             "liveness/unsettled",
-            f"{late[0][1]} took over {(late[0][0] - healed) / 1e9:.3f} s after the heal, but leadership "
+            f"{first_leader} took over {(first_ns - healed) / 1e9:.3f} s after the heal, but leadership "
             f"must settle within {SETTLED_TIMEOUTS} election timeouts",
-            late[0][0],
+            first_ns,
             agents=tuple(name for _, name in late[:6]),
             details={"leaders": len(late)},
         )
@@ -218,7 +219,9 @@ def _writes_stuck(case: Case, asked: CallsByClient, excusable: set[CallId], heal
 
 def _unexcused(case: Case, calls: list[Call], excusable: set[CallId], deadline: int) -> list[Call]:
     """Leave out the excusable calls, and those invoked so late that their client would still wait at the deadline."""
-    latest_ns = deadline - min(case.plan.timing.operation_timeout_ns, 2 * case.plan.settle_ns // 5)
+    # The cap keeps a long client timeout from excusing the whole settle time.
+    wait_ns = min(case.plan.timing.operation_timeout_ns, 2 * case.plan.settle_ns // 5)
+    latest_ns = deadline - wait_ns
     return [call for call in calls if call.call_ns <= latest_ns and (call.process, call.seq) not in excusable]
 
 
@@ -248,7 +251,8 @@ def _who(calls: list[Call], is_one_client: bool) -> str:
 def _reported_no_progress(case: Case, healed: int, bound: int) -> Iterable[Violation]:
     """Report a ``settled`` event which says that some clients made no progress although the run waited for them."""
     for event in case.faults:
-        if event.fault == -1 and event.kind == "settled" and event.evidence.get("every_client_progressed") is False:
+        is_settled_note = not event.is_planned and event.kind == "settled"
+        if is_settled_note and event.evidence.get("every_client_progressed") is False:
             sentence = f"not every client got an answer within {bound / 1e9:g} s of the heal"
             details = {"waited_ns": event.time_ns - healed, **event.evidence}
             yield Violation("liveness/no-progress", sentence, event.time_ns, details=details)
@@ -259,16 +263,20 @@ def _left_broken(case: Case, healed: int) -> set[str]:
     peers = {index: str(fault.params.get("peer", "")) for index, fault in enumerate(case.plan.faults)}
     left: set[str] = set()
     for row in case.faults:
-        if row.fault >= 0 and row.time_ns > healed:
+        if row.is_planned and row.time_ns > healed:
             peer = peers.get(row.fault, "")
-            left.update({peer} if peer and len(row.targets) > 1 else {peer, *row.targets})
-    return left - {""}
+            if peer:
+                left.add(peer)
+            only_peer_is_isolated = peer and len(row.targets) > 1
+            if not only_peer_is_isolated:
+                left.update(row.targets)
+    return left
 
 
 def _lagging_learners(case: Case, healed: int) -> Iterable[Violation]:
     """Learners that were behind when the load had ended, before the final power cut restarted them."""
-    excused = hit_by(case, "corrupt") | _left_broken(case, healed)
-    positions = {name: slot for name, slot in case.positions_before_cut.items() if name not in excused}
+    exempt = hit_by(case, "corrupt") | _left_broken(case, healed)
+    positions = {name: slot for name, slot in case.positions_before_cut.items() if name not in exempt}
     furthest = max(positions.values(), default=0)
     for name, slot in positions.items():
         if slot < furthest:
@@ -288,11 +296,11 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     roster = case.roster
     if not limits.snapshot_every or not case.positions_before_cut:
         return
-    excused = hit_by(case, "corrupt", "disk_full", "sync_error")  # these delay compaction until the next snapshot
-    excused |= _left_broken(case, healed) | without_memory(case)
+    exempt = hit_by(case, "corrupt", "disk_full", "sync_error")  # these delay compaction until the next snapshot
+    exempt |= _left_broken(case, healed) | without_memory(case)
     slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_IN_FLIGHT
     floors = case.compacted_before_cut
-    held = sorted((0 if name in excused else floors.get(name, 0) for name in roster.learner_names), reverse=True)
+    held = sorted((0 if name in exempt else floors.get(name, 0) for name in roster.learner_names), reverse=True)
     acceptors = [
         roster.names[voter] for voter in sorted(roster.voters) if roster.names[voter] not in roster.learner_names
     ]
@@ -301,7 +309,7 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     compactable += [(name, held[len(held) // 2]) for name in acceptors]
     for name, slot in compactable:
         floor = floors.get(name, 0)
-        if name not in excused and slot - floor > slack and slot - _next_snapshot(case, floor) > slack:
+        if name not in exempt and slot - floor > slack and slot - _next_snapshot(case, floor) > slack:
             sentence = (
                 f"{name} still keeps all values above slot {floor}, though a snapshot every {limits.snapshot_every} "
                 f"slots should have let it compact its log almost to slot {slot}"
@@ -314,19 +322,20 @@ def _next_snapshot(case: Case, floor: int) -> int:
 
     With a large state, it waits until the log exceeds the state (doubled here, for sessions). Learners also take turns.
     """
-    covered = grown = 0
+    state_bytes = 0  # at most the size of all commands that the last snapshot covers
+    log_bytes = 0
     covered_slot = floor + case.plan.limits.keep_slots
     for slot, chosen in case.log.items():
         size = sum(
             len(str(text)) for command in chosen.value for text in (command.key, command.value, command.expected)
         )
         if slot <= covered_slot:
-            covered += size
+            state_bytes += size
             continue
-        grown += size
-        if covered + grown > LARGE_STATE_BYTES and grown >= 2 * covered:
+        log_bytes += size
+        if state_bytes + log_bytes > LARGE_STATE_BYTES and log_bytes >= 2 * state_bytes:
             return slot + len(case.roster.learner_names) * case.plan.limits.snapshot_every
-    return floor if covered + grown <= LARGE_STATE_BYTES else max(case.log)
+    return floor if state_bytes + log_bytes <= LARGE_STATE_BYTES else max(case.log)
 
 
 def _highest_acknowledged(case: Case) -> int:
@@ -341,11 +350,11 @@ def _highest_acknowledged(case: Case) -> int:
 def _not_converged(case: Case, healed: int) -> Iterable[Violation]:
     chosen_before = next((slot for slot in reversed(case.log) if case.log[slot].time_ns <= healed), 0)
     target = max(chosen_before, _highest_acknowledged(case))
-    excused = hit_by(case, "corrupt")
+    exempt = hit_by(case, "corrupt")
     positions = final_positions(case)
     for name in case.roster.learner_names:
         position = positions.get(name, 0)
-        if position < target and name not in excused:
+        if position < target and name not in exempt:
             sentence = (
                 f"learner {name} ended at slot {position}, but slot {target} was chosen before the heal or acknowledged"
             )

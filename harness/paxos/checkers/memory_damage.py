@@ -10,10 +10,11 @@ Such an answer is not a protocol bug. It is excused only if all of this holds:
 Any other wrong answer remains a violation. That the damage is noticed in time is checked by ``oracles/checksums.py``.
 """
 
+from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
-from harness.checkers.case import Call, Case, Learner
+from harness.checkers.case import Call, Case, Entry, Learner
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, difference
 from harness.record.rows import AgentEvent
 
@@ -45,59 +46,71 @@ def _answered_since(case: Case, name: str, since_ns: int) -> dict[int, Call]:
     return {call.index: call for call in answered if call.ret_ns is not None and call.ret_ns >= since_ns}
 
 
+class _TwinReplay:
+    """Replays the log on an intact state and on a damaged one, and notes which answers each of them explains."""
+
+    def __init__(self, case: Case, calls: dict[int, Call]) -> None:
+        self._calls = calls
+        self.intact = KeyValueModel()
+        self.damaged = KeyValueModel()
+        self.match_intact: set[int] = set()
+        self.match_damaged: set[int] = set()
+        self.damaged_values: dict[str, list[Any]] = {}
+        """Key -> values that only the damaged state has held."""
+        reads = (call for call in case.local_reads if call.index in calls)
+        self._local_reads = deque(sorted(reads, key=lambda call: call.seen))
+        """The local reads that are not compared yet. Each has ``seen`` the state after some slot."""
+
+    def corrupt(self, key: str, value: Any) -> None:
+        self.damaged.state[key] = value
+        self.damaged_values[key] = [value]
+
+    def compare_local_reads(self, before_slot: int) -> None:
+        while self._local_reads and self._local_reads[0].seen < before_slot:
+            call = self._local_reads.popleft()
+            if call.result == self.intact.state.get(call.key):
+                self.match_intact.add(call.index)
+            if call.result == self.damaged.state.get(call.key):
+                self.match_damaged.add(call.index)
+
+    def execute(self, entry: Entry) -> None:
+        self.compare_local_reads(before_slot=entry.slot)
+        command = entry.command
+        executed = entry.skip is None or (entry.skip == "duplicate" and command.f == "read")  # a retry reads again
+        if command.f not in KNOWN or not executed:
+            return
+        call = entry.call
+        for model, matches in ((self.intact, self.match_intact), (self.damaged, self.match_damaged)):
+            outcome = model.step(command.f, command.key, command.value, command.expected)
+            if call is not None and call.index in self._calls and explains(outcome, call):
+                matches.add(call.index)
+        value = self.damaged.state.get(command.key)
+        if value != self.intact.state.get(command.key):
+            self.damaged_values.setdefault(command.key, []).append(value)
+
+
 def _explained_by_damage(case: Case, calls: dict[int, Call], damage: dict[str, Any]) -> Iterator[int]:
-    """Replay the log with and without the damage, and yield the calls whose answers match only the damaged replay.
+    """Yield the calls whose answers match only the damaged replay.
 
     ``damage`` says which ``key`` was set to which ``value``, and ``after`` which slot.
     """
-    right = KeyValueModel()
-    wrong = KeyValueModel()
-    damaged = False
-    match_wrong: set[int] = set()
-    match_right: set[int] = set()
-    damaged_values: dict[str, list[Any]] = {}
-    """Key -> values that only the damaged state has held."""
-    reads = sorted((call for call in case.local_reads if call.index in calls), key=lambda call: call.seen, reverse=True)
-
-    def read_up_to(slot: int) -> None:
-        while reads and reads[-1].seen < slot:
-            call = reads.pop()
-            if call.result == right.state.get(call.key):
-                match_right.add(call.index)
-            if call.result == wrong.state.get(call.key):
-                match_wrong.add(call.index)
-
-    for entry in case.entries:
-        if not damaged and entry.slot > damage["after"]:
-            read_up_to(damage["after"])
-            damaged = True
-            wrong.state[damage["key"]] = damage["value"]
-            damaged_values[damage["key"]] = [damage["value"]]
-        read_up_to(entry.slot)
-        command = entry.command
-        executed = entry.skip is None or (entry.skip == "duplicate" and command.f == "read")
-        if command.f not in KNOWN or not executed:
-            continue
-        key = command.key
-        outcomes = [model.step(command.f, command.key, command.value, command.expected) for model in (right, wrong)]
-        if damaged and wrong.state.get(key) != right.state.get(key):
-            damaged_values.setdefault(key, []).append(wrong.state.get(key))
-        if entry.call is not None and entry.call.index in calls:
-            _note_matches(entry.call, outcomes, (match_right, match_wrong))
-    if not damaged:
-        wrong.state[damage["key"]] = damage["value"]
-    read_up_to(_END)
-    yield from match_wrong - match_right
+    earlier = [entry for entry in case.entries if entry.slot <= damage["after"]]
+    later = case.entries[len(earlier) :]
+    replay = _TwinReplay(case, calls)
+    for entry in earlier:
+        replay.execute(entry)
+    if later:
+        replay.compare_local_reads(before_slot=damage["after"])
+        replay.corrupt(damage["key"], damage["value"])
+    else:
+        replay.damaged.state[damage["key"]] = damage["value"]
+    for entry in later:
+        replay.execute(entry)
+    replay.compare_local_reads(before_slot=_END)
+    yield from replay.match_damaged - replay.match_intact
     if case.plan.cluster.reads != "log":  # the log does not show which state answered a read
-        answered = [call for call in calls.values() if call.f == "read"]
-        yield from (call.index for call in answered if call.result in damaged_values.get(call.key, ()))
-
-
-def _note_matches(call: Call, outcomes: list[Outcome], matches: tuple[set[int], ...]) -> None:
-    """Add the call to the set of each replay whose outcome explains it."""
-    for outcome, indexes in zip(outcomes, matches, strict=True):
-        if explains(outcome, call):
-            indexes.add(call.index)
+        reads = [call for call in calls.values() if call.f == "read"]
+        yield from (call.index for call in reads if call.result in replay.damaged_values.get(call.key, ()))
 
 
 def explains(outcome: Outcome, call: Call) -> bool:
@@ -128,5 +141,7 @@ class DamagePeriods:
 
     def has(self, learner: Learner, time_ns: int) -> bool:
         """Whether this learner's state was damaged at that time."""
-        begin_ns, end_ns = self._times.get(learner, (0, -1))
+        if learner not in self._times:
+            return False
+        begin_ns, end_ns = self._times[learner]
         return begin_ns <= time_ns < end_ns

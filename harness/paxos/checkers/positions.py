@@ -1,16 +1,17 @@
 """How far each learner has progressed, according to the record."""
 
 from harness.checkers.case import Case
+from harness.paxos.oracles.events import recovered_commit
 from harness.record.rows import AgentEvent
 
 
 def final_positions(case: Case) -> dict[str, int]:
     """Learner -> the last slot that its state covers at the end of the record."""
-    last: dict[str, tuple[int, int]] = {}
-    for (name, incarnation), rows in case.decided.items():
-        if name in case.roster.learner_names and incarnation >= last.get(name, (-1, 0))[0]:
-            last[name] = (incarnation, position_after(rows))
-    return {name: position for name, (_, position) in last.items()}
+    last_incarnation: dict[str, int] = {}
+    for name, incarnation in case.decided:
+        if name in case.roster.learner_names:
+            last_incarnation[name] = max(incarnation, last_incarnation.get(name, incarnation))
+    return {name: position_after(case.decided[name, last]) for name, last in last_incarnation.items()}
 
 
 def position_after(rows: list[AgentEvent]) -> int:
@@ -19,6 +20,6 @@ def position_after(rows: list[AgentEvent]) -> int:
     for row in rows:
         if row.kind == "applied" or row.kind == "installed":
             position = row.slot
-        elif row.kind == "started" and isinstance(row.extra, dict):
-            position = max(position, int(row.extra.get("commit", 0)))
+        elif row.kind == "started":
+            position = max(position, recovered_commit(row.extra) or 0)
     return position

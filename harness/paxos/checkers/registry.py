@@ -5,18 +5,43 @@ simulator gives the reason in ``NOT_SIMULATED``.
 """
 
 from collections import Counter
-from importlib import import_module
 from typing import Any
 
 from harness.checkers.case import Case
+from harness.checkers.recorded import linearizable
 from harness.checkers.registry import EVERY_SYSTEM, Check, entries, run_all
+from harness.paxos.checkers import (
+    agreement,
+    applied_order,
+    completeness,
+    crashes,
+    durability,
+    exactly_once,
+    invariants,
+    liveness,
+    local_reads,
+    sessions,
+    validity,
+    witness,
+)
 from harness.record.results import CheckResult
 
-_IN_ORDER = """
-.completeness .crashes .agreement .validity .exactly_once .sessions .applied_order .durability .witness .local_reads
-harness.checkers.recorded.linearizable .invariants .liveness
-"""
-MODULES = (*(import_module(name, __package__) for name in _IN_ORDER.split()), *EVERY_SYSTEM)
+MODULES = (
+    completeness,
+    crashes,
+    agreement,
+    validity,
+    exactly_once,
+    sessions,
+    applied_order,
+    durability,
+    witness,
+    local_reads,
+    linearizable,
+    invariants,
+    liveness,
+    *EVERY_SYSTEM,
+)
 CHECKERS = entries(MODULES)
 SIMULATED: tuple[Check, ...] = tuple(module.check for module in MODULES if not hasattr(module, "NOT_SIMULATED"))
 """The checkers that also run at the end of a simulated run."""

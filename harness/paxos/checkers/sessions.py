@@ -14,7 +14,7 @@ Rules
 Source: Ongaro's thesis, section 6.3.
 """
 
-from harness.checkers.case import Case, conclude
+from harness.checkers.case import Case, Entry, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation
@@ -49,49 +49,74 @@ class _Uses:
         return sum(number > since for other, number in self.executed.items() if other != client) >= self.capacity
 
 
-def check(case: Case) -> CheckResult:
-    uses = _Uses(case.plan.limits.max_sessions)
-    used = uses.used
-    executed = uses.executed
-    opened: dict[int, list[int]] = {}
-    session_of: dict[int, int] = {}
-    violations: list[Violation] = []
-    for now, entry in enumerate(case.entries):
-        if entry.applied is None or entry.command.f in DECREES:
-            continue
+class _SessionRules:
+    """Checks the commands of the log, in order."""
+
+    def __init__(self, capacity: int) -> None:
+        self.uses = _Uses(capacity)
+        self.opened: dict[int, list[int]] = {}
+        """Client -> the slots in which it has opened sessions."""
+        self.session_of: dict[int, int] = {}
+        """Client -> the session of its last executed command, unless it has opened another one since."""
+        self.violations: list[Violation] = []
+
+    def add(self, position: int, entry: Entry) -> None:
         command = entry.command
-        why = entry.skip
         client = command.client
-        if command.f == "open":
-            if why is None:
-                if uses.must_exist(client):
-                    before = opened.get(client, [entry.slot])[-1]
-                    what = (
-                        f"opened another session for client {client}, "
-                        f"whose session of slot {before} must still be there"
-                    )
-                    violations.append(about_entry("sessions/opened-twice", entry, what))
-                opened.setdefault(client, []).append(entry.slot)
-                session_of.pop(client, None)
-        elif why is None:
-            if len(executed) > uses.capacity and uses.is_gone(client):
-                what = (
-                    f"executed operation {command.seq} of client {client}, although {uses.capacity} other sessions "
-                    "were used since its last one, so its session should have expired"
-                )
-                violations.append(about_entry("sessions/outlived", entry, what, key=command.key))
-            session_of[client] = command.session
-        elif why == "expired" and uses.must_exist(client):
-            only = client not in session_of and len(opened.get(client, ())) == 1
-            if only or session_of.get(client) == command.session:
-                what = (
-                    f"rejected operation {command.seq} of client {client} as expired, although fewer than "
-                    f"{uses.capacity} other sessions were used since its last one"
-                )
-                violations.append(about_entry("sessions/expired-early", entry, what))
-        used[client] = now
-        if why is None:
-            executed[client] = now
-    summary = f"{len(opened)} sessions, none expired early or late"
-    coverage = all_of(len(opened), "sessions")
-    return conclude(NAME, ABOUT, case, ("decided",), violations, summary, {"sessions": len(opened)}, coverage=coverage)
+        if entry.skip is None:
+            if command.f == "open":
+                self._on_open(entry)
+            else:
+                if self.uses.is_gone(client):
+                    self._report_outlived(entry)
+                self.session_of[client] = command.session
+            self.uses.executed[client] = position
+        elif entry.skip == "expired" and command.f != "open":
+            self._check_expiry(entry)
+        self.uses.used[client] = position
+
+    def _on_open(self, entry: Entry) -> None:
+        client = entry.command.client
+        slots = self.opened.setdefault(client, [])
+        if self.uses.must_exist(client):
+            before = slots[-1] if slots else entry.slot
+            what = f"opened another session for client {client}, whose session of slot {before} must still be there"
+            self.violations.append(about_entry("sessions/opened-twice", entry, what))
+        slots.append(entry.slot)
+        self.session_of.pop(client, None)
+
+    def _report_outlived(self, entry: Entry) -> None:
+        command = entry.command
+        what = (
+            f"executed operation {command.seq} of client {command.client}, although {self.uses.capacity} other "
+            "sessions were used since its last one, so its session should have expired"
+        )
+        self.violations.append(about_entry("sessions/outlived", entry, what, key=command.key))
+
+    def _check_expiry(self, entry: Entry) -> None:
+        """A late command may belong to an earlier session of its client, and is then rightly refused."""
+        command = entry.command
+        client = command.client
+        if client in self.session_of:
+            is_current_session = self.session_of[client] == command.session
+        else:
+            is_current_session = len(self.opened.get(client, ())) == 1
+        if is_current_session and self.uses.must_exist(client):
+            what = (
+                f"rejected operation {command.seq} of client {client} as expired, although fewer than "
+                f"{self.uses.capacity} other sessions were used since its last one"
+            )
+            self.violations.append(about_entry("sessions/expired-early", entry, what))
+
+
+def check(case: Case) -> CheckResult:
+    rules = _SessionRules(case.plan.limits.max_sessions)
+    for position, entry in enumerate(case.entries):
+        if entry.applied is not None and entry.command.f not in DECREES:  # the cluster's own commands have no session
+            rules.add(position, entry)
+    sessions = len(rules.opened)
+    summary = f"{sessions} sessions, none expired early or late"
+    coverage = all_of(sessions, "sessions")
+    return conclude(
+        NAME, ABOUT, case, ("decided",), rules.violations, summary, {"sessions": sessions}, coverage=coverage
+    )

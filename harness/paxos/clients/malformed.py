@@ -1,6 +1,7 @@
 """Malformed requests that every leader must refuse. They are sent alongside the load, and appear in no history."""
 
-from typing import Any
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
 from harness.record.rows import CLIENT_SERIAL_BITS, MALFORMED_SERIAL
 from nemesis.draws import Draw, choice
@@ -20,24 +21,44 @@ _BAD_OPERATIONS: tuple[Any, ...] = (
     ["write", "k", _TOO_LONG],
 )
 _BAD_TESTS: tuple[Any, ...] = (["is", "k"], ["like", "k", "v"], ["at-least", "k", "1"], ["epoch", "", -1])
-REQUESTS: tuple[tuple[str, str, Any, Any], ...] = (
-    *((f, "k", None, None) for f in ("", "add", "open", *sorted(DECREES))),
-    ("read", _TOO_LONG, None, None),
-    ("write", "k", ["v"], None),
-    ("write", "k", _TOO_LONG, None),
-    ("write", "k", "€" * (MAX_TEXT_BYTES // 3 + 1), None),
-    ("append", "k", 1, None),
-    *(("cas", "k", "v", expected) for expected in (_TOO_LONG, [["v"]], {"k": "v"}, [""] * (MAX_LIST + 1))),
-    ("multi", "", [[]], []),
-    ("multi", "", [[], []], None),
-    ("multi", "", [[["read", "k", None]] * MAX_PARTS, []], [["is", "k", None]]),
-    *(("multi", "", [[], []], [test]) for test in _BAD_TESTS),
-    *(("multi", "", lists, []) for bad in _BAD_OPERATIONS for lists in ([[bad], []], [[], [bad]])),
-)
-"""(function, key, value, expected)"""
+
+
+class _Request(NamedTuple):
+    f: str
+    key: str = "k"
+    value: Any = None
+    expected: Any = None
+
+
+def _multi(guard: Any, branches: Any) -> _Request:
+    """In a valid transaction, ``guard`` is a list of tests, and ``branches`` two lists of operations: then and else."""
+    return _Request("multi", key="", value=branches, expected=guard)
+
+
+def _requests() -> Iterator[_Request]:
+    for f in ("", "add", "open", *sorted(DECREES)):
+        yield _Request(f)
+    yield _Request("read", key=_TOO_LONG)
+    yield _Request("write", value=["v"])
+    yield _Request("write", value=_TOO_LONG)
+    yield _Request("write", value="€" * (MAX_TEXT_BYTES // 3 + 1))  # too many bytes, but not too many characters
+    yield _Request("append", value=1)
+    for expected in (_TOO_LONG, [["v"]], {"k": "v"}, [""] * (MAX_LIST + 1)):
+        yield _Request("cas", value="v", expected=expected)
+    yield _multi(guard=[], branches=[[]])
+    yield _multi(guard=None, branches=[[], []])
+    yield _multi(guard=[["is", "k", None]], branches=[[["read", "k", None]] * MAX_PARTS, []])  # one part too many
+    for test in _BAD_TESTS:
+        yield _multi(guard=[test], branches=[[], []])
+    for operation in _BAD_OPERATIONS:
+        yield _multi(guard=[], branches=[[operation], []])
+        yield _multi(guard=[], branches=[[], [operation]])
+
+
+REQUESTS = tuple(_requests())
 
 
 def malformed_request(address: int, seq: int, draw: Draw) -> Request:
     client = address << CLIENT_SERIAL_BITS | MALFORMED_SERIAL
     f, key, value, expected = choice(draw, REQUESTS)
-    return Request(Command(client, seq, 1, f, key, value, expected))
+    return Request(Command(client, seq, session=1, f=f, key=key, value=value, expected=expected))

@@ -19,7 +19,7 @@ from typing import Any
 
 from harness.paxos.clients.malformed import malformed_request
 from harness.paxos.workload import Intent, MixedWorkload
-from harness.record.rows import Operation
+from harness.record.rows import NO_NODE, Operation
 from nemesis.draws import Draw
 from nemesis.plan import Workload
 from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession, Finished
@@ -61,10 +61,15 @@ class OpenLoop:
         self.in_flight = 0
         self._serial = self.first_serial
         self._interval_ns = 1e9 / self.workload.rate if self.workload.rate > 0 else 0.0
+        """The mean time between two operations; 0 in a closed loop."""
+        self._closed_loop = not self._interval_ns
         self._next_ns: int | None = None
+        """The scheduled start of the next operation."""
         self._backlog: deque[int] = deque()
+        """The scheduled starts of the operations that wait for an idle client."""
         self._final_reads: deque[Intent] = deque()
         self._deadlines: list[tuple[int, int]] = []
+        """A heap of (deadline, client index). An entry stays when its deadline changes, and is dropped at the top."""
         self._by_client: dict[int, LogicalClient] = {}
         self.places: dict[int, int] = {}
         """Client id -> the logical client that uses or used it."""
@@ -76,7 +81,7 @@ class OpenLoop:
     # -- host side
 
     def start(self, now_ns: int) -> None:
-        if self._interval_ns:
+        if not self._closed_loop:
             self._next_ns = now_ns + int(self._interval_ns * self.draw())
             return
         while self._idle and not self._limit_reached():
@@ -88,7 +93,7 @@ class OpenLoop:
     def stop(self) -> None:
         """Start no new operations. Those in flight continue."""
         self._next_ns = None
-        self._interval_ns = 1.0
+        self._closed_loop = False
         self._backlog.clear()
 
     def read_back(self, now_ns: int) -> None:
@@ -98,16 +103,14 @@ class OpenLoop:
             self._begin(self._idle.popleft(), now_ns, now_ns)
 
     def deadline_ns(self) -> int | None:
+        """When to call ``on_time``: at the next scheduled start or client deadline. Drops outdated heap entries."""
         deadlines = self._deadlines
         while deadlines:
             at_ns, index = deadlines[0]
             if self.clients[index].session.deadline_ns == at_ns:
-                break
+                return at_ns if self._next_ns is None or at_ns <= self._next_ns else self._next_ns
             heapq.heappop(deadlines)
-        first = deadlines[0][0] if deadlines else None
-        if self._next_ns is None:
-            return first
-        return self._next_ns if first is None or self._next_ns < first else first
+        return self._next_ns
 
     def on_time(self, now_ns: int) -> None:
         while self._next_ns is not None and self._next_ns <= now_ns:
@@ -126,7 +129,7 @@ class OpenLoop:
             at_ns, index = heapq.heappop(deadlines)
             client = self.clients[index]
             if client.session.deadline_ns == at_ns:
-                self._after(client, client.session.on_time(now_ns), now_ns)
+                self._after_step(client, client.session.on_time(now_ns), now_ns)
 
     def on_message(self, source: int, message: AnyMessage, now_ns: int) -> None:
         """Handle an answer from an agent. Other messages, and answers to clients that gave up, are ignored."""
@@ -139,13 +142,13 @@ class OpenLoop:
             finished = client.session.on_reply(now_ns, source, message)
         else:
             finished = client.session.on_local_value(source, message)
-        self._after(client, finished, now_ns)
+        self._after_step(client, finished, now_ns)
 
     def give_up(self, now_ns: int) -> None:
         """End the run: operations still in flight get an unknown outcome."""
         for client in self.clients:
             if client.intent is not None:
-                self._complete(client, Finished("info", None, -1, "run ended"), now_ns)
+                self._complete(client, Finished("info", result=None, node=NO_NODE, error="run ended"), now_ns)
 
     # -- internals -----------------------------------------------------------------------------------------------------
 
@@ -171,9 +174,10 @@ class OpenLoop:
         self.record(Operation("invoke", now_ns, session.client, seq, intent.f, intent.key, _argument(intent), due_ns))
         if self.workload.malformed and self.draw() < self.workload.malformed:
             self.outbox.append((session.server, malformed_request(self.address, self.started, self.draw)))
-        self._after(client, None, now_ns)
+        self._after_step(client, None, now_ns)
 
-    def _after(self, client: LogicalClient, finished: Finished | None, now_ns: int) -> None:
+    def _after_step(self, client: LogicalClient, finished: Finished | None, now_ns: int) -> None:
+        """Collect the session's messages. If its operation has finished, give the client its next one."""
         session = client.session
         if session.outbox:
             self.outbox.extend(session.outbox)
@@ -184,14 +188,15 @@ class OpenLoop:
                 self._begin(client, now_ns, now_ns)
             elif self._backlog:
                 self._begin(client, self._backlog.popleft(), now_ns)
-            elif self._interval_ns or self._limit_reached():
-                self._idle.append(client)
-            else:
+            elif self._closed_loop and not self._limit_reached():
                 self._begin(client, now_ns, now_ns)
+            else:
+                self._idle.append(client)
         elif session.deadline_ns is not None:
             heapq.heappush(self._deadlines, (session.deadline_ns, client.index))
 
     def _complete(self, client: LogicalClient, finished: Finished, now_ns: int) -> None:
+        """Record the completion. ``Operation`` says what ``value``, ``applied`` and ``seen`` mean for each function."""
         intent = client.intent
         session = client.session
         assert intent is not None
@@ -223,11 +228,10 @@ class OpenLoop:
                 intent.f,
                 intent.key,
                 value,
-                0,
-                finished.node,
-                applied,
-                seen,
-                finished.error,
+                node=finished.node,
+                applied=applied,
+                seen=seen,
+                error=finished.error,
             )
         )
         client.intent = None

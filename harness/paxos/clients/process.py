@@ -36,9 +36,11 @@ REPORT_NS = 100_000_000
 
 def share_of(workload: Workload, place: int, processes: int) -> Workload:
     """Return the part of the load for the client process with the index ``place``, out of ``processes``."""
-    clients = workload.clients // processes + (place < workload.clients % processes)
+    clients, left_over = divmod(workload.clients, processes)
+    if place < left_over:
+        clients += 1
     part = clients / workload.clients
-    operations = workload.operations and max(1, round(workload.operations * part))
+    operations = max(1, round(workload.operations * part)) if workload.operations else 0  # 0: no limit
     return msgspec.structs.replace(workload, clients=clients, rate=workload.rate * part, operations=operations)
 
 
@@ -58,6 +60,7 @@ class ClientProcess:
         self.operators = Operators(plan)
         """Used only in the first process."""
         self.marked: list[int] = [0] * len(self.loop.clients)
+        """Each client's number of successes at the last ``mark`` command."""
         self.last_command = 0
         self.finished = False
         self._report_ns = 0
@@ -130,10 +133,12 @@ class ClientProcess:
     def _handle_command(self, command: list[Any], now_ns: int) -> None:
         word, self.last_command, *rest = command
         if word == "change_members":
-            changes = [MemberChange(add, remove) for add, remove in rest[1]]
-            self.mailbox.report("operator", rest[0], self.operators.begin(rest[0], changes, now_ns))
+            fault, pairs = rest
+            changes = [MemberChange(add, remove) for add, remove in pairs]
+            self.mailbox.report("operator", fault, self.operators.begin(fault, changes, now_ns))
         elif word == "end_change":
-            self.mailbox.report("operator", rest[0], self.operators.end(rest[0]))
+            (fault,) = rest
+            self.mailbox.report("operator", fault, self.operators.end(fault))
         elif word == "start":
             self.loop.start(now_ns)
         elif word == "mark":

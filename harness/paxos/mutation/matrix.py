@@ -27,6 +27,8 @@ PORTFOLIO_TRIALS = 20
 OTHER_TRIALS = 5
 """The default number of trials per bug: ``PORTFOLIO_TRIALS`` for the default strategy,
 ``OTHER_TRIALS`` for any other."""
+EQUIVALENT_TRIALS = 2
+"""The most trials for a harmless change. Each one runs to its full budget."""
 BUDGET = 5000
 """The default maximum number of schedules in a trial."""
 FIRST_ROUND = 20
@@ -70,7 +72,7 @@ def tasks_for(
                     continue
                 if not is_equivalent(find(name)):
                     tasks.append(Task(name, strategy, base, budget))
-                elif base < 2:
+                elif base < EQUIVALENT_TRIALS:
                     tasks.append(Task(name, strategy, base, min(equivalent_budget, budget)))
     return tasks
 
@@ -147,11 +149,12 @@ def run_tasks(
                     search.add(part, run_trial(part))
             else:
                 make = make_executor or local_executor
-                for part in _in_processes(list(parts), jobs, make, search.add):
+                lost_with_worker = _in_processes(list(parts), jobs, make, search.add)
+                for part in lost_with_worker:
                     search.add(part, run_trial_apart(part, make))
     except KeyboardInterrupt:
         interrupted = True
-    result = summarise(search.in_order(search.ended), interrupted, search.in_order(search.reached))
+    result = summarise(search.in_order(search.ended), interrupted, search.in_order(search.unfinished))
     return replace(result, planned=len(search.tasks), known=known)
 
 

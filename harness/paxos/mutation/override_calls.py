@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from types import FunctionType
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -28,6 +28,13 @@ class MethodCalls(msgspec.Struct, frozen=True):
     otherwise: int | None = None
     """Calls in which the correct method would have returned something else;
     None if it has side effects (``pure_rules``)."""
+
+
+class _Override(NamedTuple):
+    owner: type
+    name: str
+    original: Any
+    """The function or property, before it is wrapped."""
 
 
 class CallCounter:
@@ -90,6 +97,7 @@ def _differs(answer: Any, rule: Callable[..., Any], args: Any, options: Any) -> 
 
 @contextlib.contextmanager
 def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
+    """Replace the bugs' methods by counting wrappers, and restore them at the end."""
     from harness.paxos.backends.simulated.trial_restarts import TrialRestarts
 
     methods = _methods(mutants)
@@ -114,16 +122,12 @@ def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
     return dict([rule]) if rule else {}
 
 
-def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
-    """Map the name of each overridden method to (class, attribute, value).
-    ``__init__`` counts only if nothing else does."""
+def _methods(mutants: Sequence[Mutant]) -> dict[str, _Override]:
+    """The methods that the bugs override, by label. ``__init__`` counts only if nothing else does."""
     overrides: dict[tuple[type, str], Any] = {}
     for mutant in mutants:
         for place, class_ in mutant.classes:
-            base = getattr(CORRECT, place)
-            subclasses = class_.__mro__[: class_.__mro__.index(base)]
-            for owner in [subclass for subclass in subclasses if subclass.__module__ == class_.__module__]:
-                overrides |= {(owner, name): value for name, value in vars(owner).items() if hasattr(base, name)}
+            overrides |= _overridden(class_, correct=getattr(CORRECT, place))
     countable = [(owner, name) for (owner, name), value in overrides.items() if _can_count(value)]
     kept = [(owner, name) for owner, name in countable if not name.startswith("__")]
     if not kept:
@@ -132,8 +136,19 @@ def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
     methods = {}
     for owner, name in kept:
         label = name if name_counts[name] == 1 else f"{owner.__name__}.{name}"
-        methods[label] = (owner, name, overrides[owner, name])
+        methods[label] = _Override(owner, name, overrides[owner, name])
     return methods
+
+
+def _overridden(bug: type, correct: type) -> dict[tuple[type, str], Any]:
+    """The attributes of ``correct`` that the bug's class overrides, itself or through a base class in its own file."""
+    overrides = {}
+    for owner in bug.__mro__[: bug.__mro__.index(correct)]:
+        if owner.__module__ == bug.__module__:
+            for name, value in vars(owner).items():
+                if hasattr(correct, name):
+                    overrides[owner, name] = value
+    return overrides
 
 
 def _can_count(attribute: Any) -> bool:
@@ -142,6 +157,7 @@ def _can_count(attribute: Any) -> bool:
 
 
 def _counted(attribute: Any, wrap: Callable[[Any], Any]) -> Any:
+    """Wrap the function inside a method or property, and return an attribute of the same kind."""
     if type(attribute) is property:
         return property(wrap(attribute.fget), attribute.fset, attribute.fdel, attribute.__doc__)
     if type(attribute) in (staticmethod, classmethod):

@@ -27,13 +27,14 @@ MAPPING_READERS = {"get", "items", "keys", "values"}
 """Read-only methods of mappings. A test checks that no protocol class has a method with one of these names."""
 COMPARABLE_RETURN_TYPES = {bool, int, int | None}
 _CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
+"""A node's components refer to each other by the field names of ``Parts``, and to their replica as ``local``."""
 
 
 @functools.cache
 def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None:
     """(name, correct method) of the bug's only override, if both are pure and return a bool or number;
     otherwise None."""
-    own = {name: value for name, value in vars(class_).items() if name[:2] != "__" or isinstance(value, FunctionType)}
+    own = {name: value for name, value in vars(class_).items() if _is_written_by_author(name, value)}
     if len(own) != 1 or class_.__bases__ != (base,) or type(class_) is not type(base):
         return None
     ((name, override),) = own.items()
@@ -45,9 +46,14 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
     return None
 
 
+def _is_written_by_author(name: str, value: Any) -> bool:
+    """False for the attributes that Python adds to every class, such as ``__module__``."""
+    return not name.startswith("__") or isinstance(value, FunctionType)
+
+
 def _is_pure(method: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:
     """Calls on ``self`` are looked up in ``class_``, and calls on ``super()`` in ``base``."""
-    if method in callers:
+    if method in callers:  # recursion: the outer call checks this body
         return True
     body = _body_of(method)
     if not body:
@@ -76,6 +82,7 @@ def _body_of(function: Any) -> list[ast.stmt]:
 
 
 def _is_pure_call(called: ast.expr, caller: FunctionType, class_: type, base: type, callers: tuple[Any, ...]) -> bool:
+    """Whether the expression ``called`` names a pure function. Whatever cannot be resolved counts as impure."""
     if isinstance(called, ast.Name):
         return called.id == "super" or (called.id in BUILTINS and called.id not in caller.__globals__)
     if not isinstance(called, ast.Attribute):

@@ -25,13 +25,13 @@ class Search:
     def __init__(self, tasks: Sequence[Task], state: Path | None, progress: Progress | None) -> None:
         self.tasks = tuple(dict.fromkeys(tasks))
         self.ended: dict[Task, Trial] = {}
-        self.reached: dict[Task, Trial] = {}
+        self.unfinished: dict[Task, Trial] = {}
         """Unfinished trials that have not detected their bug so far."""
         self.schedules = 0
         """The number of schedules (simulated runs) executed by this search, without those read from the state file."""
         self._state = state
         self._progress = progress
-        self._whole: dict[Task, Task] = {}
+        self._task_of_part: dict[Task, Task] = {}
         """Maps each running part to the task that it belongs to."""
         recorded = {_key(trial): trial for trial in read_trials(state)} if state is not None else {}
         hashes = {task.mutant: hash_of(find(task.mutant)) if task.mutant else "" for task in self.tasks}
@@ -43,30 +43,33 @@ class Search:
             if earlier.over or earlier.budget >= task.budget:
                 self.ended[task] = earlier
             elif earlier.code == short_code():
-                self.reached[task] = earlier
+                self.unfinished[task] = earlier
 
     def parts(self, up_to: int) -> Sequence[Task]:
-        """The parts to run so that each task ends or reaches ``up_to`` schedules."""
-        self._whole = {}
+        """Begin a round. Returns the parts to run so that each task ends or reaches ``up_to`` schedules."""
+        self._task_of_part = {}
         for task in self.tasks:
-            begin = self.reached[task].schedules if task in self.reached else 0
+            begin = self.unfinished[task].schedules if task in self.unfinished else 0
             end = min(up_to, task.budget)
             if task not in self.ended and begin < end:
-                self._whole[replace(task, skip=begin, budget=end - begin)] = task
-        return tuple(self._whole)
+                self._task_of_part[replace(task, skip=begin, budget=end - begin)] = task
+        return tuple(self._task_of_part)
 
     def add(self, part: Task, trial: Trial) -> None:
-        task = self._whole[part]
+        """Join a part's result to its task's earlier results, and store that."""
+        task = self._task_of_part[part]
         self.schedules += trial.schedules
-        before = [self.reached[task]] if task in self.reached else []
-        trial = joined([*before, trial], task.budget if trial.over else part.skip + part.budget)
+        before = [self.unfinished[task]] if task in self.unfinished else []
+        # A result answers every budget up to its own. One that is over, as after a kill, answers the whole task.
+        budget = task.budget if trial.over else part.skip + part.budget
+        trial = joined([*before, trial], budget)
         if self._state is not None:
             state_file.append(self._state, trial)
         if trial.over or trial.budget == task.budget:
             self.ended[task] = trial
-            self.reached.pop(task, None)
+            self.unfinished.pop(task, None)
         else:
-            self.reached[task] = trial
+            self.unfinished[task] = trial
         if self._progress is not None:
             self._progress(trial, len(self.ended), len(self.tasks))
 

@@ -6,7 +6,7 @@ Everything is healed at the end, because only a majority can determine whose sta
 from msgspec.structs import replace
 
 from harness.paxos.strategies.members import can_change, with_changes
-from harness.paxos.strategies.script import inject
+from harness.paxos.strategies.script import inject, insert_before_last
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault
 from nemesis.plan import Heal, Plan, playing
@@ -55,13 +55,16 @@ def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     # Checksums are rarer where they are expensive: if the plan models processing costs, or each checksum fills a slot.
     expensive = plan.costs is not None or plan.limits.batch_commands == 1
     limits = replace(plan.limits, checksum_every=seldom if expensive else often)
-    faults = [damage(plan, draw)] if draw() < _DAMAGED and damages else []
-    if faults and draw() < _MINORITY_AWAY:
-        away_ns = timeouts(plan, draw, 1.0, 4.0)
-        kind = choice(draw, ("pause", "kill"))
-        faults.append(replace(faults[0], kind=kind, target="minority", duration_ns=away_ns, params={}))
+    faults = []
+    if draw() < _DAMAGED and damages:
+        corruption = damage(plan, draw)
+        faults.append(corruption)
+        if draw() < _MINORITY_AWAY:  # from the same moment on
+            away_ns = timeouts(plan, draw, 1.0, 4.0)
+            kind = choice(draw, ("pause", "kill"))
+            faults.append(replace(corruption, kind=kind, target="minority", duration_ns=away_ns, params={}))
     heal: Heal = "all" if faults else plan.heal
-    return replace(plan, limits=limits, heal=heal, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:]))
+    return replace(plan, limits=limits, heal=heal, faults=insert_before_last(plan.faults, faults))
 
 
 def damage(plan: Plan, draw: Draw) -> Fault:

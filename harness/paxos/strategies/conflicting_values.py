@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
-from harness.paxos.strategies.script import Faults, drop_all, if_power, inject, with_faults
+from harness.paxos.strategies.script import Faults, drop_all, if_power, inject, pick_nodes, with_faults
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
@@ -32,7 +32,7 @@ _WITHOUT_FIRST = 0.2
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "conflicting-values", frame)
-    plan = with_few_open_slots(plan, draw, frame, (0, 0, 1, 3))
+    plan = with_few_open_slots(plan, draw, frame, snapshots=(0, 0, 1, 3))
     if frame.nodes is None and plan.cluster.proposers < 2:
         plan = replace(plan, cluster=replace(plan.cluster, proposers=2))
     plan = with_random_duration(plan, draw, frame, *_RUN)
@@ -43,7 +43,7 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     """Return the faults for all three leaders. The contested slot is one of the first in the log."""
     proposers = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
-    first, second, other = (sample(draw, proposers, 3) * 3)[:3]  # with fewer than three proposers, they repeat
+    first, second, other = pick_nodes(draw, proposers, 3)
     third = choice(draw, (first, second, other))
     slot = between(draw, 1, choice(draw, (2, 6)))
     first_accept = f"agent {first} sent_accept slot {slot}"
@@ -52,7 +52,7 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     # The first leader reaches a minority, and the second is elected without it.
     without_second = [name for name in voters if name != second]
     reached_first = _reached(draw, first, without_second, between(draw, 1, len(voters) // 2))
-    reached_second = _reached(draw, second, [name for name in voters if name not in reached_first], 1)
+    reached_second = _reached(draw, second, [name for name in voters if name not in reached_first], how_many=1)
     gone = [first, *(name for name in reached_first if name != first)]
     quorum = bare_quorum(plan, draw, second, gone)
     election_ns = hops(plan, draw, 2.0, 4.0)
@@ -78,7 +78,9 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
         *force_election(plan, draw, third, quorum, second_accept, election_ns),
     ]
     if draw() < 0.4:
-        faults += _reach_only(plan, draw, third, _reached(draw, third, voters, 1), f"3rd sent_accept slot {slot}")
+        faults += _reach_only(
+            plan, draw, third, _reached(draw, third, voters, how_many=1), f"3rd sent_accept slot {slot}"
+        )
     return faults
 
 

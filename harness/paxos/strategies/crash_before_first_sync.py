@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.paxos.strategies.script import Faults, if_power, inject, random_times, with_faults
 from nemesis.draws import Draw, between, choice, weighted
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import BACK_NS, DOWN_NS, before_end, timeouts
@@ -19,7 +20,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = _many_writes(plan, draw, frame)
     slow_ns = timeouts(plan, draw, 0.1, choice(draw, (0.4, 0.8)))
     faults = network_noise(plan, draw)
-    faults.append(inject("slow_sync", "all", 0, -1, delay_ns=slow_ns))
+    faults.append(inject("slow_sync", "all", 0, UNTIL_THE_END, delay_ns=slow_ns))
     for at_ns in random_times(plan, draw, first=(0.5, 3.0), gap=(0.5, 2.0)):
         faults += _short_incarnations(plan, draw, at_ns, slow_ns)
     return with_faults(plan, draw, faults)

@@ -6,7 +6,7 @@ are down, so some plans arrange that.
 
 from msgspec.structs import replace
 
-from harness.paxos.strategies.script import Faults, Params, inject
+from harness.paxos.strategies.script import Faults, Params, inject, insert_before_last
 from harness.paxos.system import may_forget
 from nemesis.draws import Draw, choice, sample, stream
 from nemesis.faults import Fault
@@ -47,6 +47,7 @@ def can_forget(plan: Plan) -> bool:
 
 
 def with_lost_memory(plan: Plan) -> Plan:
+    """Add the loss of a disk, perhaps a second loss, and faults while the node rejoins."""
     draw = stream(f"{plan.seed}/forgetful")
     kind = choice(draw, ("wipe", "corrupt"))
     if any(fault.kind == "power" and fault.trigger != WOULD_FORGET for fault in plan.faults):
@@ -68,7 +69,7 @@ def with_lost_memory(plan: Plan) -> Plan:
         again_ns = timeouts(plan, draw, 0.0, 3.0)
         faults.append(inject(kind, "it", "first rejoined", after_ns=again_ns, **params))
     faults += _faults_during_rejoin(plan, draw)
-    return replace(plan, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:]))
+    return replace(plan, faults=insert_before_last(plan.faults, faults))
 
 
 def _faults_during_rejoin(plan: Plan, draw: Draw) -> Faults:

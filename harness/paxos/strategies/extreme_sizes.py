@@ -19,9 +19,9 @@ _NODES = (None, None, None, None, 4, 4, 4, 4, 4, 6)
 """None keeps the other strategy's size. Two nodes are left out, because such a cluster tolerates no failure."""
 _APPENDS = 1600
 """Enough appends to fill a list, even if some are lost."""
-_SHORT = 16
+_SHORT_QUEUE = 16
 """A queue shorter than this can be filled by the clients."""
-_SMALL = 16
+_SMALL_VALUE_BYTES = 16
 """The largest value size in bytes that is used with tiny pages. With more, a state transfer would outlast the run."""
 _CROWDED = 0.2
 """Share of plans in which more commands are waiting than fit into one slot, even after the heal."""
@@ -48,7 +48,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         limits, workload = _crowded(limits, workload, crowd)
     if draw() < 0.5:
         limits = replace(limits, max_sessions=workload.clients)
-    if workload.value_bytes > _SMALL:
+    if workload.value_bytes > _SMALL_VALUE_BYTES:
         limits = replace(limits, page_bytes=max(limits.page_bytes, 4096))
     plan = replace(
         plan, strategy=released("extreme-sizes"), limits=frame.limits or limits, workload=frame.workload or workload
@@ -80,7 +80,7 @@ def _limits(limits: Limits, draw: Draw) -> Limits:
         page_bytes=choice(draw, (limits.page_bytes, limits.page_bytes, 64, 200)),
         rounds_kept=choice(draw, (1, 2, 4)),
     )
-    short = limits.queue_commands < _SHORT
+    short = limits.queue_commands < _SHORT_QUEUE
     if short:
         return replace(limits, window=16, batch_commands=64, batch_bytes=65_536)
     return limits
@@ -99,13 +99,13 @@ def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Wo
 
 
 def _workload(workload: Workload, draw: Draw) -> Workload:
-    mixed = draw() < 0.4
+    shares_keys = draw() < 0.4
     mix = choice(draw, (workload.mix, dict(DEFAULT_MIX), _EVEN_MIX))
-    if not mixed:
+    if not shares_keys:
         mix = workload.mix
     large = 512 if "append" in mix else 2000
     size = choice(draw, (workload.value_bytes, workload.value_bytes, 1, large))
-    return replace(workload, value_bytes=size, mix=mix, lists_apart=not mixed)
+    return replace(workload, value_bytes=size, mix=mix, lists_apart=not shares_keys)
 
 
 _EVEN_MIX = {"read": 1.0, "local-read": 0.2, "write": 0.6, "cas": 1.0, "delete": 0.6, "append": 1.0}
@@ -114,7 +114,15 @@ _EVEN_MIX = {"read": 1.0, "local-read": 0.2, "write": 0.6, "cas": 1.0, "delete":
 def _with_full_list(plan: Plan) -> Plan:
     """One list gets so many values that it is full long before the end."""
     rate = _APPENDS * SECOND / plan.duration_ns
-    load = Workload(8, rate, 0.02, keys=1, mix={"read": 0.04, "append": 0.96}, lists_apart=False, value_bytes=8)
+    load = Workload(
+        clients=8,
+        rate=rate,
+        settle_rate=0.02,
+        keys=1,
+        mix={"read": 0.04, "append": 0.96},
+        lists_apart=False,
+        value_bytes=8,
+    )
     limits = replace(plan.limits, window=16, batch_commands=64, batch_bytes=65_536, snapshot_every=100)
     limits = replace(limits, queue_commands=4096, page_bytes=4096, max_sessions=4096)
     network = Network(latency_ns=200_000, jitter_ns=100_000)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from harness.paxos.strategies.checksums import can_compare
 from harness.paxos.strategies.script import Faults, drop_all, inject
 from nemesis.draws import Draw, between, choice, stream
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Limits, Plan, Workload, playing
 from nemesis.strategies.frame import Frame, framed, settle_share, spread
 from nemesis.strategies.moves import agents, hop, hops, timeout_ns, timeouts
@@ -89,14 +90,14 @@ def _sender_fails(plan: Plan, draw: Draw) -> Faults:
     gone_ns = back_ns + spread(draw, timeout_ns(plan) + 4 * hop(plan), 0.5, 0.9)
     yield inject("kill", away, 0, back_ns)
     yield inject("delay", away, back_ns, 2 * timeout_ns(plan), delay_ns=timeout_ns(plan) // 4, way="out")
-    yield inject("kill", sender, gone_ns, -1)
+    yield inject("kill", sender, gone_ns, UNTIL_THE_END)
 
 
 def _answers_lost(plan: Plan, draw: Draw) -> Faults:
     """Clients ask again for results that their sessions may have evicted from the cache."""
     if not plan.client_links_faulty:
         return _full_window(plan, draw)
-    return [inject("drop", "all", 0, -1, probability=choice(draw, (0.4, 0.6)), peer="clients", way="out")]
+    return [inject("drop", "all", 0, UNTIL_THE_END, probability=choice(draw, (0.4, 0.6)), peer="clients", way="out")]
 
 
 def _learners_away(plan: Plan, draw: Draw) -> Faults:
@@ -105,7 +106,7 @@ def _learners_away(plan: Plan, draw: Draw) -> Faults:
     early_ns = timeouts(plan, draw, 2, 3)
     late_ns = timeouts(plan, draw, 3, 6)
     gone, at_ns = choice(draw, ((agents(playing(plan.cluster, "learner")), late_ns), (learner, early_ns), (learner, 0)))
-    return [inject(choice(draw, ("kill", "partition")), gone, at_ns, -1)]
+    return [inject(choice(draw, ("kill", "partition")), gone, at_ns, UNTIL_THE_END)]
 
 
 def _learners_restart(plan: Plan, draw: Draw) -> Faults:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from harness.paxos.strategies.script import Faults, Params, drop_all, inject, random_times
 from nemesis.draws import Draw, between, choice
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import hops, nth, random_length, timeout_ns, timeouts
@@ -47,4 +48,4 @@ def _loss_with_clock_set_back(plan: Plan, draw: Draw) -> Faults:
     trigger = f"{nth(draw, 20, 100)} sent_accept"
     yield drop_all("it", trigger, timeout_ns(plan), "out", limit=between(draw, 2, 12))
     back_ns = timeouts(plan, draw, 3.0, 30.0)
-    yield inject("clock_jump", "it", trigger, -1, after_ns=hops(plan, draw, 0.0, 4.0), offset_ns=-back_ns)
+    yield inject("clock_jump", "it", trigger, UNTIL_THE_END, after_ns=hops(plan, draw, 0.0, 4.0), offset_ns=-back_ns)

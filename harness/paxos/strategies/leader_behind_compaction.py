@@ -11,15 +11,17 @@ next leader is partitioned. Then one of four things happens:
 * The informed node reports its compaction, and fails before it can pass on the values.
 * The informed node stays up. The leader must not assume that the slots after the last reported vote are free.
 
-There are few commands, and snapshots every few slots.
+There are few commands, and snapshots every few slots. With separate roles the informed node does not vote, so a random
+acceptor takes its part as the ``voter``.
 """
 
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first, force_election
-from harness.paxos.strategies.script import Faults, drop_all, inject
+from harness.paxos.strategies.script import Faults, drop_all, inject, pick_nodes
 from nemesis.draws import Draw, choice, sample
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import MILLISECOND, Plan, playing
 from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import DOWN_NS, agents, hop, hops, nth, timeouts, with_random_duration
@@ -30,13 +32,14 @@ _RUN = (5.0, 9.0)
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "leader-behind-compaction", frame)
+    # Each scenario comes with the number of slots that a node keeps in its log after a snapshot.
     scenarios = [(_vote_under_snapshot, 100), (_informed_fails, 0), (_informed_stays, 0)]
     if plan.cluster.deployment == "collapsed":  # separate acceptors compact only what learners have snapshotted
         scenarios.append((_reports_compacted_slot, 0))
     scenario, kept = choice(draw, scenarios)
     kept = choice(draw, (kept, kept, kept, 1))
     plan = _small_snapshots(plan, draw, frame, kept)
-    informed, leader = (sample(draw, playing(plan.cluster, "proposer"), 2) * 2)[:2]
+    informed, leader = pick_nodes(draw, playing(plan.cluster, "proposer"), 2)
     faults = [campaign_first(plan, informed), *scenario(plan, draw, informed, leader)]
     return replace(plan, faults=tuple(faults))
 
@@ -63,7 +66,8 @@ def _others(plan: Plan, draw: Draw, *without: str) -> list[str]:
 def _voters_needed(plan: Plan, leader: str) -> int:
     """How many votes the next leader needs, not counting its own."""
     voters = playing(plan.cluster, "acceptor")
-    return len(voters) // 2 + 1 - (leader in voters)
+    majority = len(voters) // 2 + 1
+    return majority - 1 if leader in voters else majority
 
 
 def _cut_off(names: list[str], trigger: str, after_ns: int, lasts_ns: int) -> Faults:
@@ -122,7 +126,7 @@ def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Fault
     yield _mute(informed, trigger, silent_ns)
     yield from _cut_off(rest, trigger, max(0, silent_ns - hop(plan)), hops(plan, draw, 5.0, 15.0))
     yield from force_election(plan, draw, leader, quorum, trigger, silent_ns)
-    yield inject(kind, f"agent:{voter}", f"first agent {leader} leader", -1, after_ns=after_ns)
+    yield inject(kind, f"agent:{voter}", f"first agent {leader} leader", UNTIL_THE_END, after_ns=after_ns)
 
 
 def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
@@ -132,7 +136,10 @@ def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> Fault
     trigger = f"{nth(draw, 4, 12)} agent {absent} accepted"
     others = sorted(_others(plan, draw, leader, absent), key=lambda name: name != informed)
     away_ns = hops(plan, draw, 2.0, 4.0) + timeouts(plan, draw, 0.0, 0.8)
-    quorum = [*others[:1], *([absent] if absent != leader else []), *others[1:]][: _voters_needed(plan, leader)]
+    preferred = list(others)  # the informed node comes first, and the absent one second
+    if absent != leader:
+        preferred.insert(1, absent)
+    quorum = preferred[: _voters_needed(plan, leader)]
     rest = [name for name in others if name not in quorum]
     yield from _cut_off([absent], trigger, 0, away_ns)
     yield from _cut_off(rest, trigger, away_ns, hops(plan, draw, 5.0, 15.0))

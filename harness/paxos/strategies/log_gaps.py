@@ -7,11 +7,12 @@ again, or installs a snapshot over them and crashes before the snapshot is durab
 """
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
-from harness.paxos.strategies.script import Faults, drop_all, if_power, inject
+from harness.paxos.strategies.script import Faults, drop_all, if_power, inject, pick_nodes
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
@@ -31,23 +32,30 @@ _RUN = (5.0, 9.0)
 """Length of a run in election timeouts: three or four leader changes take two or three timeouts."""
 
 
+class _Leaders(NamedTuple):
+    first: str
+    second: str
+    third: str
+
+
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "log-gaps", frame)
     ending = choice(draw, (*[_second_leader_fails] * 3, _second_leader_promises, _second_leader_stays))
-    plan = with_few_open_slots(plan, draw, frame, (1,) if ending is _second_leader_stays else (0, 0, 1, 3))
+    plan = with_few_open_slots(plan, draw, frame, snapshots=(1,) if ending is _second_leader_stays else (0, 0, 1, 3))
     plan = with_random_duration(plan, draw, frame, *_RUN)
     proposers = playing(plan.cluster, "proposer")
-    first, second, other = (sample(draw, proposers, 3) * 3)[:3]
+    first, second, other = pick_nodes(draw, proposers, 3)
     third = choice(draw, (first, first, other))
     slot = between(draw, 1, choice(draw, (4, 12)))
     faults, reached = _leave_gap(plan, draw, first, slot)
     trigger = f"agent {first} propose slot {slot + between(draw, 1, 2)}"
     unreached = [name for name in playing(plan.cluster, "acceptor") if name not in reached]
     faults += _next_leader_campaigns(plan, draw, trigger, first, second, unreached)
-    again = slot + choice(draw, (0, 1, 1, 2))
-    faults += _leave_gap(plan, draw, second, again)[0]
-    trigger = f"agent {second} propose slot {choice(draw, (slot, slot + 1, again + 1))}"
-    faults += ending(plan, draw, trigger, (first, second, third), reached)
+    second_slot = slot + choice(draw, (0, 1, 1, 2))
+    second_gap, _ = _leave_gap(plan, draw, second, second_slot)
+    faults += second_gap
+    trigger = f"agent {second} propose slot {choice(draw, (slot, slot + 1, second_slot + 1))}"
+    faults += ending(plan, draw, trigger, _Leaders(first, second, third), reached)
     return replace(plan, faults=(campaign_first(plan, first), *faults))
 
 
@@ -85,30 +93,32 @@ def _next_leader_campaigns(
         yield inject("partition", agents(rest), trigger, waits_ns + hops(plan, draw, 4.0, 10.0), after_ns=after_ns)
 
 
-def _second_leader_fails(plan: Plan, draw: Draw, trigger: str, who: Sequence[str], reached: list[str]) -> Faults:
+def _second_leader_fails(plan: Plan, draw: Draw, trigger: str, leaders: _Leaders, reached: list[str]) -> Faults:
     """The second leader fails too. The third is often elected without the node that has the values after the gap."""
-    first, second, third = who
+    first, second, third = leaders
     yield from _next_leader_campaigns(plan, draw, trigger, second, third, choice(draw, ((), reached)))
-    crash = _crash(plan, draw, choice(draw, (first, third)), "3rd leader", 6.0)
+    crash = _crash(plan, draw, choice(draw, (first, third)), "3rd leader", most_hops=6.0)
     if draw() < 0.3:
         yield crash
 
 
-def _second_leader_promises(plan: Plan, draw: Draw, trigger: str, who: Sequence[str], reached: list[str]) -> Faults:
+def _second_leader_promises(plan: Plan, draw: Draw, trigger: str, leaders: _Leaders, reached: list[str]) -> Faults:
     """The second leader promises to the third, and reports chosen slots after an open one. Then the third crashes."""
-    _, second, third = who
+    _, second, third = leaders
     after_ns = BACK_NS + hops(plan, draw, 4.0, 16.0)
     rest = [name for name in playing(plan.cluster, "acceptor") if name not in (second, third)]
     yield from force_election(plan, draw, third, bare_quorum(plan, draw, third, rest), trigger, after_ns)
-    yield _crash(plan, draw, third, "3rd leader", 16.0)
+    yield _crash(plan, draw, third, "3rd leader", most_hops=16.0)
 
 
-def _second_leader_stays(plan: Plan, draw: Draw, trigger: str, who: Sequence[str], reached: list[str]) -> Faults:
+def _second_leader_stays(plan: Plan, draw: Draw, trigger: str, leaders: _Leaders, reached: list[str]) -> Faults:
     """The second leader stays. The first installs a snapshot over its own votes,
     and crashes before the snapshot is durable."""
-    installed = f"first agent {who[0]} installed"
-    yield inject("slow_sync", f"agent:{who[0]}", installed, timeout_ns(plan), delay_ns=hops(plan, draw, 2.0, 12.0))
-    yield _crash(plan, draw, who[0], installed, 16.0)
+    installed = f"first agent {leaders.first} installed"
+    yield inject(
+        "slow_sync", f"agent:{leaders.first}", installed, timeout_ns(plan), delay_ns=hops(plan, draw, 2.0, 12.0)
+    )
+    yield _crash(plan, draw, leaders.first, installed, most_hops=16.0)
 
 
 def _crash(plan: Plan, draw: Draw, who: str, trigger: str, most_hops: float) -> Fault:

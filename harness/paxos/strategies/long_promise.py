@@ -10,6 +10,7 @@ from harness.paxos.strategies.elections import bare_quorum, campaign_first, forc
 from harness.paxos.strategies.script import Faults, drop_all, inject
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, framed
 from nemesis.strategies.moves import agents, before_end, hop, hops, timeout_ns, timeouts, with_few_open_slots
@@ -49,7 +50,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     faults: tuple[Fault, ...] = (
         campaign_first(plan, leader),
         inject("partition", f"agent:{candidate}", 0, gone_ns + 2 * hop(plan)),
-        inject("kill", agents(gone), gone_ns, -1),
+        inject("kill", agents(gone), gone_ns, UNTIL_THE_END),
         choice(draw, interruptions),
     )
     if frame.limits is None and plan.cluster.deployment == "collapsed" and draw() < _COMPACTS:
@@ -68,6 +69,6 @@ def _compaction_between_pages(
     others = agents(voter for voter in quorum if voter != candidate)
     yield campaign_first(plan, leader)
     yield drop_all(f"agent:{candidate}", 0, plan.duration_ns, "in", peer=leader)
-    yield inject("kill", f"agent:{leader}", trigger, -1)
+    yield inject("kill", f"agent:{leader}", trigger, UNTIL_THE_END)
     yield inject("slow_sync", others, trigger, 2 * timeout_ns(plan), delay_ns=hops(plan, draw, 2.0, 8.0))
     yield from force_election(plan, draw, candidate, quorum, trigger, hop(plan))

@@ -21,13 +21,14 @@ _TAKEOVER = 0.6
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "lossy-leaders", frame)
     plan = with_contended_slots(plan, draw, frame)
-    losses = choice(draw, ((0.2, 0.5), (0.3, 0.8), (0.5, 0.9)))
+    least_loss, most_loss = choice(draw, ((0.2, 0.5), (0.3, 0.8), (0.5, 0.9)))
     term = choice(draw, (0.1, 0.3, 0.6))
     faults: list[Fault] = []
-    late = choice(draw, (0.0, 0.2, 0.5))
+    late_share = choice(draw, (0.0, 0.2, 0.5))
     for number in range(1, int(plan.duration_ns / (_TAKEOVER * timeout_ns(plan)))):
-        faults += _leader_faults(plan, draw, number, losses[0] + draw() * (losses[1] - losses[0]), term)
-        if draw() < late:
+        loss = least_loss + draw() * (most_loss - least_loss)
+        faults += _leader_faults(plan, draw, number, loss, term)
+        if draw() < late_share:
             faults.append(_late_prepare(plan, draw, number))
     return with_faults(plan, draw, faults)
 

@@ -13,6 +13,7 @@ from harness.paxos.strategies.elections import jump_past_timeout
 from harness.paxos.strategies.script import Faults, Params, inject, random_times, with_faults
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import ALL_CLIENTS, Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.strategies.frame import Frame, framed, network_noise, spread
 from nemesis.strategies.moves import before_end, client_timing, timeouts
@@ -62,8 +63,12 @@ def _evicted_sessions(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     plan = frame.with_limits(frame.with_timing(plan, **asdict(timing)), max_sessions=1)
     probability = choice(draw, (0.3, 1.0))
     jitter_ns = spread(draw, timing.operation_timeout_ns, 2.0, 8.0)
-    late = inject("duplicate", "all", 0, -1, probability=probability, jitter_ns=jitter_ns, way="in", peer=ALL_CLIENTS)
-    lost = inject("drop", "all", 0, -1, probability=round(0.4 + 0.5 * draw(), 2), way="out", peer=ALL_CLIENTS)
+    late = inject(
+        "duplicate", "all", 0, UNTIL_THE_END, probability=probability, jitter_ns=jitter_ns, way="in", peer=ALL_CLIENTS
+    )
+    lost = inject(
+        "drop", "all", 0, UNTIL_THE_END, probability=round(0.4 + 0.5 * draw(), 2), way="out", peer=ALL_CLIENTS
+    )
     return with_faults(plan, draw, [late, *_leaderless(plan, draw)] if draw() < 0.4 else [late, lost])
 
 

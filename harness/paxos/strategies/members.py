@@ -54,6 +54,7 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
     draw = stream(f"{plan.seed}/members")
     spares = choice(draw, (1, 1, 2))
     kept = choice(draw, _KEPT)
+    # The last fault is the portfolio's ``cut_if_unsynced``, which is always kept.
     others = tuple(fault for fault in plan.faults[:-1] if draw() < kept and fault.kind != "rot")
     wipes = draw() < _WIPED or any(fault.kind == "wipe" for fault in others)
     faults: list[Fault] = []
@@ -71,6 +72,11 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
     plan = perhaps_short_logs(plan, draw, frame)
     cluster = replace(plan.cluster, spares=spares)
     return replace(plan, cluster=cluster, heal="all", faults=(*others, *faults, *plan.faults[-1:]))
+
+
+def _first_spare(plan: Plan) -> str:
+    """The name of the first replica that is not an initial member."""
+    return f"r{plan.cluster.nodes}"
 
 
 def _change_request(plan: Plan, draw: Draw, start: int | str) -> Fault:
@@ -105,7 +111,7 @@ def _removed_while_away(plan: Plan, draw: Draw) -> Faults:
 
 def _added_while_away(plan: Plan, draw: Draw) -> Faults:
     """A node that is to be added is down, or hears nothing. It must not count towards a quorum before it is back."""
-    name = f"agent:r{plan.cluster.nodes}"
+    name = f"agent:{_first_spare(plan)}"
     kind = choice(draw, ("kill", "pause", "partition"))
     at_ns = spread(draw, plan.duration_ns, 0.02, 0.3)
     away_ns = timeouts(plan, draw, 6.0, 10.0)
@@ -148,13 +154,13 @@ def _alone_with_spares(plan: Plan, draw: Draw) -> Faults:
     at_ns = timeouts(plan, draw, 2.0, 5.0)
     length_ns = timeouts(plan, draw, 3.0, 6.0)
     yield campaign_first(plan, name)
-    yield inject("partition", f"agent:{name},r{plan.cluster.nodes}", at_ns, length_ns)
+    yield inject("partition", f"agent:{name},{_first_spare(plan)}", at_ns, length_ns)
 
 
 def _undo_at_stale_leader(plan: Plan, draw: Draw) -> Faults:
     """A leader is paused through a change while its clock hardly moves.
     Then an operator asks it to undo that change."""
-    spare = f"agent:r{plan.cluster.nodes}"
+    spare = f"agent:{_first_spare(plan)}"
     at_ns = timeouts(plan, draw, 1.0, 2.0)
     away_ns = timeouts(plan, draw, 5.0, 8.0)
     longer_ns = away_ns + timeout_ns(plan)

@@ -10,9 +10,10 @@ after.
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first
-from harness.paxos.strategies.script import Faults, inject
-from nemesis.draws import Draw, between, choice, sample
+from harness.paxos.strategies.script import Faults, inject, pick_nodes
+from nemesis.draws import Draw, between, choice
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, members
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import before_end, nth, timeouts
@@ -34,7 +35,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     duration_ns = timeouts(plan, draw, *_RUN)
     plan = replace(plan, duration_ns=frame.duration_ns or duration_ns, heal="majority")
     names = [name for name, role in members(plan.cluster) if role in ("replica", "acceptor", "learner")]
-    informed, away, third = (sample(draw, names, 3) * 3)[:3]
+    informed, away, third = pick_nodes(draw, names, 3)
     faults = network_noise(plan, draw) if draw() < 0.3 else []
     if draw() >= 0.3 and plan.cluster.deployment != "classic":
         faults.append(campaign_first(plan, informed))
@@ -58,7 +59,8 @@ def _silence(plan: Plan, draw: Draw, informed: str, away: str) -> Faults:
 def _permanent_failure(plan: Plan, draw: Draw, name: str) -> Fault:
     """Take the node down at the next leader's Prepare, promise or election."""
     event = choice(draw, ("leader", "leader", "leader", "prepare", "promised"))
-    trigger = f"{ordinal(between(draw, 2, 3) if event != 'promised' else between(draw, 2, 9))} {event}"
+    latest = 9 if event == "promised" else 3  # each election has several promises
+    trigger = f"{ordinal(between(draw, 2, latest))} {event}"
     kind = choice(draw, ("kill", "kill", "pause", "partition"))
     after_ns = choice(draw, (0, 0, spread(draw, plan.network.latency_ns, 0.0, 4.0)))
-    return inject(kind, f"agent:{name}", trigger, -1, after_ns=after_ns)
+    return inject(kind, f"agent:{name}", trigger, UNTIL_THE_END, after_ns=after_ns)

@@ -51,7 +51,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = frame.with_timing(plan, client_retry_ns=retry_ms * MILLISECOND, retransmit_ns=retransmit_ms * MILLISECOND)
     repeat_share = choice(draw, (0.1, 0.4, 0.7))
     faults: list[Fault] = []
-    elections: list[tuple[int, str]] = []
+    elections: list[tuple[int, str]] = []  # (time, first candidate)
     at_ns = timeouts(plan, draw, 0.2, 1.0)
     candidates = _candidates(plan, draw)
     while at_ns < plan.duration_ns:
@@ -76,7 +76,9 @@ def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> Faul
     """An election that only a bare quorum hears. A second candidate's Prepares may arrive after the first has won."""
     voters = playing(plan.cluster, "acceptor")
     others = sample(draw, [name for name in voters if name not in candidates], len(voters))
-    needed = len(voters) // 2 + 1 - sum(name in voters for name in candidates[:1])
+    needed = len(voters) // 2 + 1
+    if candidates[0] in voters:
+        needed -= 1  # it votes for itself
     quorum = others[:needed]
     away = others[needed:]
     short_ns = hops(plan, draw, 2.0, 6.0)
@@ -94,12 +96,12 @@ def _old_answers(plan: Plan, draw: Draw, elections: list[tuple[int, str]]) -> Fa
     """Delay one voter's replies to a candidate until that node campaigns again."""
     share = choice(draw, (0.0, 0.4, 0.8))
     voters = playing(plan.cluster, "acceptor")
-    for later, (at_ns, candidate) in enumerate(elections[:-1], 1):
+    for index, (at_ns, candidate) in enumerate(elections[:-1]):
         voter = choice(draw, voters)
         begin_ns = at_ns + hops(plan, draw, 1.5, 3.0)
         spared_ns = hops(plan, draw, 0.0, 2.5)
         jitter_ns = hops(plan, draw, 0.0, 2.0)
-        again_ns = next((then_ns for then_ns, name in elections[later:] if name == candidate), None)
+        again_ns = next((then_ns for then_ns, name in elections[index + 1 :] if name == candidate), None)
         if again_ns is None or voter == candidate or draw() >= share:
             continue
         delay_ns = max(0, again_ns - at_ns - spared_ns)
@@ -124,6 +126,7 @@ def _leader_faults(plan: Plan, draw: Draw, number: int, share: float) -> Faults:
 
 
 def _lost_messages(plan: Plan, draw: Draw, trigger: str, peer: str) -> Fault:
+    """Drop the leader's messages to this peer: the first few, those after a short while, a random half, or all."""
     what = choice(draw, ("first", "later", "some", "some", "some", "all"))
     first = between(draw, 1, 4)
     after_ns = hops(plan, draw, 0.2, 3.0)

@@ -8,9 +8,10 @@ clocks also jump ahead to force an election. With leases, clocks stay within the
 from msgspec.structs import asdict, replace
 
 from harness.paxos.strategies.elections import jump_past_timeout
-from harness.paxos.strategies.script import Faults, Params, inject, random_times
+from harness.paxos.strategies.script import Faults, Params, inject, insert_before_last, random_times
 from nemesis.draws import Draw, choice, stream
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Network, Plan, Reads, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
@@ -66,11 +67,11 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
     for at_ns in random_times(plan, draw, first=(1.5, 4.0), gap=(2.0, 5.0)):
         faults += _replaced_leader(plan, draw, at_ns) if way == "index" else _isolated_with_leases(plan, draw, at_ns)
     if way == "lease" and draw() < _DRIFTING:
-        faults.append(inject("clock_drift", "all", 0, -1))  # ``with_reads`` chooses the rates
+        faults.append(inject("clock_drift", "all", 0, UNTIL_THE_END))  # ``with_reads`` chooses the rates
     if way == "lease" and draw() < _RESTARTED:
         faults += [inject("kill", "minority", f"{ordinal(count)} prepare") for count in range(2, 8)]
     plan = perhaps_short_logs(_read_heavy(plan, draw, frame), draw, frame)
-    return with_reads(replace(plan, faults=(*kept[:-1], *faults, *kept[-1:])), way)
+    return with_reads(replace(plan, faults=insert_before_last(kept, faults)), way)
 
 
 def _read_heavy(plan: Plan, draw: Draw, frame: Frame) -> Plan:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.paxos.strategies.script import Faults, Params, inject, random_times
 from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise
 from nemesis.strategies.moves import before_end, timeouts
@@ -22,14 +23,18 @@ def generate(seed: int, frame: Frame) -> Plan:
     keep = choice(draw, (10, 100))
     plan = frame.with_limits(plan, snapshot_every=every, page_bytes=page, keep_slots=keep)
     plan = replace(plan, heal=choice(draw, ("majority", "majority", plan.heal)))
-    order = sample(draw, playing(plan.cluster, "learner"), 99)
+    learners = playing(plan.cluster, "learner")
+    order = sample(draw, learners, len(learners))
+    laggard = order[0]  # is away for the last ``last_ns`` of the run
+    informed = order[-1]  # misses nothing
     last_ns = timeouts(plan, draw, 2.0, 8.0)
     faults = network_noise(plan, draw)
     for count, at_ns in enumerate(random_times(plan, draw, first=(0.5, 2.0), gap=(0.3, 2.0))):
         late = at_ns >= plan.duration_ns - last_ns
-        eligible = (order[1:-1] if late else order[:-1]) or order
+        spared = (laggard, informed) if late else (informed,)
+        eligible = [name for name in order if name not in spared] or order
         faults += _absence(plan, draw, eligible[count % len(eligible)], at_ns)
-    faults += _last_catch_up(plan, draw, order, last_ns) if draw() < 0.7 else permanent_fault(plan, draw)
+    faults += _last_catch_up(plan, draw, laggard, informed, last_ns) if draw() < 0.7 else permanent_fault(plan, draw)
     return replace(plan, faults=tuple(faults))
 
 
@@ -48,7 +53,7 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> Faults:
     )
 
 
-def _last_catch_up(plan: Plan, draw: Draw, order: list[str], last_ns: int) -> Faults:
+def _last_catch_up(plan: Plan, draw: Draw, laggard: str, informed: str, last_ns: int) -> Faults:
     """One node misses many slots. Just before it returns, the node that missed nothing fails permanently."""
     kind = choice(draw, ("kill", "pause", "partition"))
     back_ns = timeouts(plan, draw, 0.05, 0.5)
@@ -56,5 +61,5 @@ def _last_catch_up(plan: Plan, draw: Draw, order: list[str], last_ns: int) -> Fa
     gone_ns = max(0, plan.duration_ns - before_ns)
     away_ns = max(0, plan.duration_ns - last_ns)
     length_ns = max(1, plan.duration_ns - back_ns - away_ns)  # a very short plan has no room for all of it
-    yield inject("partition", f"agent:{order[0]}", away_ns, length_ns)
-    yield inject(kind, f"agent:{order[-1]}", gone_ns, -1)
+    yield inject("partition", f"agent:{laggard}", away_ns, length_ns)
+    yield inject(kind, f"agent:{informed}", gone_ns, UNTIL_THE_END)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from harness.paxos.strategies.script import Faults, if_power, inject, random_times, with_faults
 from nemesis.draws import Draw, between, choice, weighted
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import MILLISECOND, Plan, members
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import BACK_NS, DOWN_NS, before_end, timeouts
@@ -31,7 +32,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     slow_ns = timeouts(plan, draw, 0.02, choice(draw, (0.1, 0.5)))
     faults = network_noise(plan, draw)
     if draw() < 0.8:
-        faults.append(inject("slow_sync", "all", 0, -1, delay_ns=slow_ns))
+        faults.append(inject("slow_sync", "all", 0, UNTIL_THE_END, delay_ns=slow_ns))
     for at_ns in random_times(plan, draw, first=(0.5, 2.0), gap=(0.5, 2.5)):
         agent = choice(draw, [name for name, _ in members(plan.cluster)])
         behind = draw() < _BEHIND

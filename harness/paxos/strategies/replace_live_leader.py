@@ -13,6 +13,7 @@ from harness.paxos.strategies.elections import jump_past_timeout, reelect_leader
 from harness.paxos.strategies.script import inject, random_times, with_faults
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin, stragglers
 from nemesis.strategies.moves import nth, random_fault, timeouts, with_contended_slots
@@ -30,7 +31,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     lossy = draw() < 0.6
     probability = round(0.1 + 0.5 * draw(), 2)
     if lossy:  # slots then stay undecided for long, and their values reach few nodes
-        faults.append(inject("drop", "all", 0, -1, probability=probability))
+        faults.append(inject("drop", "all", 0, UNTIL_THE_END, probability=probability))
     pace = choice(draw, (0.25, 0.5, 1.0, 2.0))
     share = choice(draw, (0.1, 0.3, 0.5))
     for at_ns in random_times(plan, draw, first=(1.0, 3.0), gap=(0.5 * pace, 1.5 * pace)):

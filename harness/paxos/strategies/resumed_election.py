@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from harness.paxos.strategies.elections import campaign_first
 from harness.paxos.strategies.script import drop_all, inject
 from nemesis.draws import choice, sample, stream
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, framed
 from nemesis.strategies.moves import before_end, timeout_ns, timeouts, with_few_open_slots
@@ -18,8 +19,8 @@ SHARE = 0.06
 _TIMEOUTS = 16
 """The length of the scenario in election timeouts."""
 _SHORT_LOAD = 0.25
-_FEW = 12
 """In this share of plans the load ends after ``_FEW`` operations, so later leaders only propose in old slots."""
+_FEW = 12
 _SAME_ROUND = 0.3
 """The share of plans in which the other leader misses the candidate's ballot, and takes the same round."""
 
@@ -48,11 +49,14 @@ def generate(seed: int, frame: Frame) -> Plan:
     others = [voter for voter in voters if voter not in (promiser, candidate)]
     faults = [
         campaign_first(plan, leader),
-        drop_all(f"agent:{candidate}", 0, -1, "in", peer=leader),
+        # The candidate never hears the leader, and campaigns while that is down.
+        drop_all(f"agent:{candidate}", 0, UNTIL_THE_END, "in", peer=leader),
         inject("kill", f"agent:{leader}", gone_ns, 3 * timeout_ns(plan)),
+        # Only one promise reaches it. Meanwhile the leader returns and gets new votes.
         *(drop_all("it", prepare, lost_ns, "in", peer=voter) for voter in others),
+        # The leader goes away, so the candidate's next attempt succeeds.
         inject("kill", f"agent:{restarted}", prepare, timeout_ns(plan), after_ns=lost_ns),
-        inject("pause", f"agent:{leader}", prepare, -1, after_ns=lost_ns + 2 * timeout_ns(plan)),
+        inject("pause", f"agent:{leader}", prepare, UNTIL_THE_END, after_ns=lost_ns + 2 * timeout_ns(plan)),
     ]
     if frame.workload is None and draw() < _SHORT_LOAD:
         plan = replace(plan, workload=replace(plan.workload, operations=_FEW))

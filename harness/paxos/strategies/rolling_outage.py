@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from harness.paxos.strategies.script import Faults, Params, inject
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import before_end, timeouts
@@ -48,7 +49,7 @@ def _late_copies(plan: Plan, draw: Draw) -> list[Fault]:
     kind = choice(draw, ("duplicate", "duplicate", "reorder"))
     probability, jitter_ns = copies if kind == "duplicate" else late
     if draw() < 0.8:
-        return [inject(kind, "all", 0, -1, probability=probability, jitter_ns=jitter_ns)]
+        return [inject(kind, "all", 0, UNTIL_THE_END, probability=probability, jitter_ns=jitter_ns)]
     return []
 
 
@@ -67,4 +68,4 @@ def _permanent_failure(plan: Plan, draw: Draw, name: str) -> list[Fault]:
     """At the end one node fails, and stays down while the others continue."""
     before_ns = timeouts(plan, draw, 0.05, between(draw, 1, 3))
     kind = choice(draw, ("kill", "pause", "partition"))
-    return [inject(kind, f"agent:{name}", max(0, plan.duration_ns - before_ns), -1)]
+    return [inject(kind, f"agent:{name}", max(0, plan.duration_ns - before_ns), UNTIL_THE_END)]

@@ -1,11 +1,18 @@
-"""The building blocks in which the strategies write their fault scenarios."""
+"""The building blocks in which the strategies write their fault scenarios.
 
-from collections.abc import Iterable, Iterator
+A strategy turns a seed into a plan. ``draw`` is its random stream, and ``frame`` holds the settings that the caller has
+fixed. A seed must keep giving the same plan, so the order of draws matters, even of those whose result is not used.
+
+A *trigger* such as "3rd agent r0 accepted" starts a fault at a protocol step (``nemesis/triggers.py``). The target "it"
+is the node that took that step.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.draws import Draw, choice
+from nemesis.draws import Draw, choice, sample
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan
 from nemesis.strategies.moves import timeouts
@@ -20,7 +27,7 @@ def inject(
     kind: str, target: str, start: int | str, duration_ns: int = 0, *, after_ns: int = 0, **params: Parameter
 ) -> Fault:
     """A fault that begins at ``start``, which is a time or a trigger.
-    A duration of -1 means until the end of the load."""
+    The duration may be ``UNTIL_THE_END``."""
     at_ns, trigger = (None, start) if isinstance(start, str) else (start, None)
     return Fault(kind, target, at_ns, trigger, after_ns, duration_ns, params)
 
@@ -37,6 +44,17 @@ def if_power(kind: str, unsynced: str) -> Params:
 
 def random_unsynced(draw: Draw) -> str:
     return choice(draw, ("lost", "lost", "torn", "garbled", "scattered"))
+
+
+def pick_nodes(draw: Draw, names: Sequence[str], count: int) -> list[str]:
+    """Exactly ``count`` random nodes. They are all different, unless the cluster is too small for that."""
+    different = sample(draw, names, count)
+    return [different[index % len(different)] for index in range(count)]
+
+
+def insert_before_last(faults: Sequence[Fault], added: Faults) -> tuple[Fault, ...]:
+    """Add faults to those of a portfolio plan, whose last fault (``portfolio.cut_if_unsynced``) must stay last."""
+    return (*faults[:-1], *added, *faults[-1:])
 
 
 def random_times(plan: Plan, draw: Draw, first: tuple[float, float], gap: tuple[float, float]) -> Iterator[int]:

@@ -65,13 +65,13 @@ def with_sizes(plan: Plan, frame: Frame) -> Plan:
     keys, value_bytes = choice(draw, _VALUES)
     rate = choice(draw, _RATES)
     clients = choice(draw, (8, 16, 64))
-    kept = choice(draw, (30, 100, 100))
+    every = choice(draw, (30, 100, 100))
     workload = replace(
         plan.workload, clients=clients, rate=rate, settle_rate=settle_share(rate), keys=keys, value_bytes=value_bytes
     )
     limits = replace(
-        plan.limits, window=16, batch_commands=64, batch_bytes=65_536, snapshot_every=kept, page_bytes=65_536,
-        queue_commands=4096, max_sessions=4096, checksum_every=plan.limits.checksum_every and kept,
+        plan.limits, window=16, batch_commands=64, batch_bytes=65_536, snapshot_every=every, page_bytes=65_536,
+        queue_commands=4096, max_sessions=4096, checksum_every=plan.limits.checksum_every and every,
     )  # fmt: skip
     workload = within_capacity(workload, costs, plan)
     return replace(plan, costs=costs, workload=frame.workload or workload, limits=frame.limits or limits)
@@ -100,21 +100,23 @@ def within_capacity(workload: Workload, costs: Costs, plan: Plan) -> Workload:
 
 def operation_ns(workload: Workload, costs: Costs) -> float:
     """A write's time on the leader's processor, or on a link if that is longer."""
+    # A compare-and-set carries two values.
     size = workload.value_bytes * (1 + workload.mix.get("cas", 0.0) / sum(workload.mix.values()))
-    kb_ns = 2 * costs.coding_ns_per_kb + 2 * costs.log_ns_per_kb + costs.state_ns_per_kb
-    work_ns = costs.slower * (costs.command_ns + _MESSAGES * costs.message_ns + kb_ns * size / 1000)
+    ns_per_kb = 2 * costs.coding_ns_per_kb + 2 * costs.log_ns_per_kb + costs.state_ns_per_kb
+    work_ns = costs.slower * (costs.command_ns + _MESSAGES * costs.message_ns + ns_per_kb * size / 1000)
     return max(work_ns, size * SECOND / costs.link_bytes_per_second)
 
 
 def rate_for_lists(workload: Workload, costs: Costs, plan: Plan) -> float:
     """The highest rate at which reading the lists, at their longest, stays within ``_LISTS_SHARE``."""
+    # Both the number of reads and the length of the lists grow with the rate, so the cost grows with its square.
     total = sum(workload.mix.values())
     reads = workload.mix.get("read", 0.0) / total
     appends = workload.mix.get("append", 0.0) / total
     load_s = (plan.duration_ns + plan.settle_ns) / SECOND
     list_kb_per_rate = appends * load_s * workload.value_bytes / workload.keys / 1000
-    kb_s = max(costs.coding_ns_per_kb * costs.slower / SECOND, 1000 / costs.link_bytes_per_second)
-    busy_per_rate_squared = reads * list_kb_per_rate * kb_s
+    seconds_per_kb = max(costs.coding_ns_per_kb * costs.slower / SECOND, 1000 / costs.link_bytes_per_second)
+    busy_per_rate_squared = reads * list_kb_per_rate * seconds_per_kb
     if busy_per_rate_squared:
         return math.sqrt(_LISTS_SHARE / busy_per_rate_squared)
     return math.inf

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from harness.paxos.strategies.script import Faults, Params, inject, with_faults
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin, spread, stepped
 from nemesis.strategies.moves import before_end, random_fault, timeout_ns, timeouts
@@ -32,7 +33,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     for kind in sample(draw, _LONG_FAULTS, between(draw, 1, 3)):
         begin_ns = before_end(plan, spread(draw, plan.duration_ns, 0.0, 0.8))
         ends_early = draw() < 0.2
-        length_ns = timeouts(plan, draw, 3.0, 15.0) if ends_early else -1
+        length_ns = timeouts(plan, draw, 3.0, 15.0) if ends_early else UNTIL_THE_END
         faults.append(_long_fault(plan, draw, kind, begin_ns, length_ns))
     if draw() < 0.4:
         faults += _lost_elections(plan, draw)

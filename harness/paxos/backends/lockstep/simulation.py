@@ -34,6 +34,9 @@ from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
 
+_TIME_UNUSED = 0
+"""The ``now_ns`` of requests for which the agent does not read its clock."""
+
 
 class LockstepDisk(SimulatedDisk):
     """The disk model, and the directory that it mirrors."""
@@ -114,6 +117,8 @@ class RemoteNode:
     def __init__(self, process: LockstepProcess, incarnation: int) -> None:
         self.process = process
         self.trace = process.make_trace(process, incarnation)
+        # The simulator uses ``node.agent.applied_slot()``, ``node.log.wants_sync`` and ``node.gate.outbox``.
+        # This object provides all three, from the process's latest answer.
         self.agent = self.log = self.gate = self
         self.timers: dict[str, int] = {}
         self.wants_sync = False
@@ -138,13 +143,13 @@ class RemoteNode:
         return outbox
 
     def begin_sync(self) -> None:
-        self._request(Request("begin_sync", 0))
+        self._request(Request("begin_sync", _TIME_UNUSED))
 
     def end_sync(self, now_ns: int) -> None:
         self._request(Request("end_sync", now_ns))
 
     def fail_sync(self, error: OSError) -> None:
-        self._request(Request("fail_sync", 0))
+        self._request(Request("fail_sync", _TIME_UNUSED))
 
     def stop(self, now_ns: int) -> None:
         self._request(Request("stop", now_ns))
@@ -164,7 +169,7 @@ class RemoteNode:
             self.apply_effects(answer)
             if answer.done:
                 break
-            answer = process.ask(Request("go_on", 0))
+            answer = process.ask(Request("go_on", _TIME_UNUSED))
         self.timers = {} if answer.deadline_ns is None else {"next": answer.deadline_ns}
         self.wants_sync = answer.wants_sync
         self._applied = answer.applied
@@ -196,7 +201,7 @@ class LockstepProcess(SimulatedProcess):
     ) -> None:
         super().__init__(spec, config, parts, seed, make_trace)
         self.lockstep_disk = LockstepDisk(directory / spec.name)
-        self.disk = self.lockstep_disk
+        self.disk = self.lockstep_disk  # one disk; the base class knows it only as a ``SimulatedDisk``
         self.lockstep = world
         self.link: SeqQueue | None = None
         self.pid = 0
@@ -244,12 +249,13 @@ class LockstepProcess(SimulatedProcess):
     def _memory_request(self, what: str, rot: Any) -> list[Effect]:
         """Ask the process to corrupt its memory, or to check an earlier corruption.
         Safe mid-request; touches no files."""
-        answer = self.ask(Request(what, 0, rot=rot))
+        answer = self.ask(Request(what, _TIME_UNUSED, rot=rot))
         node: Any = self.node
         node.apply_effects(answer)
         return answer.effects
 
     def ask(self, order: Request) -> Answer:
+        """Add the watched events and the disk's condition to the request, send it, and wait for the answer."""
         assert self.link is not None
         order.watched = tuple(sorted(self.lockstep.watched_kinds))
         order.full = self.disk.full
@@ -315,6 +321,7 @@ def run_in_lockstep(plan: Plan, **options: Any) -> SimulatedRun:
 
 
 def _rebuild_exception(name: str, text: str) -> Exception:
+    """Recreate an agent's exception. An unknown type gets a class of that name, which the rule ``crash/NAME`` uses."""
     known = {kind.__name__: kind for kind in (ProtocolViolation, LogCorrupted, StorageFault)}
     error: Exception = (known.get(name) or type(name, (Exception,), {}))(text)
     return error

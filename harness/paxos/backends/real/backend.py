@@ -50,7 +50,7 @@ CLIENTS_PER_PROCESS = 64
 
 
 def client_processes(plan: Plan) -> int:
-    return min(CLIENT_PROCESSES_MAX, -(-plan.workload.clients // CLIENTS_PER_PROCESS))
+    return min(CLIENT_PROCESSES_MAX, math.ceil(plan.workload.clients / CLIENTS_PER_PROCESS))
 
 
 class _Member(Member):
@@ -83,15 +83,18 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         """The operator's latest report, keyed by fault index."""
         self._initial_voters = agents_playing(plan, "acceptor")
         self._clocks: dict[int, dict[int, tuple[int, float]]] = {}
+        """Agent -> active clock fault -> its (jump in nanoseconds, rate)."""
         self._damaged: set[int] = set()
         """Agents whose disk was corrupted."""
         self._clients_alive: set[int] = set()
         self._commands = 0
+        """The serial number of the last command to the clients. Their reports repeat it as ``order``."""
         size = PANEL_BYTES * len(self._nodes)
         self._memory_fd = os.memfd_create("panels")
         os.ftruncate(self._memory_fd, size)
         memory = memoryview(mmap.mmap(self._memory_fd, size))
         self._panels = [panel_of(memory, member.id) for member in self._nodes]
+        """Each agent's shared memory, where it publishes its progress and reads its disk and clock faults."""
         self._launcher: Launcher | None = None
 
     @classmethod
@@ -209,18 +212,22 @@ class ProcessesBackend(RealTimeBackend[_Member]):
             self.note("exit", (member.name,), {"code": notice.code, "meaning": _meaning(notice.code), "said": words})
 
     def _on_report(self, source: int, incarnation: int, content: list[Any]) -> None:
-        if content[0] == "progress":
-            self.progress[source], self.silent_probes = content[1], 0
+        name, *details = content
+        if name == "progress":
+            (counts,) = details
+            self.progress[source] = counts
+            self.silent_probes = 0
             return
-        if content[0] == "operator":
-            self._operator_reports[content[1]] = content[2]
+        if name == "operator":
+            fault, outcome = details
+            self._operator_reports[fault] = outcome
             return
         member = self._nodes[source]
         if incarnation != member.incarnation:
             return
         member.ready = True
-        if content[0] == "event":
-            _, kind, slot, number = content
+        if name == "event":
+            kind, slot, number = details
             self.events.append(WatchedEvent(source, kind, slot, number))
 
     def _last_output(self, member: _Member) -> str:
@@ -283,6 +290,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     # -- process faults ------------------------------------------------------------------------------------------------
 
     def leader(self) -> int | None:
+        """The running agent that has led most recently."""
         led = [(self._panels[member.id].words[Word.LED_NS], member.id) for member in self._nodes if member.up]
         led_ns, agent = max(led, default=(0, -1))
         return agent if led_ns else None
@@ -415,7 +423,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         for agent in agents:
             known = self._clocks.get(agent, {}).pop(fault, None)
             if known is not None:
-                evidence[self._nodes[agent].name] = self._set_clock(agent, -known[0])
+                jump_ns, _ = known
+                evidence[self._nodes[agent].name] = self._set_clock(agent, -jump_ns)
         return evidence
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:

@@ -22,30 +22,31 @@ def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evide
     """Remove unsynced data as ``unsynced`` says (lost, torn, garbled, scattered, kept). The agent must be dead."""
     drop_padding(directory, panel)
     record = read_disk_record(panel)
-    keep = {"lost": 0, "kept": len(record.pending)}.get(unsynced, below(draw, len(record.pending) + 1))
-    for change in reversed(record.pending[keep:]):
+    random_count = below(draw, len(record.pending) + 1)
+    kept_changes = {"lost": 0, "kept": len(record.pending)}.get(unsynced, random_count)
+    for change in reversed(record.pending[kept_changes:]):
         _undo(directory, change)
     for path in _set_aside_files(directory):
         path.unlink()
-    survived: dict[int, int] = {}
+    survived: dict[int, int] = {}  # inode -> size
     total_unsynced = lost = garbled = 0
     for path in _files(directory):
         status = path.stat()
         durable = min(record.durable.get(status.st_ino, 0), status.st_size)
         tail = status.st_size - durable
-        appended = [Change(durable, tail, b"", durable, 0)] if tail else []
+        appended = [Change(offset=durable, length=tail, old=b"", size=durable, time_ns=0)] if tail else []
         with path.open("r+b") as file:
             loss = cut(file.fileno(), status.st_size, appended, unsynced, draw)
         survived[status.st_ino] = loss.size
-        total_unsynced = total_unsynced + tail
-        lost = lost + loss.lost
-        garbled = garbled + loss.garbled
+        total_unsynced += tail
+        lost += loss.lost
+        garbled += loss.garbled
     publish(panel, DiskRecord(survived, []))
     return {
         "unsynced_bytes": total_unsynced,
         "lost_bytes": lost,
         "garbled_bytes": garbled,
-        "lost_names": len(record.pending) - keep,
+        "lost_names": len(record.pending) - kept_changes,
     }
 
 
@@ -71,12 +72,7 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
         found = newest_record({path.name: path.read_bytes()[:size] for path, size in files})
         if found is None:
             return {"nothing_to_damage": True}
-        record = read_disk_record(panel)
-        for marker in filter(lambda path: is_marker(path.name), _files(directory)):
-            # Corruption at rest happens long after the OS has flushed the never-synced marker file,
-            # so treat it as durable.
-            record.durable[marker.stat().st_ino] = marker.stat().st_size
-        publish(panel, record)
+        _make_markers_durable(directory, panel)
         name, start, end = found
         path = directory / name
         at = start + below(draw, end - start)
@@ -91,8 +87,22 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
     return {"file": path.name, "byte": at}
 
 
+def _make_markers_durable(directory: Path, panel: Panel) -> None:
+    """An agent never syncs the marker file with which it detects lost data (``paxos_impl/marker.py``).
+    But corruption at rest happens long after the OS has flushed that file."""
+    record = read_disk_record(panel)
+    for path in _files(directory):
+        if is_marker(path.name):
+            status = path.stat()
+            record.durable[status.st_ino] = status.st_size
+    publish(panel, record)
+
+
 def _undo(directory: Path, change: NameChange) -> None:
-    """Undo one directory change. The agent may have died after announcing the change but before making it."""
+    """Undo one directory change. The agent may have died after announcing the change but before making it.
+
+    A file that the change removed or replaced was set aside in the folder ``LIMBO``, and is now put back.
+    """
     aside = directory / LIMBO / change.aside if change.aside else None
     if change.what == "rename":
         if (directory / change.new).exists() and not (directory / change.name).exists():

@@ -34,6 +34,11 @@ QUEUE_BYTES_MAX = 256 << 20
 ADDRESS_BYTES = 8
 
 
+def _source_of(frame: bytes) -> int:
+    source, *_ = HEAD.unpack_from(frame)
+    return int(source)
+
+
 class Endpoint:
     """The switchboard's connection to one incarnation of a process."""
 
@@ -75,6 +80,7 @@ class Switchboard:
         self.overflowed = 0
 
     def run(self) -> None:
+        """Forward frames until the harness or the launcher is gone. The hot loops keep attributes in local names."""
         poll = self._epoll.poll
         find = self._by_fd.get
         read = self._read
@@ -122,8 +128,8 @@ class Switchboard:
         try:
             for _ in range(frames):
                 frame = receive()
-                source, _, _, count, first = unpack(frame)
-                targets = (first,) if count == 1 else targets_of(frame)
+                source, _, _, target_count, first_target = unpack(frame)
+                targets = (first_target,) if target_count == 1 else targets_of(frame)
                 for target in targets:
                     if by_link and not self._passes(source, target, frame):
                         continue
@@ -152,7 +158,7 @@ class Switchboard:
                 self.undeliverable += 1
             return
         full = len(receiver.waiting) >= QUEUE_FRAMES_MAX or receiver.waiting_bytes >= QUEUE_BYTES_MAX
-        if full and CONTROL_ADDRESS not in (target, HEAD.unpack_from(frame)[0]):
+        if full and CONTROL_ADDRESS not in (target, _source_of(frame)):
             self.overflowed += 1
             return
         receiver.waiting.append(frame)

@@ -1,4 +1,7 @@
-"""The clients in virtual time: the load, and the operators that request membership changes."""
+"""The clients in virtual time: the load, and the operators that request membership changes.
+
+The event loop passes three arguments to every callback. ``_b`` and ``_c`` take the unused ones.
+"""
 
 from collections.abc import Callable
 from random import Random
@@ -16,6 +19,9 @@ from nemesis.port import Evidence, MemberChange
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
 from paxos_impl.parts import Parts
 
+_SENDER = (FIRST_CLIENT_ADDRESS, 0)
+"""The (address, incarnation) of all clients. They share one simulated process, which never restarts."""
+
 
 class SimulatedLoad:
     """Connects the workload's clients to the simulated network and clock."""
@@ -25,7 +31,7 @@ class SimulatedLoad:
         self._loop = network.loop
         self._observer = observer
         draw = Random(f"{plan.seed}/clients").random
-        workload = MixedWorkload(plan.workload, Random(f"{plan.seed}/workload").random, "v")
+        workload = MixedWorkload(plan.workload, Random(f"{plan.seed}/workload").random, writer="v")
         config = make_client_config(plan)
         self.clients = OpenLoop(
             FIRST_CLIENT_ADDRESS, plan.workload, workload, config, draw, observer.record_operation, parts.client
@@ -34,7 +40,7 @@ class SimulatedLoad:
         self.steps = 0
         self._wake_ns: int | None = None
 
-    def start(self, _a: Any, _b: Any, _c: Any) -> None:
+    def start(self, *_unused: Any) -> None:
         self.step(self.clients.start, self._loop.now_ns)
 
     def step(self, event: Callable[..., None], *arguments: Any) -> None:
@@ -53,19 +59,20 @@ class SimulatedLoad:
             )
 
     def flush(self) -> None:
+        """Send the clients' messages, and schedule a wake-up for their next deadline."""
         clients = self.clients
         if clients.outbox:
             outbox = clients.outbox
             clients.outbox = []
             for target, message in outbox:
-                self._network.send((clients.address, 0), target, message)
+                self._network.send(_SENDER, target, message)
         deadline_ns = clients.deadline_ns()
         if deadline_ns is not None and (self._wake_ns is None or deadline_ns < self._wake_ns):
             self._wake_ns = max(deadline_ns, self._loop.now_ns)
             self._loop.at(self._wake_ns, self._wake, self._wake_ns)
 
     def _wake(self, at_ns: int, _b: Any, _c: Any) -> None:
-        if self._wake_ns != at_ns:
+        if self._wake_ns != at_ns:  # another wake-up has replaced this one; the loop cannot cancel events
             return
         self._wake_ns = None
         self.steps += 1
@@ -96,7 +103,7 @@ class SimulatedOperators:
         outbox = self._operators.outbox
         self._operators.outbox = []
         for target, message in outbox:
-            self._network.send((FIRST_CLIENT_ADDRESS, 0), target, message)
+            self._network.send(_SENDER, target, message)
         deadline_ns = self._operators.deadline_ns()
         if deadline_ns is not None and deadline_ns != self._wake_ns:
             self._wake_ns = max(deadline_ns, self._loop.now_ns)

@@ -10,22 +10,24 @@ class SimulatedClock:
 
     def __init__(self) -> None:
         self.rate = 1.0
-        self._since_ns = 0
-        self._read_ns = 0
+        self._set_at_ns = 0
+        """The true time at which the clock was last set."""
+        self._set_to_ns = 0
+        """What it showed then."""
 
     def read_ns(self, now_ns: int) -> int:
         if self.rate == 1.0:
-            return self._read_ns + now_ns - self._since_ns
-        return self._read_ns + int((now_ns - self._since_ns) * self.rate)
+            return self._set_to_ns + now_ns - self._set_at_ns
+        return self._set_to_ns + int((now_ns - self._set_at_ns) * self.rate)
 
     def when_ns(self, reading_ns: int) -> int:
         """The true time at which the clock will show ``reading_ns``."""
         if self.rate == 1.0:
-            return reading_ns - self._read_ns + self._since_ns
-        return self._since_ns + int((reading_ns - self._read_ns) / self.rate) + 1
+            return reading_ns - self._set_to_ns + self._set_at_ns
+        return self._set_at_ns + int((reading_ns - self._set_to_ns) / self.rate) + 1  # rounded up
 
     def set(self, now_ns: int, *, jump_ns: int = 0, rate: float | None = None) -> None:
-        self._read_ns = self.read_ns(now_ns) + jump_ns
-        self._since_ns = now_ns
+        self._set_to_ns = self.read_ns(now_ns) + jump_ns
+        self._set_at_ns = now_ns
         if rate is not None:
             self.rate = rate

@@ -1,6 +1,16 @@
 """Runs the agents (Paxos nodes) of a simulation: their steps, messages, timers and syncs.
 
 The agents run the same code as on real processes. This module contains no Paxos logic.
+
+Whatever an agent does is a *step* (``_step``): it handles one event, and then its messages are sent, its sync begins
+and its timer is set. An event has to wait in three cases:
+
+* The agent is ``paused`` by a fault. The event is deferred until ``resume``.
+* It is ``blocked`` by a sync or by its busy processor. Messages and timers collect until ``_unblock``.
+* It is ``in_a_step``, where a trigger has started a fault. The event runs right after that step.
+
+The event loop cannot cancel events, so a callback first checks that its incarnation and time are still current. The
+loop passes three arguments to every callback; ``_b`` and ``_c`` take the unused ones.
 """
 
 import contextlib
@@ -94,7 +104,7 @@ class SimulatedCluster:
             judges=observer.checks and not observer.as_recorded,
             records=observer.recording is not None,
         )
-        self._block = observer.block
+        self._digest_block = observer.block
         self._on_sync_begun = observer.handler("sync_begun")
         self._on_sync_ended = observer.handler("sync_ended")
         if observer.recording is not None:
@@ -168,6 +178,7 @@ class SimulatedCluster:
                 self._begin_sync(process, node)
             if processor is not None:
                 self._stay_busy(process, processor)
+            # Usually no timer precedes the scheduled wake-up. Only on a true clock can the two be compared directly.
             wake_ns = process.wake_ns if process.clock_is_true else None
             for deadline_ns in node.timers.values():
                 if wake_ns is None or deadline_ns < wake_ns:
@@ -333,7 +344,7 @@ class SimulatedCluster:
         process.inbox = []
         if timer_missed or batch:
             self._send(process, node.gate)
-        self.steps += timer_missed + len(batch)
+        self.steps += int(timer_missed) + len(batch)
         # Like a real process, a busy agent handles messages before its timers.
         messages_first = process.processor is not None
         if timer_missed and not messages_first:
@@ -356,16 +367,18 @@ class SimulatedCluster:
     def _deliver(self, target: int, sender: Sender, message: AnyMessage) -> None:
         now_ns = self.loop.now_ns
         if target >= FIRST_CLIENT_ADDRESS:
-            self._block.append((now_ns, target, sender, message))
+            self._digest_block.append((now_ns, target, sender, message))
+            source, _ = sender
             if type(message) is MembersReply:
-                self.operators.on_reply(sender[0], message)
-            elif (load := self.load).up:
-                load.step(load.clients.on_message, sender[0], message, now_ns)
+                self.operators.on_reply(source, message)
+            elif self.load.up:
+                self.load.step(self.load.clients.on_message, source, message, now_ns)
             return
         try:
             process = self._by_address[target]
         except KeyError:
-            self._misaddressed(target, sender[0], message)
+            source, _ = sender
+            self._misaddressed(target, source, message)
             return
         node = process.node
         if node is None:
@@ -378,7 +391,7 @@ class SimulatedCluster:
                 self.loop.at(process.free_ns, self._deliver, target, sender, message)
                 return
             process.free_ns = now_ns + max(process.step_costs_ns.values())
-        block = self._block
+        block = self._digest_block
         block.append((now_ns, target, sender, message))
         if len(block) >= DIGEST_BLOCK:
             self.observer.flush_digest()
@@ -431,8 +444,9 @@ class SimulatedCluster:
         agent = process.id
         name = process.name
         handlers_of = observer.all_handlers.get
-        note = observer.block.append
-        stop_at = observer.oracles.violations if observer.stop_at_first else []
+        add_to_digest = observer.block.append
+        # The oracles append to this very list, so it becomes true at the first violation.
+        fatal_violations = observer.oracles.violations if observer.stop_at_first else []
         recording = observer.recording
         rows = None if recording is None else recording.events.setdefault((name, incarnation), [])
 
@@ -441,9 +455,9 @@ class SimulatedCluster:
             if handlers is not None:
                 for handler in handlers:
                     handler(agent, incarnation, loop.now_ns, ballot, slot, value, extra)
-                if stop_at:
+                if fatal_violations:
                     raise Stopped
-            note((kind, agent, ballot, slot))
+            add_to_digest((kind, agent, ballot, slot))
             if rows is not None:
                 rows.append(AgentEvent(loop.now_ns, kind, None if ballot == NO_BALLOT else ballot, slot, value, extra))
             if kind in self.watched:

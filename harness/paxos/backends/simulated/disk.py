@@ -30,25 +30,25 @@ The later records prove that they were durable."""
 
 
 class _File:
-    __slots__ = ("cut", "cut_at", "data", "durable", "earlier", "writes")
+    __slots__ = ("data", "durable", "durable_before", "truncated_to", "untruncated", "writes")
 
     def __init__(self) -> None:
         self.data = bytearray()
         self.durable = 0
         """Bytes that survive a power cut."""
-        self.cut: bytes | None = None
+        self.untruncated: bytes | None = None
         """The file's content before an unsynced truncation; None if there is no such truncation."""
-        self.cut_at = 0
+        self.truncated_to = 0
         """The shortest length to which the file was truncated since the last sync."""
         self.writes: list[int] = []
         """The end offset of each unsynced write."""
-        self.earlier: deque[int] = deque([0] * SYNCS_TO_SETTLE, SYNCS_TO_SETTLE)
+        self.durable_before: deque[int] = deque([0] * SYNCS_TO_SETTLE, SYNCS_TO_SETTLE)
         """The value of ``durable`` before each of the last ``SYNCS_TO_SETTLE`` syncs."""
 
     @property
     def settled(self) -> int:
         """The length of the prefix that a fault may corrupt. Damage in newer bytes would look like a torn tail."""
-        return min(self.earlier[0], self.durable)
+        return min(self.durable_before[0], self.durable)
 
 
 _NameChange = tuple[str, str, _File]
@@ -71,7 +71,9 @@ class SimulatedDisk:
         self._durable_names: dict[str, _File] = {}
         self._directory_changes: list[_NameChange] = []
         self._syncing: list[tuple[_File, int]] = []
+        """The files that the running sync covers, each with its size when the sync began."""
         self._syncing_changes = 0
+        """How many of the directory changes it covers."""
 
     def initialise(self) -> None:
         """Initialise the disk for a new cluster, with the first marker file."""
@@ -97,7 +99,8 @@ class SimulatedDisk:
             self._check_space()
         file.data += data
         file.writes.append(len(file.data))
-        if name[0] == "m":  # the marker file is neither counted nor a trigger point, because no message relies on it
+        # The marker is neither counted nor a trigger point, because no message relies on it.
+        if name[0] == "m":  # a faster ``is_marker``: no other file's name begins so
             return
         self.appended_bytes += len(data)
         if self.on_append is not None:
@@ -105,10 +108,10 @@ class SimulatedDisk:
 
     def truncate(self, name: str, size: int) -> None:
         file = self.files[name]
-        if file.cut is None:
-            file.cut = bytes(file.data)
-            file.cut_at = size
-        file.cut_at = min(file.cut_at, size)
+        if file.untruncated is None:
+            file.untruncated = bytes(file.data)
+            file.truncated_to = size
+        file.truncated_to = min(file.truncated_to, size)
         file.writes = [end for end in file.writes if end < size]
         del file.data[size:]
         file.durable = min(file.durable, size)
@@ -141,10 +144,10 @@ class SimulatedDisk:
                 del file.data[file.durable :]
             raise OSError(errno.EIO, "input/output error (injected)")
         for file, size in syncing:
-            file.cut = None
+            file.untruncated = None
             durable = size if size <= len(file.data) else len(file.data)
             if durable > file.durable:
-                file.earlier.append(file.durable)
+                file.durable_before.append(file.durable)
                 file.durable = durable
                 file.writes = [] if file.writes == [durable] else [end for end in file.writes if end > durable]
         if changes:
@@ -159,21 +162,20 @@ class SimulatedDisk:
         del self._directory_changes[:count]
 
     def after_power_cut(self) -> SimulatedDisk:
+        """Return a copy that holds only what is durable. This disk is not changed."""
         left = SimulatedDisk()
         for name, file in self._durable_names.items():
             left.files[name] = left._durable_names[name] = copy = _File()
             copy.data = file.data[: file.durable]
-            if file.cut is not None:
-                copy.data += file.cut[len(copy.data) :]
+            if file.untruncated is not None:
+                copy.data += file.untruncated[len(copy.data) :]
             copy.durable = len(copy.data)
         return left
 
     def power_cut(self, mode: str, draw: Callable[[], float]) -> dict[str, int]:
         """Lose what was not synced, as ``mode`` says; returns counts for the evidence."""
         unsynced = sum(len(file.data) - file.durable for name, file in self.files.items() if not is_marker(name))
-        kept_changes = {"lost": 0, "kept": len(self._directory_changes)}.get(
-            mode, int(draw() * (len(self._directory_changes) + 1))
-        )
+        kept_changes = _surviving(len(self._directory_changes), mode, draw)
         lost_changes = len(self._directory_changes) - kept_changes
         self._persist_names(kept_changes)
         lost = garbled = 0
@@ -184,13 +186,13 @@ class SimulatedDisk:
             if mode == "scattered":
                 kept = _scatter(file, draw)
             else:
-                kept = {"lost": 0, "kept": tail}.get(mode, int(draw() * (tail + 1)))
+                kept = _surviving(tail, mode, draw)
                 del file.data[file.durable + kept :]
                 if mode == "garbled" and tail:
                     garbled += _garble(file, file.durable, kept, tail, draw)
-                if file.cut is not None and mode != "kept":
-                    file.data += file.cut[len(file.data) :]
-            file.cut = None
+                if file.untruncated is not None and mode != "kept":
+                    file.data += file.untruncated[len(file.data) :]
+            file.untruncated = None
             file.writes = []
             file.durable = len(file.data)
             lost += 0 if is_marker(name) else tail - kept
@@ -246,6 +248,12 @@ class SimulatedDisk:
             raise OSError(errno.ENOSPC, "no space left on device (injected)")
 
 
+def _surviving(unsynced: int, mode: str, draw: Callable[[], float]) -> int:
+    """How many of the unsynced bytes or directory changes survive a power cut."""
+    some = int(draw() * (unsynced + 1))  # drawn in every mode; the digests of stored runs depend on that
+    return {"lost": 0, "kept": unsynced}.get(mode, some)
+
+
 def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], float]) -> int:
     """Flip a bit in the surviving unsynced tail, or write noise that may extend it.
     Returns the number of bytes changed."""
@@ -262,16 +270,16 @@ def _scatter(file: _File, draw: Callable[[], float]) -> int:
     """Keep random unsynced writes or sectors, and perhaps undo an earlier truncation.
     Returns the unsynced bytes kept."""
     by_sectors = draw() < 0.35
-    cut_lost = draw() < 0.5
+    truncation_lost = draw() < 0.5
     share = draw()
     start = file.durable
     size = len(file.data)
-    if file.cut is None:
+    if file.untruncated is None:
         disk = bytearray(file.data[:start])
-    elif cut_lost:
-        disk = bytearray(file.cut)
+    elif truncation_lost:
+        disk = bytearray(file.untruncated)
     else:
-        disk = bytearray(file.cut[: file.cut_at])
+        disk = bytearray(file.untruncated[: file.truncated_to])
     first_sector_end = start - start % SECTOR_BYTES + SECTOR_BYTES
     ends = range(first_sector_end, size, SECTOR_BYTES) if by_sectors else file.writes
     kept = 0

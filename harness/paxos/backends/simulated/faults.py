@@ -6,6 +6,7 @@ from typing import Any
 
 from harness.paxos.backends.simulated.cluster import SimulatedCluster
 from harness.paxos.backends.simulated.process import Died, SimulatedProcess
+from harness.paxos.backends.simulated.processor import USUAL_STEP_NS
 from harness.record.rows import FaultEvent
 from nemesis.faults import Parameter, fault_params, steps_as
 from nemesis.faults.disks import DiskSteps
@@ -26,7 +27,6 @@ class SimulatedNemesis:
         self.faults: list[FaultEvent] = []
         self.leader_at: dict[int, str] = {}
         """The name of the leader when each fault began, keyed by fault index; empty if there was no leader."""
-        self._on_power_lost, self._on_disk_damaged = map(self.observer.handler, ("power_lost", "disk_damaged"))
         self.scheduler = Scheduler(cluster.plan, self, self.record)
         cluster.watched = self.scheduler.watched_kinds
         cluster.trigger = self._trigger
@@ -38,7 +38,7 @@ class SimulatedNemesis:
         if at_ns is not None:
             self.loop.at(max(at_ns, self.loop.now_ns), self._advance)
 
-    def _advance(self, _a: Any, _b: Any, _c: Any) -> None:
+    def _advance(self, *_unused: Any) -> None:
         at_ns = self.scheduler.next_time_ns()
         if at_ns is not None and at_ns <= self.loop.now_ns:
             self.scheduler.advance(self.loop.now_ns)
@@ -67,13 +67,18 @@ class SimulatedNemesis:
         if self.observer.recording is not None:
             self.observer.recording.faults.append(row)
 
+    def _report(self, kind: str, process: SimulatedProcess) -> None:
+        """Pass an event to the oracles that has no ballot, slot, value or extra data."""
+        handler = self.observer.handler(kind)
+        handler(process.id, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
+
     # -- faults
 
     def now_ns(self) -> int:
         return self.loop.now_ns
 
     def agents(self) -> list[AgentView]:
-        members = self.observer.members[1]
+        members = self.observer.members.agents
         return [
             AgentView(
                 process.id,
@@ -115,7 +120,7 @@ class SimulatedNemesis:
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         share = steps_as(kind, Slowdown).share(params)
-        cost_ns = int(1_000_000 * (1.0 - share) / share)
+        cost_ns = int(USUAL_STEP_NS * (1.0 - share) / share)  # the wait per step, if it runs only ``share`` of the time
         for agent in agents:
             self.processes[agent].step_costs_ns[fault] = cost_ns
         return {"step_cost_ns": cost_ns}
@@ -130,7 +135,7 @@ class SimulatedNemesis:
         for agent in agents:
             process = self.processes[agent]
             process.die()
-            self._on_power_lost(agent, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
+            self._report("power_lost", process)
             lost = process.disk.power_cut(unsynced, Random(f"{seed}/power/{agent}").random)
             for name, count in lost.items():
                 counts[name] = counts.get(name, 0) + count
@@ -166,20 +171,20 @@ class SimulatedNemesis:
             elif operation == "sync_error":
                 process.disk.fail_next_sync = True
             elif operation == "corrupt":
-                self._damage(process)
+                self._mark_disk_damaged(process)
                 draw = Random(f"{seed}/corrupt/{agent}").random
                 evidence[process.name] = process.disk.corrupt(draw, newest=params["record"] == "newest")
             elif operation == "wipe":
-                self._damage(process)
-                self._on_power_lost(agent, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
+                self._mark_disk_damaged(process)
+                self._report("power_lost", process)
                 evidence[process.name] = process.disk.wipe()
             else:
                 raise NotSupported(f"the simulated disk cannot {kind}")
         return evidence
 
-    def _damage(self, process: SimulatedProcess) -> None:
+    def _mark_disk_damaged(self, process: SimulatedProcess) -> None:
         process.disk_was_damaged = True
-        self._on_disk_damaged(process.id, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
+        self._report("disk_damaged", process)
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         for agent in agents:

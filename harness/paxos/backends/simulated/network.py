@@ -46,19 +46,21 @@ class SimulatedNetwork:
 
     def quiet_at_ns(self) -> int:
         """When the last message in flight arrives. A heal is complete only then."""
-        return max((entry[0] for entry in self.loop.queue if entry[2] == self.deliver), default=self.loop.now_ns)
+        arrivals_ns = (time_ns for time_ns, _, act, *_ in self.loop.queue if act == self.deliver)
+        return max(arrivals_ns, default=self.loop.now_ns)
 
     def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
         self.decisions += 1
+        source, _ = sender
         try:
-            draw, link = self._routes[sender[0]][target]
+            draw, link = self._routes[source][target]
         except KeyError:
-            draw, link = self._new_route(sender[0], target)
+            draw, link = self._new_route(source, target)
         loop = self.loop
         arrives_ns = loop.now_ns + self._latency_ns + floor(draw() * self._jitter_ns)
         # The same as ``loop.at``, without the call: most events of a run are messages.
         if self._rules_of and link in self._rules_of:
-            fate = self.links.fate(link[0], link[1], loop.now_ns)
+            fate = self.links.fate(*link, loop.now_ns)  # the extra delay of each copy; empty if it is lost
             for extra_ns in fate:
                 heappush(
                     loop.queue, (arrives_ns + extra_ns, next(loop.sequence), self.deliver, target, sender, message)
@@ -67,7 +69,7 @@ class SimulatedNetwork:
             fate = UNTOUCHED
             heappush(loop.queue, (arrives_ns, next(loop.sequence), self.deliver, target, sender, message))
         if self.on_message is not None:
-            self.on_message(sender[0], target, message, arrivals(arrives_ns, fate))
+            self.on_message(source, target, message, arrivals(arrives_ns, fate))
 
     def travel_ns(self, source: int, target: int) -> list[int]:
         """The travel time of each copy of a message sent now; empty if it is lost."""

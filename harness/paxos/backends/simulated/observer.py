@@ -5,7 +5,7 @@ The digest is a hash of every delivery and every protocol step, so it shows whet
 
 import hashlib
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -38,6 +38,11 @@ class Recording(msgspec.Struct):
     """Maps each process number in the history to its logical client."""
 
 
+class Membership(NamedTuple):
+    first_slot: int
+    agents: frozenset[int]
+
+
 class Stopped(BaseException):
     """Raised through the agents' code to end a run at its first violation."""
 
@@ -48,13 +53,13 @@ def _make_oracles(
     """Create the online checks for the plan. ``ledger`` handles chosen and applied values first."""
     voters = frozenset(agents_playing(plan, "acceptor"))
     collapsed = plan.cluster.deployment == "collapsed"
-    known: dict[str, Any] = {
+    membership_options: dict[str, Any] = {
         "spares": agents_playing(plan, "learner") if collapsed else (),
         "decree_slots": plan.limits.window if collapsed else 0,
         "changes_members": changes_members(plan),
     }
     if as_recorded:
-        return OnlineOracles(voters, len(voters) // 2 + 1, names, ledger.first, **known)
+        return OnlineOracles(voters, len(voters) // 2 + 1, names, ledger.first, **membership_options)
     return OnlineOracles(
         voters,
         len(voters) // 2 + 1,
@@ -68,7 +73,7 @@ def _make_oracles(
         blocked_ns=long_sync_ns(plan) if plan.disk.sync_blocks else 0,
         reads=plan.cluster.reads,
         lease_ns=int(plan.timing.election_timeout_ns / (1 + CLOCK_DRIFT)),
-        **known,
+        **membership_options,
         checksums=(plan.limits.checksum_every, plan.limits.window),
         epochs=plan.workload.bound > 0,
         malformed=plan.workload.malformed > 0,
@@ -107,8 +112,8 @@ class Observer:
         self.digest = hashlib.blake2b(digest_size=16)
         self._encode = msgspec.msgpack.Encoder(enc_hook=self._unsendable).encode
         self.last_leader: int | None = None
-        self.members: tuple[int, frozenset[int]] = (0, frozenset(agents_playing(plan, "acceptor")))
-        """(first slot, members) of the latest membership."""
+        self.members = Membership(first_slot=0, agents=frozenset(agents_playing(plan, "acceptor")))
+        """The latest membership."""
         self.ledger = end_of_run.Ledger(self._names, frozenset(agents_playing(plan, "learner")))
         self.oracles = _make_oracles(plan, self._names, self.ledger, as_recorded=as_recorded)
         self.trial_restarts = TrialRestarts(plan.seed, self.oracles.recall)
@@ -118,6 +123,7 @@ class Observer:
             "members": self._on_members,
         }
         self.all_handlers: Mapping[str, Sequence[Handler]] = {kind: (one,) for kind, one in listeners.items()}
+        """Kind of event -> its handlers. The hottest caller loops over these; the others use ``handlers``."""
         if oracles:
             self.oracles.add(self.ledger.handlers)
             self.oracles.add(listeners)
@@ -202,5 +208,5 @@ class Observer:
             self.last_leader = None
 
     def _on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        if slot > self.members[0]:
-            self.members = slot, frozenset(extra)
+        if slot > self.members.first_slot:
+            self.members = Membership(slot, agents=frozenset(extra))

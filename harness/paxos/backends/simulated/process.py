@@ -57,6 +57,8 @@ class SimulatedProcess:
         self.processor: Processor | None = None
         """None if the plan does not model processing costs."""
         self.clock = SimulatedClock()
+
+        # Whether the agent can run; see ``cluster.py``.
         self.incarnation = 0
         self.sender: Sender = (spec.id, 0)
         self.node: Node | None = None
@@ -71,6 +73,8 @@ class SimulatedProcess:
         Further steps of this agent wait until that step has ended."""
         self.blocked = False
         """True while the agent waits for a blocking sync, or its processor is busy."""
+
+        # Notes for the oracles; see ``seen_messages.py``.
         self.heard_ns: dict[int, int] = {}
         """When the agent last handled a message from each sender, keyed by address."""
         self.led_by: tuple[Ballot, int] = (NO_BALLOT, LONG_AGO_NS)
@@ -78,7 +82,7 @@ class SimulatedProcess:
         Messages from a leader's earlier incarnations do not count."""
         self.led_ns = LONG_AGO_NS
         """When the agent last heard from any leader."""
-        self.commit_source = -1
+        self.commit_source: int | None = None
         """The peer that last reported the commit index to this agent."""
         self.commit_source_changes = 0
         self.last_sent: AnyMessage | None = None
@@ -86,14 +90,20 @@ class SimulatedProcess:
         It is kept so that a broadcast is reported only once."""
         self.held_until_ns = 0
         """Messages sent before this time may be stale, because of a pause, a slow disk or a clock change."""
+
+        # Events that wait for the agent.
         self.inbox: list[tuple[Sender, AnyMessage]] = []
         """Messages that arrived while the agent was blocked."""
         self.timer_missed = False
         """A timer became due while the agent was blocked."""
         self.wake_ns: int | None = None
+        """The time of its scheduled wake-up. Wake-ups for other times are outdated."""
+
+        # The effects of faults; see ``faults.py``.
         self.step_costs_ns: dict[int, int] = {}
         """The duration of a step under each active slowdown, keyed by fault index. The longest one applies."""
         self.free_ns = 0
+        """When a slowed agent can handle its next message."""
         self.sync_extras_ns: dict[int, int] = {}
         """The extra latency of a sync, keyed by fault index."""
         self.drifts: dict[int, float] = {}
@@ -145,6 +155,7 @@ class SimulatedProcess:
         return evidence
 
     def damage(self, part: str, seed: str) -> Evidence:
+        """The part of ``rot`` that touches the node's memory. Lockstep overrides it, and ``report_rot`` too."""
         assert self.node is not None
         return rot.damage(self.node, part, seed, self.node.context.trace)
 

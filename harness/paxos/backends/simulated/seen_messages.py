@@ -6,6 +6,9 @@ durable snapshots) can also be written to the record.
 
 A sync or a pause can delay a message long after it was created (``SimulatedProcess.hold``). For such a message, or if
 the agent's clock is wrong, the oracles get None instead of timing data, and skip their timing checks.
+
+A handler takes (agent, incarnation, time_ns, ballot, slot, value, extra); see ``oracles/oracle.py``. Sending X is the
+event ``told_X``, and receiving it ``heard_X``.
 """
 
 from collections.abc import Callable, Mapping, Sequence, Set
@@ -259,7 +262,8 @@ class SeenMessages:
         """The agent is about to handle the message."""
         kind = type(message)
         if kind not in _UNPROMPTED:
-            process.heard_ns[sender[0]] = self.loop.now_ns
+            source, _ = sender
+            process.heard_ns[source] = self.loop.now_ns
         report = self._on_receive.get(kind)
         if report is not None:
             report(process, sender, message)
@@ -267,21 +271,24 @@ class SeenMessages:
     def _is_current_incarnation(self, sender: Sender) -> bool:
         """Whether the sender has not restarted since sending.
         If it has, the receiver may rightly ignore the message."""
-        return sender[1] == self.processes[sender[0]].incarnation
+        source, incarnation = sender
+        return incarnation == self.processes[source].incarnation
 
     def _on_received_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
+        source, _ = sender
         process.led_ns = self.loop.now_ns
-        if sender[0] != process.commit_source:
+        if source != process.commit_source:
             self._note_commit_source(process, sender, message)
-        if sender == self.processes[sender[0]].sender:
+        if sender == self.processes[source].sender:
             process.led_by = (message.ballot, process.led_ns)
 
     def _note_commit_source(
         self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat | Learn
     ) -> None:
         """Track the peer that the agent would ask first for missing values."""
-        if sender[0] != process.commit_source:
-            process.commit_source = sender[0]
+        source, _ = sender
+        if source != process.commit_source:
+            process.commit_source = source
             process.commit_source_changes += 1
 
     def _on_received_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
@@ -291,28 +298,33 @@ class SeenMessages:
         self._report("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
 
     def _on_received_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
-        reported = (sender[0], message.checksum)
+        source, _ = sender
+        reported = (source, message.checksum)
         self._report(
             "heard_checksum", process, slot=message.slot, value=self._is_current_incarnation(sender), extra=reported
         )
 
     def _on_received_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
-        if sender[0] in self._learners and self._is_current_incarnation(sender):
-            self._report("heard_snapshot", process, slot=message.durable, extra=sender[0])
+        source, _ = sender
+        if source in self._learners and self._is_current_incarnation(sender):
+            self._report("heard_snapshot", process, slot=message.durable, extra=source)
 
     def _on_received_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
+        source, _ = sender
         next_slot = None if message.last or not message.votes else message.votes[-1].slot + 1
         since = None if message.since == NO_BALLOT else message.since
-        self._report("heard_promise", process, message.ballot, message.start, since, (sender[0], next_slot))
+        self._report("heard_promise", process, message.ballot, message.start, since, (source, next_slot))
 
     def _on_received_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
+        source, _ = sender
         self._on_heard_vote(
-            process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, sender[0]
+            process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, source
         )
 
     def _on_received_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
         if self._is_current_incarnation(sender):
-            self._report("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._is_on_time(process)))
+            source, _ = sender
+            self._report("heard_catch_up", process, slot=message.slot, extra=(source, self._is_on_time(process)))
 
     def _on_received_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
         self._report("heard_applied", process, slot=message.slot)

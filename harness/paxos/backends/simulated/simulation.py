@@ -19,12 +19,12 @@ from harness.paxos.backends.simulated.observer import Recording, Stopped
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
 from harness.record.results import Violation
-from harness.record.rows import FaultEvent
+from harness.record.rows import UNPLANNED, FaultEvent
 from nemesis.plan import SECOND, Plan
 
 COLLECT_AFTER = 500_000
 """Allocations between two garbage collections."""
-FINAL = -1
+FINAL = UNPLANNED
 """The fault index of the run's own final power cut and heal."""
 
 
@@ -75,23 +75,28 @@ class Simulation:
             self.observer.flush_digest()
         if self.observer.recording is not None:
             self.observer.recording.clients = self.clients.places
+        return self._result()
+
+    def _result(self) -> SimulatedRun:
+        observer = self.observer
+        # Sorted by time, so that a run that stops at its first violation reports the same one.
+        violations = sorted(observer.oracles.violations + observer.crashes, key=lambda violation: violation.time_ns)
+        remark = ""
+        if self._majority_is_lost():
+            remark = "the disks of a majority were lost, so nothing could be chosen any more"
         return SimulatedRun(
-            self.plan,
-            # Sorted by time, so that a run that stops at its first violation reports the same one.
-            sorted(self.observer.oracles.violations + self.observer.crashes, key=lambda violation: violation.time_ns)
-            + self.endings,
-            self.observer.digest.hexdigest(),
-            self.steps + self.cluster.network.decisions,
-            self.observer.commands,
-            self.loop.now_ns,
-            self.healed_ns,
-            self.observer.recording,
-            self.nemesis.faults,
-            self.observer.notes,
-            self.observer.oracles.situations.all_reached() if self.situations is None else self.situations,
-            "the disks of a majority were lost, so nothing could be chosen any more"
-            if self._majority_is_lost()
-            else "",
+            plan=self.plan,
+            violations=violations + self.endings,
+            digest=observer.digest.hexdigest(),
+            steps=self.steps + self.cluster.network.decisions,
+            commands=observer.commands,
+            duration_ns=self.loop.now_ns,
+            healed_ns=self.healed_ns,
+            recording=observer.recording,
+            faults=self.nemesis.faults,
+            notes=observer.notes,
+            situations=observer.oracles.situations.all_reached() if self.situations is None else self.situations,
+            remark=remark,
         )
 
     def _run(self) -> None:
@@ -102,22 +107,27 @@ class Simulation:
         self._start_clients()
         self.nemesis.schedule()
         loop.run_until(plan.duration_ns)
+
         self._heal()
         loop.run_until(self.cluster.network.quiet_at_ns())
         self.healed_ns = loop.now_ns
         self.nemesis.record("end", FINAL, "heal", self._names(), {})
+
         self.clients.slow_down(plan.workload.settle_rate)
         loop.run_until(loop.now_ns + plan.settle_ns)
+
         self.clients.stop()
         self._await_answers(loop.now_ns + plan.timing.operation_timeout_ns + plan.timing.client_retry_ns)
         self.clients.give_up(loop.now_ns)
         self._await_catch_up()
         self._check_rejoined()
         self._check_memory()
+
         self._heal_and_restart(self.nemesis.scheduler.heal_all)
         furthest = max(self._applied().values(), default=0)
         if plan.final_power_cut:
             self._final_power_cut()
+
         self._await_convergence(furthest, loop.now_ns + plan.settle_ns)
         self._await_catch_up()
         self._check_convergence()
@@ -233,7 +243,7 @@ class Simulation:
             return
         for agent in sorted(self.observer.ledger.abstaining):
             process = self.processes[agent]
-            is_healthy_member = process.up and agent in self.observer.members[1] and agent not in broken
+            is_healthy_member = process.up and agent in self.observer.members.agents and agent not in broken
             if process.config.by_decree and is_healthy_member and not self._majority_is_lost():
                 self.observer.report_violation(
                     "liveness/not-rejoined",

@@ -42,11 +42,12 @@ class SizedNetwork(SimulatedNetwork):
 
     def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
         self.decisions += 1
-        source = sender[0]
+        source, _ = sender
         now_ns = self.loop.now_ns
         is_new = message is not self._encoded
         if is_new:
-            self._encoded, self._size = message, len(self._encode(message))
+            self._encoded = message
+            self._size = len(self._encode(message))
         size = self._size
         processor = self._processors.get(source)
         link = (source, target)

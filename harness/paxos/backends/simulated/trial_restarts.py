@@ -39,6 +39,7 @@ class TrialRestarts:
         self.made = 0
         self._draw = Random(f"{seed}/rehearsals").random
         self._changes: dict[int, int] = {}
+        """Each agent's ``disk.name_syncs`` at the last decision, to see whether its set of files has changed."""
         self._syncs_to_try: dict[int, int] = {}
         """For each agent, how many of its next syncs will be followed by a trial restart."""
         self.handlers: dict[str, Handler] = {kind: self._listener(syncs) for kind, syncs in TRIALS_AFTER_EVENT.items()}
@@ -50,7 +51,7 @@ class TrialRestarts:
         return on_step
 
     def is_due(self, process: SimulatedProcess) -> bool:
-        """Decide whether to try a restart after the sync that has just ended."""
+        """Decide whether to try a restart after the sync that has just ended. Call it once per sync: it counts them."""
         if process.disk_was_damaged:
             return False
         agent = process.id
@@ -60,7 +61,8 @@ class TrialRestarts:
             return True
         changed = self._changes.get(agent) != changes
         self._changes[agent] = changes
-        return self._draw() * (changes / ALWAYS_TRIED_SYNCS if changed else ONE_SYNC_IN) < 1.0
+        one_in = changes / ALWAYS_TRIED_SYNCS if changed else ONE_SYNC_IN
+        return self._draw() * one_in < 1.0
 
     def would_forget(self, process: SimulatedProcess, now_ns: int) -> bool:
         """Whether a power cut now would leave the agent unable to start,
