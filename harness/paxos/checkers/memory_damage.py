@@ -99,11 +99,8 @@ def _explained_by_damage(case: Case, calls: dict[int, Call], damage: dict[str, A
     replay = _TwinReplay(case, calls)
     for entry in earlier:
         replay.execute(entry)
-    if later:
-        replay.compare_local_reads(before_slot=damage["after"])
-        replay.corrupt(damage["key"], damage["value"])
-    else:
-        replay.damaged.state[damage["key"]] = damage["value"]
+    replay.compare_local_reads(before_slot=damage["after"])
+    replay.corrupt(damage["key"], damage["value"])
     for entry in later:
         replay.execute(entry)
     replay.compare_local_reads(before_slot=_END)
