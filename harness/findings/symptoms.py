@@ -33,6 +33,9 @@ SHARED_WORDS = 0.85
 """Two lines differ only at their end if this share of their words comes before the first difference."""
 TRACE_LINES = 40
 """A stack trace is looked for within this many lines of a crash's message."""
+PYTHON_FRAME_LINES = 3
+"""The place, the source line, and the markers below it."""
+CAUSED_BY = "Caused by: "
 
 _VARIABLE = re.compile(r"\w*\d\w*|\b(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b")
 _CUT_WORDS = re.compile(r"(?<=^.{100}).*…$")
@@ -184,24 +187,43 @@ def _crash(violation: Violation, logs: Logs | None) -> Symptom:
         message = ""  # the last line before a signal is usually unrelated to it
     if not message:
         return Symptom(violation.rule, CRASH, violation.anomaly, place=how)
-    frame = _top_frame(logs, violation.agents, message) if logs else ""
-    return Symptom(violation.rule, CRASH, violation.anomaly, masked(message), frame)
+    before, after = _lines_around(logs, violation.agents, message) if logs else ([], [])
+    cause, frames = _root_cause(after)
+    text = f"{masked(message)}, caused by {masked(cause)}" if cause else masked(message)
+    return Symptom(violation.rule, CRASH, violation.anomaly, text, _top_frame(before, frames))
 
 
-def _top_frame(logs: Logs, nodes: Sequence[str], message: str) -> str:
-    """The innermost function of the program in the stack trace around the message; "" if there is none."""
+def _lines_around(logs: Logs, nodes: Sequence[str], message: str) -> tuple[list[str], list[str]]:
+    """The lines before and after the message, in the first log of these nodes that has it."""
     wanted = message.removesuffix("…")
     for file in logs.files:
-        if file.node not in nodes or wanted not in file.text:
-            continue
-        lines = [line.text for line in file.lines]
-        position = next((place for place, text in enumerate(lines) if wanted in text), len(lines))
-        for text in reversed(lines[max(0, position - 3) : position]):
-            if match := _PYTHON_FRAME.match(text):
-                return match[1]
-        for text in lines[position + 1 : position + TRACE_LINES]:
-            match = _FRAME.match(text)
-            function = "".join(match.groups("")) if match else ""
-            if function and not _RUNTIME_FRAME.search(function):
-                return function.rpartition("/")[2]
+        if file.node in nodes and wanted in file.text:
+            lines = [line.text for line in file.lines]
+            position = next((place for place, text in enumerate(lines) if wanted in text), len(lines))
+            return lines[:position], lines[position + 1 :]
+    return [], []
+
+
+def _root_cause(after: list[str]) -> tuple[str, list[str]]:
+    """The innermost cause in a JVM's stack trace, and the lines after it. Without one, "" and all the lines.
+
+    A server often wraps every error of its start in the same exception, so only the cause tells two bugs apart.
+    """
+    trace = itertools.takewhile(lambda text: text.startswith((" ", "\t", CAUSED_BY)), after)
+    causes = [place for place, text in enumerate(trace) if text.startswith(CAUSED_BY)]
+    if not causes:
+        return "", after
+    return after[causes[-1]].removeprefix(CAUSED_BY), after[causes[-1] + 1 :]
+
+
+def _top_frame(before: list[str], after: list[str]) -> str:
+    """The program's innermost function in a stack trace, or "". Python prints it before the message, and others after it."""
+    for text in reversed(before[-PYTHON_FRAME_LINES:]):
+        if match := _PYTHON_FRAME.match(text):
+            return match[1]
+    for text in after[:TRACE_LINES]:
+        match = _FRAME.match(text)
+        function = "".join(match.groups("")) if match else ""
+        if function and not _RUNTIME_FRAME.search(function):
+            return function.rpartition("/")[2]
     return ""

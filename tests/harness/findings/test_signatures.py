@@ -18,6 +18,11 @@ ENTRY = Known("läuft", (PANIC,), (Step("kill", site="file:sync *.db"),))
 
 def crash(directory, message, function):
     lines = [message, "", "goroutine 1 [running]:", "runtime.throw({0x1})", f"example.org/{function}(0xc01, {{0x2}})"]
+    return symptom_in(directory, lines)
+
+
+def symptom_in(directory, lines):
+    message = lines[0]
     (directory / "logs").mkdir(exist_ok=True)
     (directory / "logs" / "n1.1.log").write_text("".join(f"  1.000 {line}\n" for line in lines))
     violations = [
@@ -34,6 +39,20 @@ def test_crashes_differ_by_message_and_top_frame_but_not_by_numbers(tmp_path):
     assert is_same(first, crash(tmp_path, "panic: index -7 out of range", "db.(*Log).Get"))
     assert not is_same(first, crash(tmp_path, "panic: index 12 out of range", "db.restore"))
     assert not is_same(first, crash(tmp_path, "panic: term 12 out of range", "db.(*Log).Get"))
+
+
+def test_wrapped_java_exceptions_differ_by_their_root_cause(tmp_path):
+    wrapper = ["java.lang.RuntimeException: cannot start", "\tat db.Main.main(Main.java:9)"]
+    empty = [
+        "Caused by: java.io.EOFException",
+        "\tat java.base/java.io.In.read(In.java:1)",
+        "\tat db.Log.open(Log.java:4)",
+    ]
+    gap = ["Caused by: java.io.IOException: gap at 17", "\tat db.Log.open(Log.java:8)"]
+    first = symptom_in(tmp_path, [*wrapper, *empty])
+    assert first.place == "db.Log.open"
+    assert not is_same(first, symptom_in(tmp_path, [*wrapper, *gap]))
+    assert is_same(first, symptom_in(tmp_path, [*wrapper, *empty, "WARN another trace", *gap]))
 
 
 def divergence(first, second):
