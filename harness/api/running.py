@@ -30,7 +30,6 @@ from harness.search.reruns import explain_first_failure, find_causes
 from harness.search.runner import HANG_S, Runner, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
-from harness.search.triage import SHRINK_S
 from harness.systems.resolve import named_system
 from nemesis.plan import Plan, scaled
 
@@ -179,9 +178,9 @@ def simulate(
     )
 
 
-def _shrink_s(shrink_for: Duration | None) -> float:
+def _shrink_s(shrink_for: Duration | None) -> float | None:
     if shrink_for is None:
-        return SHRINK_S
+        return None
     if shrink_for in (0, "0", "0s", "0ns"):
         return 0
     return nanoseconds("shrink_for", shrink_for) / 1e9

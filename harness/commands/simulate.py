@@ -20,7 +20,8 @@ from harness.errors import UserError
 @click.option(
     "--shrink-for",
     type=Duration(zero=True),
-    help="The longest time for which one core shrinks a finding; 0: do not shrink.  [default: 4m]",
+    help="The longest time for which one core shrinks a finding; 0: do not shrink.  "
+    "[default: 4m; more for slow systems]",
 )
 @jobs_option(None, "one for each core")
 @campaign_options

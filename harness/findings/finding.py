@@ -53,6 +53,8 @@ class Finding(msgspec.Struct):
     @property
     def command(self) -> str:
         """What to run next."""
+        if self.plan and not self.variations_failed:  # a retest could not confirm a fix yet
+            return f"torture shrink {shlex.quote(self.plan)} --for 20m"
         if self.plan:
             return f"torture retest {shlex.quote(self.plan)}"
         verb = "replay" if self.rule.startswith("harness/") else "shrink"

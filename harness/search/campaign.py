@@ -34,7 +34,7 @@ from harness.search.runner import HANG_S, Runner, discard_record, runner_for
 from harness.search.shrink_job import Shrunk, run_shrink_job
 from harness.search.tally import CampaignResult, CampaignState, FailureCluster
 from harness.search.tasks import RunRow, Task, code_hash, run_alone, run_batch
-from harness.search.triage import SHRINK_S, FailedTask, ShrinkBudget, Triage
+from harness.search.triage import FailedTask, ShrinkBudget, Triage
 from nemesis.plan import Plan
 
 BATCH = 2
@@ -67,12 +67,12 @@ def run_campaign(
     fail_fast: bool = False,
     memory: CampaignMemory | None = None,
     known: Sequence[Known] = (),
-    shrink_s: float = SHRINK_S,
+    shrink_s: float | None = None,
 ) -> CampaignResult:
     """Run tasks until they end, ``seconds`` have passed or the user interrupts. ``runner``: by default the simulator of the
     default system. ``system``: a name for reports. ``repeat_all``: check the digest of every run, not of a sample.
     ``fail_fast``: start no run after the first new finding. ``memory``: what earlier campaigns have learned. ``shrink_s``: the
-    longest time for which a finding is shrunk.
+    longest time for which a finding is shrunk; by default that depends on how slow the system is.
 
     A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were found:
     then its message is in the result's ``trouble``.

@@ -199,3 +199,12 @@ def test_fault_that_never_began_is_dropped_although_the_budget_is_used_up():
     ).shrink()
     assert result.stopped
     assert result.plan.faults == plan.faults
+
+
+@pytest.mark.parametrize(
+    ("limit_s", "each_s", "run_s", "allowed_s"),
+    [(28_800, None, 10, 240), (28_800, None, 100, 1200), (900, None, 100, 240), (28_800, 60, 100, 60)],
+)
+def test_long_campaign_shrinks_longer_on_a_slow_system(limit_s, each_s, run_s, allowed_s):
+    budget = ShrinkBudget(jobs=2, limit_s=limit_s, each_s=each_s)
+    assert budget.allowance_s(10, is_over=False, is_repeat=False, decides_verdict=False, run_s=run_s) == allowed_s
