@@ -42,6 +42,8 @@ ERROR_LINES = 200
 REPORT_S = 5.0
 PERMANENT_FAILURES = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__, ModuleNotFoundError.__name__)
 """A node whose state starts with one of these prefixes will never become ready, so there is no point in waiting."""
+_has_started: set[str] = set()
+"""The systems that have become ready in this process. Errors that they log while they start are routine."""
 
 
 class SetUp:
@@ -89,7 +91,10 @@ class SetUp:
         or it is clear that this will not happen."""
         self._report_errors()
         wrong = any(state.startswith(PERMANENT_FAILURES) for state in self.backend.clients.nodes.values())
-        return bool(self.ended) or wrong or self._ready()
+        if self._ready():
+            _has_started.add(self.name)
+            return True
+        return bool(self.ended) or wrong
 
     def _ready(self) -> bool:
         states = set(self.backend.clients.nodes.values())
@@ -97,7 +102,7 @@ class SetUp:
 
     def _report_errors(self) -> None:
         """A program may log an error and keep running. Show that now, not only when the start has timed out."""
-        if time.monotonic() < self._next_report_s:
+        if time.monotonic() < self._next_report_s or self.name in _has_started:
             return
         self._next_report_s = time.monotonic() + REPORT_S
         waiting = [name for name, state in self.backend.clients.nodes.items() if state not in UP_STATES]

@@ -22,6 +22,9 @@ if TYPE_CHECKING:
     from harness.search.tally import CampaignState
     from nemesis.plan import Plan
 
+LONGEST_SILENCE_S = 120.0
+"""In a log, progress lines become rarer with time. Build servers end a job that prints nothing for several minutes."""
+
 
 class Terminal(Listener, AbstractContextManager["Terminal"]):
     """Prints progress, or only notes if ``quiet``.
@@ -33,6 +36,7 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         self._quiet = quiet
         self._runs = runs
         self._seconds = seconds
+        self._began_s = time.monotonic()
         self._next_s = 0.0
         self._live: Live | None = None
         self._announced: set[str] = set()
@@ -105,7 +109,8 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
             return
         if not (sys.stderr and sys.stderr.isatty()):
             if time.monotonic() >= self._next_s:
-                self._next_s = time.monotonic() + PLAIN_EVERY_S
+                elapsed_s = time.monotonic() - self._began_s
+                self._next_s = time.monotonic() + min(max(PLAIN_EVERY_S, elapsed_s / 10), LONGEST_SILENCE_S)
                 click.echo(line, err=True)
             return
         from rich.console import Console

@@ -110,6 +110,8 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
         click.echo(f"it failed{how} in {result.shown} of {result.share_runs} further runs")
     if result.variations:
         click.echo(f"under other seeds it failed {result.variations_failed} of {count(result.variations, 'variation')}")
+    else:
+        click.echo("its failure rate under other seeds was not measured; shrink the plan again with a longer --for")
     if result.confirmation:
         click.echo(f"in real time: {result.confirmation}")
     if result.stopped:
