@@ -15,6 +15,8 @@ from harness.systems.system import Cluster, Node, System
 CLIENTS = 2181
 PEERS = 2888
 ELECTIONS = 3888
+SHORT_LIVED = ("-XX:TieredStopAtLevel=1", "-XX:CompileThresholdScaling=15", "-XX:-UseDynamicNumberOfCompilerThreads")
+"""JVM options that compile less. A node restarts every few seconds, so compiling rarely pays."""
 
 
 def _jars() -> str:
@@ -54,7 +56,7 @@ class ZooKeeper(System):
     a follower that is far behind."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]
+        options = ["-Xmx256m", "-XX:+UseSerialGC", *SHORT_LIVED, "-Dzookeeper.admin.enableServer=false"]
         if self.setting("snapshot") == "spared":
             options.append("-Dzookeeper.snapshot.trust.empty=true")
         if self.setting("catch_up") == "snapshot":
