@@ -242,13 +242,17 @@ def _impossible_empty(
         end = dequeued[value].call if value in dequeued else NEVER
         if begin < end:
             spans[value] = _Span(begin, end)
-    begins = sorted(begin for begin, _ in spans.values())
-    ends = sorted(end for _, end in spans.values())
+    delivered = [span for value, span in spans.items() if value in dequeued]
+    begins = sorted(span.begin for span in delivered)
+    ends = sorted(span.end for span in delivered)
+    missing_since = sorted(span.begin for value, span in spans.items() if value not in dequeued)
 
     def may_be_empty(time: int) -> bool:
-        present = bisect.bisect_left(begins, time) - bisect.bisect_right(ends, time)
+        """A dequeue without a reply can have taken only a value that no other one returns."""
+        awaiting_delivery = bisect.bisect_left(begins, time) - bisect.bisect_right(ends, time)
+        missing = bisect.bisect_left(missing_since, time)
         may_have_been_taken = bisect.bisect_right(pending_calls, time)
-        return present <= may_have_been_taken
+        return awaiting_delivery == 0 and missing <= may_have_been_taken
 
     # The queue can become empty only when a removal is called.
     empty = [time for time in sorted({*ends, *pending_calls}) if may_be_empty(time)]

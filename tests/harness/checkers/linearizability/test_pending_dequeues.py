@@ -103,3 +103,10 @@ def test_initial_value_may_be_enqueued_again() -> None:
 def test_unordered_drain_must_return_repeated_values(steps, legal) -> None:
     history = in_sequence(("enqueue", 1), ("enqueue", 1), *steps)
     assert check(history, UnorderedQueue()).legal is legal
+
+
+@pytest.mark.parametrize("model", [FifoQueue, UnorderedQueue])
+def test_timed_out_dequeue_does_not_excuse_a_value_that_is_delivered_later(model) -> None:
+    steps = [("enqueue", 1), ("dequeue", UNKNOWN), ("drain", ())]
+    assert check(in_sequence(*steps), model()).legal is True
+    assert check(in_sequence(*steps, ("dequeue", 1)), model()).legal is False
