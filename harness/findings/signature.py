@@ -72,6 +72,14 @@ class Signature(msgspec.Struct, frozen=True):
         """Whether the failure could turn out to belong to this finding once it is shrunk."""
         return self.has_symptom(symptom) and _effects(self.cause) - _TIMING <= _effects(before)
 
+    def allows(self, fault: Fault) -> bool:
+        """Whether the fault does nothing that this finding's cause lacks, apart from disturbing the timing."""
+        return _effects(cause_of([fault])) <= _effects(self.cause) | _TIMING
+
+    def allows_site(self, fault: Fault) -> bool:
+        """Whether the fault waits for no site that would set a failure apart from this finding."""
+        return bool(_unusual(_effects(self.cause))) or _crash_sites(cause_of([fault])) <= _crash_sites(self.cause)
+
     def explains(self, symptom: Symptom, before: Cause) -> bool:
         """Whether a failure belongs to this finding. ``before``: the faults that may have caused it."""
         if not self.has_symptom(symptom):

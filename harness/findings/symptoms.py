@@ -65,7 +65,10 @@ class Failure(msgspec.Struct, frozen=True):
 
 
 def failures_in(violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
-    """Return the first failure for each symptom, the earliest first. Consequences of an earlier one are left out."""
+    """Return the first failure for each symptom, the earliest first. Consequences of an earlier one are left out.
+
+    An outage comes last. It is dated from its start, but it is certain only much later, and slow to reproduce.
+    """
     has_crashed = any(one.rule.startswith("crash/") for one in violations)
     logs = Logs(directory) if has_crashed else None
     found = []
@@ -87,7 +90,7 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
         if are_wrong_data(origin.symptom, symptom) and symptom not in (origin.symptom, *origin.consequences):
             time_ns = min(origin.time_ns, failure.time_ns)
             distinct[origins[0]] = replace(origin, time_ns=time_ns, consequences=(*origin.consequences, symptom))
-    return tuple(distinct)
+    return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
 
 
 def _rank_ns(failure: Failure, failures: Sequence[Failure]) -> int:

@@ -15,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
+from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, is_same, is_similar
 from harness.plugins.registry import plugin_deployed_as
 from harness.record.log_warnings import LogWarnings
@@ -165,6 +166,8 @@ class Best(Protocol):
     plan: Plan
     last: Attempt
     replays: int
+    older_findings: Sequence[Signature]
+    """In a campaign, the findings that the failure may turn out to belong to."""
 
     def count_replay(self) -> None:
         """Charge an extra run to the budget."""

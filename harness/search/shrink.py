@@ -18,6 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.findings.signature import Signature
 from harness.findings.symptoms import is_damage, is_same
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
@@ -103,7 +104,7 @@ class Shrinker:
     ``budget`` and ``seconds`` bound the search. ``progress`` is called with each smaller plan. Runs are recorded below
     ``scratch``, and only the record of ``last`` is kept there. ``as_recorded``: count only violations that a record shows.
     ``measure``: store the failure rate in the plan. ``enough`` ends the search when it accepts a plan and its run.
-    ``is_other_bug`` rejects a candidate although it has the symptom.
+    ``is_other_bug`` rejects a candidate although it has the symptom. The causes of ``older_findings`` are tried early.
     """
 
     def __init__(
@@ -121,8 +122,10 @@ class Shrinker:
         measure: bool = False,
         enough: Callable[[Plan, Attempt], bool] | None = None,
         is_other_bug: Callable[[Plan, Attempt], bool] | None = None,
+        older_findings: Sequence[Signature] = (),
     ) -> None:
         self.plan = plan
+        self.older_findings = older_findings
         self.budget = budget
         self.progress = progress
         self.replays = 0

@@ -55,6 +55,7 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
             measure=True,
             enough=partial(job.is_explained_by, job.signatures),
             is_other_bug=partial(job.is_explained_by, job.ruled_out),
+            older_findings=[one for one in job.signatures if one not in job.ruled_out],
         )
         result = shrinker.shrink(job.recorded)
         last = shrinker.last

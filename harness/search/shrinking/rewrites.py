@@ -93,7 +93,7 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
         name = f"{index} of {len(plan.faults)}:"
         for kind in _milder_kinds(fault):
             if may_add(plan, kind):
-                yield f"{name} {kind}", with_fault(plan, index, _as_kind(kind, fault))
+                yield f"{name} {kind}", with_fault(plan, index, as_kind(kind, fault))
         if event_of(fault.trigger).startswith(PREFIXES) and fault.kind != "stall":
             yield f"{name} timed", with_fault(plan, index, run.timed(index))
         if event_of(fault.trigger).startswith(CODE) and fault.kind != "stall":  # boxes cannot wait for a source line
@@ -111,7 +111,7 @@ def _milder_kinds(fault: Fault) -> tuple[str, ...]:
     return MILDER_KINDS.get(fault.kind, ())
 
 
-def _as_kind(kind: str, fault: Fault) -> Fault:
+def as_kind(kind: str, fault: Fault) -> Fault:
     duration_ns = SECOND if KINDS[kind].lasts and not fault.duration_ns else fault.duration_ns
     params: dict[str, Parameter] = {"delay_ns": min(duration_ns, SECOND)} if kind == "slow_sync" else {}
     return replace(fault, kind=kind, params=params, duration_ns=duration_ns, process="")

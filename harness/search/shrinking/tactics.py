@@ -1,7 +1,7 @@
 """The steps that shrink the plan of a black-box system.
 
 1. Isolate: run single episodes, and small groups of them, at the start of a short plan, until one fails
-   (``isolation.py``).
+   (``isolation.py``). In a campaign, then test whether it is an older finding again (``recognition.py``).
 2. Remove faults. A candidate that passes is tried again later with other timing (``removal.py``).
 3. Raise the failure rate: anchor faults to sites, and adjust their details.
 4. Simplify: replace faults with milder ones, so that what remains is the cause.
@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from harness.backends.virtual.code_sites import known_coverage
 from harness.search.runner import Attempt, Best, Runner
-from harness.search.shrinking import isolation, rewrites
+from harness.search.shrinking import isolation, recognition, rewrites
 from harness.search.shrinking.excerpt import LONG_WARM_UP_NS, WARM_UP_NS, FailedRun, nudge_ns, start_ns
 from harness.search.shrinking.races import provoked_races
 from harness.search.shrinking.removal import Beliefs, Removal, removals
@@ -33,6 +33,7 @@ USUAL_FAULTS = 2.5
 """How many faults a failure is assumed to need."""
 ROUNDS = 6
 ISOLATION_RUNS = 56
+RECOGNITION_SEEDS = 3
 PATIENCE = 6
 """After this many removals have passed in a row, the failure may be a race."""
 GOOD_RATE = 0.6
@@ -120,7 +121,17 @@ class _Reduction:
         tries = ISOLATION_RUNS if self._deterministic else SAMPLE
         if self._best.take_first(itertools.islice(isolation.excerpts(run, self._seeds()), tries)) is None:
             self._best.take_first([run.prefix()])
+        self._try_older_causes()
         self._try_original_load()
+
+    def _try_older_causes(self) -> None:
+        """If one of these plans fails, the campaign recognizes the failure, and ends the shrink."""
+        run = self._run
+        similar = [one for one in self._best.older_findings if recognition.resembles(run, one)]
+        if similar:
+            plans = [recognition.restricted_to(run, finding) for finding in similar]
+            seeds = (run.plan.seed, *itertools.islice(self._seeds(), RECOGNITION_SEEDS))
+            self._best.take_first(replace(plan, seed=seed) for seed in seeds for plan in plans)
 
     def _try_original_load(self) -> None:
         """Every later run is several times cheaper if the failure does not need the added load."""
@@ -226,11 +237,12 @@ class _Reduction:
             self._challenge(plan, max(WORKABLE_RATE, self._rate + 0.1))
 
     def _challengers(self) -> Iterator[Plan]:
-        """Yield earlier, anchored and steadier plans in turn, and then random variations without end."""
+        """Yield provoked races and earlier, anchored and steadier plans in turn, and then random variations without end."""
         run = self._run
         most_faults = FEW_FAULTS if self._rate < WORKABLE_RATE else len(run.plan.faults)
         earlier = [plan for plan in self._earlier if len(plan.faults) <= most_faults]
-        rivals = (reversed(earlier), rewrites.anchored_plans(run), rewrites.steadier_plans(run))
+        races = provoked_races(run) if self._rate < WORKABLE_RATE else iter(())
+        rivals = (races, reversed(earlier), rewrites.anchored_plans(run), rewrites.steadier_plans(run))
         for plans in itertools.zip_longest(*rivals):
             yield from filter(None, plans)
         for seed in self._seeds():

@@ -74,6 +74,11 @@ def test_stale_read_is_a_failure_of_its_own_unless_damage_began_with_it(tmp_path
     assert [failure.symptom.anomaly for failure in failures] == anomalies
 
 
+def test_wrong_data_comes_before_an_outage_that_began_earlier(tmp_path):
+    failures = failures_in([Violation("recovery/no-progress", "", SECOND), divergence("a", "b")], tmp_path, 0)
+    assert [failure.symptom.kind for failure in failures] == ["disagreement", "outage"]
+
+
 def cause(text):
     return tuple(Step(word.partition("@")[0], site=word.partition("@")[2]) for word in text.split())
 

@@ -211,4 +211,4 @@ def test_shrinking_moves_the_faults_of_a_scenario_to_the_start_together() -> Non
     partition, power = result.plan.faults
     assert partition.from_ns == power.from_ns
     assert SECOND <= power.from_ns < 1.2 * SECOND  # a second try starts a little later, to take another course
-    assert result.plan.duration_ns <= 5 * SECOND
+    assert result.plan.duration_ns <= power.from_ns + 4 * SECOND

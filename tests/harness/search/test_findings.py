@@ -16,6 +16,7 @@ from harness.search.campaign import run_campaign
 from harness.search.pool import local_executor
 from harness.search.retest import Retest, chance_of_passing
 from harness.search.shrink import Shrinker
+from harness.search.shrink_job import ShrinkJob, run_shrink_job
 from harness.search.tasks import Task
 from harness.search.triage import ShrinkBudget
 from harness.search.trials import Trials
@@ -208,3 +209,12 @@ def test_fault_that_never_began_is_dropped_although_the_budget_is_used_up():
 def test_long_campaign_shrinks_longer_on_a_slow_system(limit_s, each_s, run_s, allowed_s):
     budget = ShrinkBudget(jobs=2, limit_s=limit_s, each_s=each_s)
     assert budget.allowance_s(10, is_over=False, is_repeat=False, decides_verdict=False, run_s=run_s) == allowed_s
+
+
+@pytest.mark.parametrize(("bug", "is_recognized"), [("clock", True), ("disk", False)])
+def test_older_finding_is_recognized_in_a_few_runs_but_only_if_its_cause_suffices(bug, is_recognized):
+    older = Signature((LOST,), (Step("clock_jump"), Step("partition")))
+    plan = plan_of("power sync_error clock_jump kill io_error partition disk_full power")
+    result = run_shrink_job(ShrinkJob(plan, None, LOST, 3600, (older,), ()), BugModel(bug)).result
+    assert (result.stopped == "the failure was recognized") is is_recognized
+    assert (result.replays <= 3) is is_recognized
