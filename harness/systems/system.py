@@ -59,6 +59,9 @@ class Node(msgspec.Struct, frozen=True, eq=False):
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Node) and (self.name, self.address) == (other.name, other.address)
 
+    def __ne__(self, other: object) -> bool:
+        return not self == other  # a Struct does not derive this from __eq__
+
     def __hash__(self) -> int:
         return hash((self.name, self.address))
 
