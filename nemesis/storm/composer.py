@@ -1,6 +1,8 @@
 """Composes a fresh episode from a stimulus, a strike, a follow-up and backgrounds, in that order.
 
 Each choice takes the option tried least often relative to its weight, so a campaign covers the combinations evenly.
+A *sweep* instead starts from an untested site, and dictates the stimulus and the strike (``sweeps.py``). Parts influence
+each other only through their *traits* (``parts.py``).
 """
 
 import math
@@ -22,6 +24,8 @@ from nemesis.storm.strikes import STRIKES, Aim, Strike, strike_at
 from nemesis.storm.sweeps import Sweep, file_sweep, line_sweep
 from nemesis.storm.tuning import BRIEF, CENTRAL, MORE, NORMAL, OVERDUE_EPISODES, RARELY, SHARPNESS
 
+CHOSEN_KIND = "strike: "
+"""The prefix of the keys in ``Memory.tried`` that count how often each fault kind was chosen for a strike."""
 AnyPart = TypeVar("AnyPart", bound=Part[Any])
 
 
@@ -37,7 +41,8 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     name = sweep.stimulus if sweep else knowledge.choose("free choice of stimulus", weights, scene.dice.draw)
     stimulus = stimuli[name]
     scene = replace(scene, stimulus=name).having(*stimulus.traits)
-    if name not in knowledge.known.observed:
+    has_known_sites = name in knowledge.known.observed
+    if not has_known_sites:
         return _first_episode(scene.having(Trait.UNSTRUCK), stimulus)
     return _full_episode(Outline(scene), stimulus, sweep)
 
@@ -72,21 +77,27 @@ class Outline:
 
     def choose_kind(self, among: tuple[str, ...]) -> str:
         """Choose the fault kind of the strike; among all enabled kinds if ``among`` is empty."""
-        scene, knowledge = self.scene, self.scene.knowledge
-        # The factor for a kind that has never struck. It grows with time, so that even a rare kind gets its turn.
-        overdue = MORE * max(1, knowledge.known.episodes / OVERDUE_EPISODES) ** SHARPNESS
-        weights = {}
-        for kind, weight in scene.kinds.items():
-            if kind == STALL and scene.can_stall_lines:
-                weight = CENTRAL
-            if not knowledge.count(f"strike: {kind}"):
-                weight *= overdue
-            if not among or kind in among:
-                weights[kind] = weight * knowledge.yield_factor(f"{kind} strike")
+        scene = self.scene
+        weights = {kind: self._kind_weight(kind) for kind in scene.kinds if not among or kind in among}
         kind = scene.choose(" ".join(["kind", *among]), weights)
-        knowledge.note(f"strike: {kind}")
-        self.take(f"{kind} strike", class_of(kind))
+        scene.knowledge.note(CHOSEN_KIND + kind)
+        self.take(_part_name(kind), class_of(kind))
         return kind
+
+    def _kind_weight(self, kind: str) -> float:
+        scene, knowledge = self.scene, self.scene.knowledge
+        weight = scene.kinds[kind]
+        if kind == STALL and scene.can_stall_lines:
+            weight = CENTRAL  # as much as a power cut, because there are thousands of lines to test
+        if not knowledge.count(CHOSEN_KIND + kind):  # grows with time, so that even a rare kind gets its turn
+            lateness = max(1, knowledge.known.episodes / OVERDUE_EPISODES)
+            weight *= MORE * lateness**SHARPNESS
+        return weight * knowledge.yield_factor(_part_name(kind))
+
+
+def _part_name(kind: str) -> str:
+    """The name under which a strike of this kind appears among an episode's parts, and is credited with its yield."""
+    return f"{kind} strike"
 
 
 def _system_traits(scene: Scene) -> list[Trait]:

@@ -1,4 +1,8 @@
-"""What the search has seen and tried. It is stored as counts, so the memories of runs can be merged in any order."""
+"""What the search has seen and tried.
+
+It is mostly stored as counts, so the memories of parallel runs can be added up. A *site* is a step of the program, such
+as a file operation or a log line (``nemesis/sites.py``).
+"""
 
 from __future__ import annotations
 

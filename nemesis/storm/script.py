@@ -1,4 +1,8 @@
-"""The vocabulary in which a part writes its faults."""
+"""The vocabulary in which a part of an episode, such as its stimulus or its strike, writes its faults.
+
+Time zero is the start of the episode's stimulus, so a fault with a negative ``at_ns`` prepares it. A target is either
+a list of aliases for nodes (``@leader,@follower1``), or one of a plan's own targets (``all``, ``it``, ``others``).
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -33,7 +37,7 @@ class Script:
         self.faults: list[Fault] = []
 
     def opening(self, **fields: Any) -> Opening:
-        """An opening whose window and grace period are short unless they are given."""
+        """When and where a strike may follow the stimulus. Its window and grace period are short unless they are given."""
         usual_ns = self.dice.short_ns // 2
         return Opening(**{"window_ns": usual_ns, "grace_ns": usual_ns, **fields})
 
@@ -48,7 +52,12 @@ class Script:
         params: Mapping[str, Parameter] | None = None,
         **fields: Any,
     ) -> None:
-        """Add a fault, unless the run lacks its kind. It starts at ``at_ns``, or at the next event ``on``."""
+        """Add a fault, unless the run lacks its kind.
+
+        It starts at ``at_ns``, or with ``on`` at the first such event after that time. ``params`` override the random
+        parameters of the kind. ``fields`` are further fields of ``Fault``: ``after_ns``, ``until``, ``linger_ns``,
+        ``process`` and ``name``.
+        """
         if kind is None or not self.scene.has(kind) or not target:
             return
         if on is None:
@@ -83,7 +92,7 @@ class Script:
             return
         if shape is None:
             shape = MUTE if self.dice.chance(RARELY) else ISOLATE
-        if target.startswith("@"):
+        if target.startswith("@"):  # only a list of aliases can be extended
             target = group([target, *self.former_members()])
         self.add(kind, target, length, params=shape, **when)
 
