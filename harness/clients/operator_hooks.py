@@ -60,6 +60,8 @@ class Restarts:
                 awaited(self._system.after_restart(node, self._cluster))
             except BaseException as error:
                 failure = describe_error(self._system, error)[:300]
+                if self._counts[node.name] != restart:
+                    return  # the call for a later restart reports on this node now
                 self._unfinished[node.name] = failure
                 if failure != logged:
                     print(f"after_restart() of {node.name} is retried: {failure}", file=sys.stderr)
