@@ -10,7 +10,9 @@ import msgspec
 from harness.record.log_warnings import Kind
 
 HINT = re.compile(
-    r'err|exception|fatal|panic|crit|severe|emer|ftl|traceback|": ?(?:"[ef]"|[56]0,)|\[e\]| # | e \|'
+    r"err|exception|fatal|panic|crit|severe|emer|ftl|traceback| # | e \|"
+    r'|"\s*:\s*"?(?:[ef]|[56]0)\b|="?(?:[ef]|[56]0)\b'  # a short level in JSON or logfmt
+    r"|\[e\b|<e\b|\te\b"
     r"|e(?<!\we)\d{4}|f(?<!\wf)\d{4}"  # not \b[ef]: the search is faster if every branch starts with a literal
 )
 """Every line that ``error_at`` recognizes contains this once it is in lower case."""
