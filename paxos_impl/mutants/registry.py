@@ -234,7 +234,11 @@ def all_mutants() -> dict[str, Mutant]:
 def _bundled_mutants() -> dict[str, Mutant]:
     bugs: dict[str, Mutant] = {}
     for family in FAMILIES:
-        bugs.update(mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}")))
+        found = mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}"))
+        repeated = bugs.keys() & found.keys()
+        if repeated:
+            raise MutantError(f"two mutants have the id {min(repeated)!r}; give the one in {family}.py its own")
+        bugs.update(found)
     return bugs
 
 

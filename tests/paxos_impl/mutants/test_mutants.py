@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from paxos_impl.mutants import registry
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import (
     FAMILIES,
@@ -159,3 +160,9 @@ def test_mutant_with_helper_methods_is_accepted(tmp_path: Path) -> None:
     file.write_text(HEAD + FIRST + "    def helper(self): return 1\n")
     (one,) = find(f"{file}:X1")
     assert one.classes[0][0] == "acceptor"
+
+
+def test_two_families_cannot_share_an_id(monkeypatch) -> None:
+    monkeypatch.setattr(registry, "FAMILIES", (FAMILIES[0], FAMILIES[0]))
+    with pytest.raises(MutantError, match="two mutants have the id"):
+        registry._bundled_mutants.__wrapped__()
