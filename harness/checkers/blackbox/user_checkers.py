@@ -34,13 +34,19 @@ def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
         why = f"the system cannot be loaded: {error}"
     used = set(taken)
     for checker in checkers:
-        name = checker_name(checker)
-        while name in used:
-            name = f"{name}-2"
-        used.add(name)
-        yield _masked(_run(checker, name, case), Mask(secrets_of(case.plan)))
+        name = _unused(checker_name(checker), used)
+        for result in _run(checker, name, case):
+            result = replace(result, name=_unused(result.name, used))
+            used.add(result.name)
+            yield _masked(result, Mask(secrets_of(case.plan)))
     for name in sorted(set(names) - set(map(checker_name, checkers))):
         yield CheckResult(name, Verdict.INCONCLUSIVE, f"the checker did not run because {why}")
+
+
+def _unused(name: str, used: set[str]) -> str:
+    while name in used:
+        name = f"{name}-2"
+    return name
 
 
 def _masked(result: CheckResult, mask: Mask) -> CheckResult:
@@ -51,10 +57,12 @@ def _masked(result: CheckResult, mask: Mask) -> CheckResult:
     return replace(result, summary=mask.text(result.summary), violations=violations, stats=mask.nested(result.stats))
 
 
-def _run(checker: Any, name: str, case: Case) -> CheckResult:
+def _run(checker: Any, name: str, case: Case) -> list[CheckResult]:
+    """The checker's result. If it raises after a violation, the violation counts and a second result has the error."""
     text = checker.__doc__ if checker.__doc__ != Checker.__doc__ else ""
     about = inspect.cleandoc(text or "A checker from the system file.").partition("\n")[0]
     violations: list[Violation] = []
+    errors: list[CheckResult] = []
     run = Recording(case)
     try:
         instance: Any = checker() if inspect.isclass(checker) else checker
@@ -67,16 +75,16 @@ def _run(checker: Any, name: str, case: Case) -> CheckResult:
         violations.append(_as_violation(f"{message} ({Path(frame.filename).name}, line {frame.lineno})", name))
     except Inconclusive as error:
         if not violations:
-            return CheckResult(name, Verdict.INCONCLUSIVE, str(error) or "it found nothing to check", about=about)
+            return [CheckResult(name, Verdict.INCONCLUSIVE, str(error) or "it found nothing to check", about=about)]
     except (Exception, SystemExit) as error:
         frame = _checker_frame(error)
         where = "" if frame.filename == __file__ else f" at {frame.filename}, line {frame.lineno}"
         summary = f"your checker raised {type(error).__name__}{where}: {error}"
+        crash = CheckResult(name, Verdict.ERROR, summary, stats={"traceback": traceback.format_exc()}, about=about)
         if not violations:
-            return CheckResult(
-                name, Verdict.ERROR, summary, violations=(), stats={"traceback": traceback.format_exc()}, about=about
-            )
-    return conclude(name, about, case, (), violations, "no violation", coverage=run.coverage)
+            return [crash]
+        errors.append(replace(crash, name=f"{name}-error"))
+    return [conclude(name, about, case, (), violations, "no violation", coverage=run.coverage), *errors]
 
 
 def _as_list(returned: Any) -> Iterable[Any]:

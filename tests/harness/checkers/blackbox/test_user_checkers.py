@@ -90,3 +90,10 @@ def test_run_without_user_checkers_does_not_load_the_system_file(tmp_path: Path)
 def test_invalid_checker_declaration_is_refused_before_the_run(tmp_path: Path, body: str) -> None:
     with pytest.raises(SystemMistake, match=body.partition(" ")[0]):
         Run(tmp_path, body)
+
+
+def test_crash_after_a_violation_is_reported_too(tmp_path: Path) -> None:
+    results = Run(tmp_path, "checkers = [mine]", "def mine(run): yield 'wrong'; raise KeyError").results()
+    (crash,) = (check for check in results.checks if check.verdict is Verdict.ERROR)
+    assert "KeyError" in crash.summary
+    assert results.verdict is Verdict.FAIL
