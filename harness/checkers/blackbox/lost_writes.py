@@ -78,7 +78,9 @@ def _result(case: Case, violations: list[Violation], summary: str, coverage: Cov
     if final_fault(case) is None:
         summary += " (no final power cut)"
     result = conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage)
-    return derive_verdict(result) if coverage.total else result
+    if coverage.optional or not coverage.total:
+        return result  # becomes "not tested" later, unless another check finds a lost write (see ``explain_all``)
+    return derive_verdict(result)
 
 
 def _left_to_model(case: Case, final_ops: list[Call]) -> CheckResult:
@@ -103,16 +105,30 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
             for change in missing_writes(by_key[read.key], read):
                 lost.setdefault(change.index, _violation(case, change, read, since_ns, after_power_loss))
     changes = [call for call in case.calls if call.type == "ok" and written_value(call) is not None]
-    read_keys = {read.key for read in reads}
-    covered = sum(call.key in read_keys for call in changes)
-    share = "all" if covered == len(changes) else f"{covered:,} of"
+    coverage = _coverage(changes, reads, by_key)
+    share = "all" if coverage.checked == len(changes) else f"{coverage.checked:,} of"
     summary = f"{len(reads)} final reads reflect {share} {len(changes):,} acknowledged writes"
-    if any(call.f == "add" for call in changes) and any(isinstance(read.result, int) for read in reads):
+    if coverage.optional:
         summary = BY_MODEL
     elif not in_real_time and not any(call.f in APPENDING_FUNCTIONS for call in changes):
         summary = f"none of {len(reads)} final reads finds a written key empty; this level lets any of its writes win"
-    why = "no final read was answered for their keys" if covered < len(changes) else ""
-    return _result(case, list(lost.values()), summary, Coverage(covered, len(changes), UNIT, why=why), len(reads))
+    return _result(case, list(lost.values()), summary, coverage, len(reads))
+
+
+def _coverage(changes: list[Call], reads: list[Call], by_key: dict[str, list[Call]]) -> Coverage:
+    """How many writes were compared with a final read. If only the model can compare them, this check is optional."""
+    read_keys = {read.key for read in reads}
+    compared_keys = {read.key for read in reads if _is_comparable(by_key[read.key], read)}
+    read_back = sum(call.key in read_keys for call in changes)
+    compared = sum(call.key in compared_keys for call in changes)
+    if read_back and not compared:
+        return Coverage(0, len(changes), UNIT, why=BY_MODEL, optional=True)
+    reasons = []
+    if read_back < len(changes):
+        reasons.append("no final read was answered for their keys")
+    if compared < read_back:
+        reasons.append("only the workload's model checks their keys")
+    return Coverage(compared, len(changes), UNIT, why=", or ".join(reasons))
 
 
 class _Reader(NamedTuple):
@@ -179,21 +195,32 @@ def written_value(call: Call) -> Any:
     return None
 
 
+def _is_comparable(calls: Sequence[Call], read: Call) -> bool:
+    """Whether the read shows which writes to its key survived. A sum does not, nor does a key with removals."""
+    if read.f == "poll":
+        return True
+    if any(call.f in APPENDING_FUNCTIONS for call in _acknowledged_before(calls, read)):
+        only_grows = all(call.f in ("read", *APPENDING_FUNCTIONS) for call in calls)
+        return only_grows and isinstance(read.result, list | tuple | None)
+    return not any(call.f == "delete" for call in calls)
+
+
+def _acknowledged_before(calls: Sequence[Call], read: Call) -> Iterator[Call]:
+    writes = (call for call in calls if call.type == "ok" and written_value(call) is not None)
+    return (call for call in writes if call.ret_ns is not None and call.ret_ns < read.call_ns)
+
+
 def missing_writes(calls: Sequence[Call], read: Call) -> Iterable[Call]:
     """The acknowledged writes to one key that a final read should reflect and does not."""
-    done = (call for call in calls if call.type == "ok" and written_value(call) is not None)
-    before = [call for call in done if call.ret_ns is not None and call.ret_ns < read.call_ns]
+    if not _is_comparable(calls, read):
+        return []
+    before = list(_acknowledged_before(calls, read))
     if read.f == "poll":
         contents = {str(value) for _, value in read.result or ()}
         return [call for call in before if call.f == "send" and str(call.value) not in contents]
     if any(call.f in APPENDING_FUNCTIONS for call in before):
-        only_grows = all(call.f in ("read", *APPENDING_FUNCTIONS) for call in calls)
-        if not only_grows or not isinstance(read.result, list | tuple | None):
-            return []  # not a plain container; a counter's model checks its sum
         contents = set(map(str, read.result or ()))
         return [call for call in before if str(call.value) not in contents]
-    if any(call.f == "delete" for call in calls):
-        return []
     if read.result is None:
         return before
     written = next((call for call in calls if written_value(call) == read.result), None)

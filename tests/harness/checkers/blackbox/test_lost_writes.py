@@ -10,6 +10,7 @@ from harness.checkers.blackbox import lost_writes
 from harness.checkers.case import Call
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
+from tests.harness.checkers.blackbox.recordings import Run
 
 END_NS = 1000
 
@@ -40,3 +41,16 @@ def test_final_cas_reveals_a_lost_write_like_a_read(asked: dict[str, Any], verdi
     f, value = asked.pop("f"), asked.pop("value")
     last = Call(1, 2, 0, f, "i1", value, END_NS + 10, END_NS + 10, "ok", END_NS + 20, **asked)
     assert judged(last).verdict is verdict
+
+
+@pytest.mark.parametrize(("total", "verdict"), [(5, Verdict.PASS), (2, Verdict.FAIL)])
+def test_counter_is_left_to_its_model_and_not_counted_as_checked(tmp_path, total, verdict):
+    run = Run(tmp_path, model="counter")
+    run.history.clear()
+    run.op(1, "n1", "add", 2)
+    run.op(2, "n1", "add", 3)
+    run.op(22, "n1", "read", result=total)
+    durability = run.check("durability")
+    assert durability.coverage.checked == 0
+    assert durability.verdict is not Verdict.PASS
+    assert run.results().verdict is verdict
