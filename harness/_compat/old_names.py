@@ -153,7 +153,13 @@ NAMES: dict[str, dict[str, str]] = {
         "REACH_DISKS": "DISK_FAULTS",
         "SURELY": "MIN_FAILURES",
     },
-    "harness.checkers.case": {"MOST_VIOLATIONS": "MAX_VIOLATIONS"},
+    "harness.checkers.case": {
+        "MOST_VIOLATIONS": "MAX_VIOLATIONS",
+        "NOT_APPLIED": "harness.checkers.agreed_log:NOT_APPLIED",
+        "Value": "harness.checkers.agreed_log:Value",
+        "brief": "harness.checkers.agreed_log:brief",
+        "skipped": "harness.checkers.agreed_log:skipped",
+    },
     "harness.checkers.linearizability.backtracking": {"Waiting": "Postponed"},
     "harness.checkers.linearizability.check": {"relaxed": "failures_as_pending"},
     "harness.checkers.linearizability.choice": {

@@ -1,8 +1,8 @@
 """One recorded run, read once and arranged for the checkers.
 
-* Events of the history are paired into ``Call`` records. If something cannot be paired, the record is wrong, not the
-  tested system.
-* The logs of all learners and incarnations are merged into one ``log``: slot -> the value learned first.
+* Events of the history are paired into calls (``calls.py``). If something cannot be paired, the record is wrong, not
+  the tested system.
+* The logs of all learners and incarnations are merged into one ``log`` (``agreed_log.py``).
 * ``problems`` lists, by part of the record, what is missing or contradicts itself. A checker that needs such a part
   still checks what is there, but its violations count as INCONCLUSIVE (see ``conclude``).
 """
@@ -12,105 +12,27 @@ from functools import cached_property
 from itertools import islice
 from typing import Any, Literal, TypeVar, get_args
 
-import msgspec
-
-from harness.checkers.model import EFFECTS, KNOWN, LOCAL_READ, KeyValueModel, Outcome, shown
+from harness.checkers import agreed_log
+from harness.checkers.agreed_log import Chosen, Entry, Learner, Replay
+from harness.checkers.calls import Call, OperationName, pair
+from harness.checkers.model import EFFECTS, LOCAL_READ
 from harness.checkers.roster import Roster, roster_of
 from harness.plugins.registry import plugin_for
 from harness.record.log_lines import Logs
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.record.rows import NO_NODE, AgentEvent, Ballot, Command, FaultEvent, Operation, RecordedRun, client_name
+from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
-NOT_APPLIED = "past it"
-"""The skip reason in a slot that no learner applied: the client's session has already executed this command or a later
-one."""
 _LAST_NOTES = ("network", "simulated")
+"""A run that has finished has a note of one of these kinds."""
 SEEN = "violation"
 """The kind of the note that records a violation which the simulator detected,
 but which the recorded rows do not show."""
-Value = tuple[Command, ...]
 Rows = TypeVar("Rows")
-Learner = tuple[str, int]
-"""(agent name, incarnation)"""
-
-OperationName = tuple[int, int]
-"""(process, seq) of an operation, (client, seq) of its command."""
 
 MAX_VIOLATIONS = 20
 """The maximum number of violations that a checker lists. Its stats have the full count."""
-
-
-class Call(msgspec.Struct, gc=False):
-    """One operation of a client: its invocation together with its completion."""
-
-    index: int
-    """Position of the invocation in the history."""
-    process: int
-    seq: int
-    f: str
-    key: str
-    value: Any
-    """The argument."""
-    call_ns: int
-    intended_ns: int
-    type: Literal["ok", "fail", "info"] = "info"
-    """``info`` also when no completion was recorded."""
-    ret_ns: int | None = None
-    result: Any = None
-    """The value of the completion."""
-    applied: bool | None = None
-    seen: Any = None
-    node: int = NO_NODE
-    error: str | None = None
-
-    @property
-    def name(self) -> str:
-        return f"{self.f} {self.key} (client {client_name(self.process)}, operation {self.seq})"
-
-    def as_dict(self) -> dict[str, Any]:
-        value = self.result if self.f == "read" and self.type == "ok" else self.value
-        names = ("index", "process", "seq", "f", "key", "value", "type", "call_ns", "ret_ns", "applied", "seen")
-        return {name: getattr(self, name) for name in names} | {"value": value}
-
-
-class Chosen(msgspec.Struct, frozen=True, gc=False):
-    """The value chosen for a slot, and the first learner that learned it."""
-
-    value: Value
-    learner: Learner
-    time_ns: int
-    ballot: Ballot | None
-
-
-class Entry(msgspec.Struct, frozen=True, gc=False):
-    """A command at its position in the agreed log, with everything that is known about it."""
-
-    slot: int
-    place: int
-    """The command's position within the slot's value."""
-    command: Command
-    operation: OperationName
-    chosen: Chosen
-    call: Call | None
-    """The client operation that sent the command, or None if no client requested it."""
-    applied: tuple[Learner, AgentEvent] | None
-    """The first learner that applied the slot, with its ``applied`` row. None if no learner applied it."""
-    skip: str | None
-    """Why that learner's client-session table skipped the command (as a duplicate, say). None if it was executed."""
-
-
-class Replay(msgspec.Struct, frozen=True):
-    """The results of replaying the agreed log on the model."""
-
-    outcomes: list[Outcome | None]
-    """The result that each of ``Case.executions`` must give; None for a command that is not a client's operation."""
-    local: dict[int, Any]
-    """The expected result of each local read,
-    by call index: the key's value after the slot that the read's reply names."""
-    again: dict[int, list[Outcome]] = {}
-    """For each retried read, by call index: its results at the other log positions where it was chosen."""
 
 
 class Case:
@@ -138,6 +60,10 @@ class Case:
         )
         return rows
 
+    def _load(self, name: Literal["operations", "holes"]) -> None:
+        """Compute a cached property now, so that its defects are in ``problems`` and ``run.torn``."""
+        getattr(self, name)
+
     def notes(self, kind: str) -> list[FaultEvent]:
         """The rows of this kind that belong to no fault of the plan."""
         return [row for row in self.faults if row.kind == kind and not row.is_planned]
@@ -150,7 +76,7 @@ class Case:
         so that any inconsistency is a bug in the tested system."""
         if not self.notes("simulated"):
             return False
-        assert self.operations is not None  # reading them reveals whether their files are intact
+        self._load("operations")
         return not self.run.torn
 
     @cached_property
@@ -168,9 +94,13 @@ class Case:
         self.problems["history"].extend(
             f"{torn.path}: the last block is incomplete although the run finished; {torn.lost_bytes} bytes were skipped"
             for torn in self.run.torn[already:]
-            if not torn.damaged and self.faults and not self.problems["end"]
+            if not torn.damaged and self._has_finished()
         )
         return rows
+
+    def _has_finished(self) -> bool:
+        rows = self.faults  # loading the fault log fills problems["end"]
+        return bool(rows) and not self.problems["end"]
 
     @cached_property
     def calls(self) -> list[Call]:
@@ -242,15 +172,7 @@ class Case:
     @cached_property
     def log(self) -> dict[int, Chosen]:
         """Slot -> the value learned first (by the clock), over all learners and incarnations."""
-        log: dict[int, Chosen] = {}
-        for learner, rows in self.decided.items():
-            for row in rows:
-                if row.value is None or row.kind not in ("chosen", "applied"):
-                    continue
-                known = log.get(row.slot)
-                if known is None or row.time_ns < known.time_ns:
-                    log[row.slot] = Chosen(row.value, learner, row.time_ns, row.ballot)
-        return dict(sorted(log.items()))
+        return agreed_log.merge(self.decided)
 
     @cached_property
     def applied_rows(self) -> dict[int, list[tuple[Learner, AgentEvent]]]:
@@ -264,7 +186,7 @@ class Case:
 
     def look_for_holes(self) -> None:
         """Add the slots that are in no learner's log to the problems of the record."""
-        _ = self.holes
+        self._load("holes")
 
     @cached_property
     def holes(self) -> list[int]:
@@ -278,32 +200,8 @@ class Case:
 
     @cached_property
     def entries(self) -> list[Entry]:
-        """The agreed log as a list of commands, in order.
-
-        The first learner that applied a slot reports which commands it skipped. If no learner applied it (at the very
-        end), a command counts as skipped if its session has already executed that command or a later one.
-        """
-        entries: list[Entry] = []
-        # Client -> the highest number of its executed commands. Rarely needed.
-        last_executed: dict[int, int] | None = None
-        call_of = self.call_of
-        applied_rows = self.applied_rows
-        for slot, chosen in self.log.items():
-            rows = applied_rows.get(slot)
-            first = rows[0] if rows else None
-            if first is None and last_executed is None:
-                last_executed = dict(sorted(entry.operation for entry in entries if entry.skip is None))
-            skips = _NOTHING_SKIPPED if first is None else skipped(first[1])
-            for position, command in enumerate(chosen.value):
-                operation = client, seq = command.client, command.seq
-                skip = skips.get(position) if skips else None
-                if last_executed is not None and skip is None:
-                    last = last_executed.get(client, -1)
-                    if first is None and seq <= last:
-                        skip = NOT_APPLIED
-                    last_executed[client] = max(seq, last)
-                entries.append(Entry(slot, position, command, operation, chosen, call_of.get(operation), first, skip))
-        return entries
+        """The agreed log as a list of commands, in order."""
+        return agreed_log.entries_of(self.call_of, self.applied_rows, self.log)
 
     @cached_property
     def executions(self) -> list[Entry]:
@@ -324,25 +222,7 @@ class Case:
     @cached_property
     def replay(self) -> Replay:
         """The agreed log, replayed once for all checkers."""
-        model = KeyValueModel()
-        replay = Replay([], {})
-        waiting = sorted(self.local_reads, key=lambda call: call.seen, reverse=True)
-        for entry in self.entries:
-            repeated = entry.skip == "duplicate" and entry.command.f == "read" and entry.call is not None
-            if entry.skip is not None and not repeated:
-                continue
-            while waiting and waiting[-1].seen < entry.slot:
-                read = waiting.pop()
-                replay.local[read.index] = model.state.get(read.key)
-            command = entry.command
-            known = command.f in KNOWN
-            outcome = model.step(command.f, command.key, command.value, command.expected) if known else None
-            if not repeated:
-                replay.outcomes.append(outcome)
-            elif entry.call is not None and outcome is not None:
-                replay.again.setdefault(entry.call.index, []).append(outcome)
-        replay.local.update((read.index, model.state.get(read.key)) for read in waiting)
-        return replay
+        return agreed_log.replay_on_model(self.local_reads, self.entries)
 
     # Times.
 
@@ -384,18 +264,18 @@ class Case:
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut
-        last: dict[str, tuple[int, int]] = {}
-        for (name, incarnation), rows in self.decided.items():
-            if name not in self.roster.learner_names or incarnation < last.get(name, (-1, 0))[0]:
+        positions: dict[str, int] = {}
+        for (name, _), rows in sorted(self.decided.items()):  # a later incarnation replaces an earlier one
+            if name not in self.roster.learner_names:
                 continue
             for row in rows:
                 if row.time_ns >= begin_ns:
                     break
                 if row.kind in ("applied", "installed"):
-                    last[name] = (incarnation, row.slot)
+                    positions[name] = row.slot
                 elif row.kind == "started" and isinstance(row.extra, dict):
-                    last[name] = (incarnation, int(row.extra.get("commit", 0)))
-        return {name: slot for name, (_, slot) in last.items()}
+                    positions[name] = int(row.extra.get("commit", 0))
+        return {name: positions[name] for name, _ in self.decided if name in positions}  # in the record's order
 
     @cached_property
     def compacted_before_cut(self) -> dict[str, int]:
@@ -418,65 +298,6 @@ class Case:
         begins = [row.time_ns for row in self.notes("power") if row.edge == "begin"]
         ends = [row.time_ns for row in self.notes("power") if row.edge == "end"]
         return (begins[0], ends[-1]) if begins and ends else None
-
-
-def skipped(row: AgentEvent) -> Mapping[int, str]:
-    """The reason for each command that an ``applied`` row reports as skipped,
-    keyed by its position in the slot's value."""
-    if not row.extra or not row.extra[1]:
-        return _NOTHING_SKIPPED
-    return {int(position): str(reason) for position, reason in row.extra[1]}
-
-
-_NOTHING_SKIPPED: Mapping[int, str] = {}
-
-
-def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], list[str]]:
-    """Pair events into calls. Returns (process, seq) -> call, in order of invocation, and the problems found."""
-    calls: dict[OperationName, Call] = {}
-    # `in_flight` holds each process's latest open invocation. `overtaken` holds older invocations that are still open.
-    in_flight: dict[int, Call] = {}
-    overtaken: dict[OperationName, Call] = {}
-    problems: list[str] = []
-    for index, op in enumerate(operations):
-        process = op.process
-        seq = op.seq
-        if op.type == "invoke":
-            call = Call(index, process, seq, op.f, op.key, op.value, op.time_ns, op.intended_ns or op.time_ns)
-            if calls.setdefault((process, seq), call) is not call:
-                problems.append(f"history: {_operation_name(op)} is invoked twice")
-                continue
-            if process in in_flight:
-                other = in_flight[process]
-                overtaken[process, other.seq] = other
-                problems.append(
-                    f"history: client {client_name(process)} invokes operation {seq} while {other.seq} is in flight"
-                )
-            in_flight[process] = call
-            continue
-        opened = in_flight.pop(process, None)
-        if opened is None or opened.seq != seq:
-            if opened is not None:
-                overtaken[process, opened.seq] = opened
-            opened = overtaken.pop((process, seq), None)
-            if opened is None:
-                problems.append(f"history: {_operation_name(op)} completes but was not in flight")
-                continue
-        if op.time_ns < opened.call_ns:
-            problems.append(f"history: {_operation_name(op)} completes before its invocation")
-        opened.type = op.type
-        opened.result = op.value
-        opened.applied = op.applied
-        opened.seen = op.seen
-        opened.node = op.node
-        opened.error = op.error
-        if op.type != "info":
-            opened.ret_ns = op.time_ns
-    return calls, problems[:MAX_VIOLATIONS]
-
-
-def _operation_name(op: Operation) -> str:
-    return f"operation {op.seq} of client {client_name(op.process)}"
 
 
 def rule_of_problem(part: str, problem: str) -> str:
@@ -509,28 +330,6 @@ def conclude(
     if violations:
         return CheckResult(name, Verdict.FAIL, violations[0].sentence, kept, stats, about, coverage=coverage)
     return CheckResult(name, Verdict.PASS, summary, (), stats, about, coverage=coverage)
-
-
-def brief(value: Any) -> str:
-    """A slot's value in a few words: its commands, or a no-op."""
-    if value is None:
-        return "nothing"
-    if not value:
-        return "a no-op"
-    words = [_command(item) for item in value[:2]]
-    more = f" and {len(value) - 2} more" if len(value) > 2 else ""
-    return ", ".join(words) + more
-
-
-def _command(command: Any) -> str:
-    """Format a command, recorded or live, which has the fields (process, seq, session, f, key, value, expected)."""
-    parts = msgspec.to_builtins(command)
-    if not isinstance(parts, (list, tuple)) or len(parts) < 6:
-        return repr(command)
-    process, seq, _, f, key, value = parts[:6]
-    what = "" if value is None else f" {shown(value)}"
-    request = f"{f} {key}" if key else f
-    return f"{request}{what} (client {client_name(process)}, operation {seq})"
 
 
 def _refused_to_start(row: AgentEvent) -> bool:

@@ -10,7 +10,8 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.checkers.case import Call, Case
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
 from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation

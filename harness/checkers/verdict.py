@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from harness.checkers import not_tested
 from harness.checkers.blackbox import failovers
 from harness.checkers.blackbox.logged_errors import warnings_of
-from harness.checkers.case import Call, Case
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.availability import NAME as AVAILABILITY

@@ -19,7 +19,7 @@ from harness.errors import UserError
 @json_option
 def command(run: Path, since: int | None, until: int | None, who: str | None, slot: int | None, as_json: bool) -> int:
     """Print the operations, faults and log lines of a run (default: store/latest), ordered by time."""
-    from harness.checkers.case import brief
+    from harness.checkers.agreed_log import brief
     from harness.checkers.model import shown
     from harness.record.log_lines import LONGEST_LINE
     from harness.record.merged import load_began_ns, merged

@@ -1,6 +1,17 @@
-"""Convert one parsed EDN map, such as ``{:type :ok, :f :read, :value 3, :process 0}``, into an event.
+"""Convert one parsed EDN map (a *form*) into an event.
 
-A map that may hold its result in a field of its own raises NeedsGeneralReader, so that ``records`` reads the file.
+These dialects are understood::
+
+    plain          {:type :ok, :f :read, :value 3, :process 0}
+    key field      {:type :ok, :f :read, :key :x, :value 3, :process 0}
+    key in value   {:type :ok, :f :cas, :value {:key :x, :expected 1, :new 2}, :process 0}
+    transaction    {:type :ok, :value [[:append :x 1]], :process 0}        (:f is optional)
+    nemesis        {:type :info, :f :start, :process :nemesis}
+
+Two others are left to the general reader in ``records``, which infers what each field means::
+
+    custom fields     {:type :ok, :f :read, :result 3, :process 0}         (raises NeedsGeneralReader)
+    whole operation   {:f :read, :value 3, :start 10, :end 20}             (``is_event`` is false)
 """
 
 import re
@@ -16,7 +27,9 @@ from harness.histories.task import ReadTask
 
 FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
 """The fields that are read from each event, besides the one that holds the key."""
+_WHOLE_OPERATION_FIELDS = {":start", ":call", ":end", ":return"}
 _REPLY_ROLES = ("result", "ok", "applied", "found", "seen")
+"""The roles that hold an outcome. A *role* is what a field means, whatever its name; see ``fields.py``."""
 _OTHER_FIELD = re.compile(
     rb":(?!(?:type|f|value|process|time|index|key|invoke|ok|read|write|cas|txn|append|r|w)[ ,])[\w?-]+ (?:false)?"
 )
@@ -25,15 +38,17 @@ _OTHER_FIELD = re.compile(
 
 def is_event(form: dict[str, Any]) -> bool:
     """Whether a map has the field names of a Jepsen event. The values are not validated."""
-    if ":type" not in form:
-        return ":process" in form or (":f" in form and not form.keys() & {":start", ":call", ":end", ":return"})
-    return str(form[":type"]).removeprefix(":").lower() in TYPES or ":f" in form
+    if ":type" in form:
+        return str(form[":type"]).removeprefix(":").lower() in TYPES or ":f" in form
+    if ":process" in form:
+        return True
+    return ":f" in form and _WHOLE_OPERATION_FIELDS.isdisjoint(form)
 
 
-def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTask) -> Event | None:
+def to_event(form: dict[str, Any], line: int, place: int, key_field: str, task: ReadTask) -> Event | None:
     """The map as an event; None if it belongs to neither a client nor the nemesis.
 
-    ``place``: the map's position in the file, for messages. ``key``: the keyword of the field that holds the key.
+    ``place``: the map's position in the file, for messages. ``key_field``: the keyword that holds the key.
     """
     process = form.get(":process")
     time = _integer_field(form, ":time")
@@ -57,11 +72,11 @@ def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTa
     if type_ == "ok" and _has_custom_fields(form):
         raise NeedsGeneralReader
     error = type_ == "fail" and form.get(":error") is not None
-    if form.get(key) is None:
-        event_key, value = _split_key_and_value(value)
+    if form.get(key_field) is None:
+        key, value = _split_key_and_value(value)
     else:
-        event_key = edn.freeze_map(form[key])
-    return Event(type_, process, task.names[f], value, line, time, event_key, error=error, index=index)
+        key = edn.freeze_map(form[key_field])
+    return Event(type_, process, task.names[f], value, line, time, key, error=error, index=index)
 
 
 def key_keyword(task: ReadTask) -> str:
@@ -75,14 +90,18 @@ def normalize_process(value: Any) -> Any:
 
 
 def _split_key_and_value(value: Any) -> tuple[Any, Any]:
-    """Split ``{:key x, :value 1}`` into key and value. Other values are unchanged."""
+    """Return (key, value) for the "key in value" dialect, and (None, value) for any other value.
+
+    ``{:key x, :value 1}`` gives (x, 1), ``{:key x, :expected 1, :new 2}`` gives (x, (1, 2)),
+    and ``{:value 1}`` gives (None, 1).
+    """
     if not is_map(value):
         return None, value
     parts = {ROLE_BY_NAME.get(normalize_name(name)): inner for name, inner in value if isinstance(name, str)}
-    if len(parts) < len(value) or not parts.keys() <= {"key", "value", "expected", "new"}:
-        return None, value
-    if "key" not in parts and parts.keys() != {"value"}:
-        return None, value
+    all_understood = len(parts) == len(value) and parts.keys() <= {"key", "value", "expected", "new"}
+    is_wrapper = "key" in parts or parts.keys() == {"value"}
+    if not (all_understood and is_wrapper):
+        return None, value  # the map itself is the data
     if "expected" in parts:
         return parts.get("key"), (parts["expected"], parts.get("new", parts.get("value")))
     return parts.get("key"), parts.get("value", parts.get("new"))
@@ -105,8 +124,12 @@ def _has_custom_fields(form: dict[Any, Any]) -> bool:
 
 
 def may_have_custom_fields(chunk: bytes) -> bool:
-    """Like ``_has_custom_fields`` for a chunk of text.
-    It parses one line for each keyword that is not one of Jepsen's."""
+    """Like ``_has_custom_fields``, for a chunk of text that the fast paths in ``edn_lines`` are about to read.
+
+    One line is parsed for each unusual keyword. A later line with that keyword can differ in two ways: its value is
+    ``false``, which counts as another keyword here, or it lacks ``:value``. The fast paths pass a line without
+    ``:value`` to ``to_event``, which checks it.
+    """
     tried = set()
     for keyword in _OTHER_FIELD.finditer(chunk):
         line_start = chunk.rfind(b"\n", 0, keyword.start()) + 1

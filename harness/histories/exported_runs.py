@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.checkers.case import Call, pair
+from harness.checkers.calls import Call, pair
 from harness.checkers.linearizability.history import UNKNOWN, History
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.recorded import history_of

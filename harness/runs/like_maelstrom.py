@@ -17,7 +17,8 @@ from typing import Any
 import msgspec
 
 from harness.checkers.blackbox.facts import note, notes
-from harness.checkers.case import Call, Case
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import History, Op

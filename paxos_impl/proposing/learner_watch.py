@@ -12,6 +12,8 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
   again, for all slots that are not stable.
 """
 
+from typing import NamedTuple
+
 from paxos_impl.agent import Component, Context
 from paxos_impl.messages import Applied, Ballot, Learn, Value, page_of_values
 from paxos_impl.promises import AFTER_ALL_SLOTS
@@ -21,20 +23,26 @@ GONE_TIMEOUTS = 10
 """A learner that is silent for this many election timeouts counts as gone."""
 
 
+class TimedSlot(NamedTuple):
+    slot: int
+    at_ns: int
+
+
 class LearnerWatch(Component):
     def __init__(self, context: Context, slots: Slots) -> None:
         super().__init__(context)
         self.slots = slots
         self.stable = 0
+        """The highest slot known to be stable. It never decreases."""
         self.durable: dict[int, int] = {}
         """Learner -> the slot that its durable snapshot covers."""
         self.heard_ns: dict[int, int] = {}
         """Learner -> when it was heard last, or when this leadership began."""
-        self.applied: dict[int, tuple[int, int]] = {}
+        self.applied: dict[int, TimedSlot] = {}
         """Learner with a large state -> (applied slot, time of the report)."""
         self.summing: set[int] = set()
         """The learners that were computing a checksum at their last report."""
-        self.missed: dict[int, tuple[int, int]] = {}
+        self.missed: dict[int, TimedSlot] = {}
         """Learner -> (a slot that phase 1 skipped, when the learner first requested it)."""
         self.decided: dict[int, Value] = {}
         """Chosen values that are not in durable snapshots yet, for learners that miss them."""
@@ -46,7 +54,7 @@ class LearnerWatch(Component):
     def on_clock_set_back(self, by_ns: int) -> None:
         self.missed = {}
         self.heard_ns = {one: heard_ns - by_ns for one, heard_ns in self.heard_ns.items()}
-        self.applied = {one: (slot, at_ns - by_ns) for one, (slot, at_ns) in self.applied.items()}
+        self.applied = {one: TimedSlot(slot, at_ns - by_ns) for one, (slot, at_ns) in self.applied.items()}
 
     def known_prefix(self) -> int:
         """Slots up to this need no phase 1: this node has learned them or, with separate roles, a learner has."""
@@ -54,6 +62,10 @@ class LearnerWatch(Component):
         return max(self.stable, self.applied_by_a_learner()) if learned is None else learned
 
     # -- stable slots -------------------------------------------------------------------------------------------------
+
+    # The proposer raises ``stable`` from two counts. ``stable_slot`` counts all learners, whenever one reports a new
+    # snapshot. ``stable_slot_of_reachable`` leaves out those that are gone; silence causes no event, so it is counted
+    # at every heartbeat.
 
     def note_durable(self, source: int, slot: int) -> bool:
         """Record a heartbeat reply. Returns whether a learner's durable slot has changed; a lost disk lowers it."""
@@ -73,10 +85,13 @@ class LearnerWatch(Component):
         without bound; it fetches a snapshot when it returns. If all learners are silent, nothing becomes stable."""
         if not self.durable or max(self.durable.values()) <= self.stable:
             return self.stable
-        since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
+        window_ns = GONE_TIMEOUTS * self.config.election_timeout_ns
+        since_ns = self.context.now_ns - window_ns
         reachable = [one for one in self.config.learners if self.heard_ns.get(one, since_ns) > since_ns]
         durable = sorted([self.durable.get(one, 0) for one in reachable], reverse=True)
-        lately_ns = since_ns + GONE_TIMEOUTS * self.config.election_timeout_ns // 2
+        # Learners that fail together leave the window one by one, so the last would briefly be a majority by itself.
+        # A reply in the newer half of the window shows that some learner has really outlived the others.
+        lately_ns = since_ns + window_ns // 2
         is_any_heard = any(self.heard_ns[one] > lately_ns for one in reachable)
         return durable[len(reachable) // 2] if is_any_heard else 0
 
@@ -98,14 +113,14 @@ class LearnerWatch(Component):
     # -- applied slots ------------------------------------------------------------------------------------------------
 
     def on_applied(self, source: int, message: Applied) -> None:
-        self.applied[source] = (message.slot, self.context.now_ns)
+        self.applied[source] = TimedSlot(message.slot, self.context.now_ns)
         self.summing = self.summing | {source} if message.summing else self.summing - {source}
-        if source in self.missed and self.missed[source][0] <= message.slot:
+        if source in self.missed and self.missed[source].slot <= message.slot:
             del self.missed[source]
 
     def is_any_summing(self) -> bool:
         since_ns = self.context.now_ns - self.config.election_timeout_ns
-        return any(self.applied[one][1] >= since_ns for one in self.summing if one in self.applied)
+        return any(self.applied[one].at_ns >= since_ns for one in self.summing if one in self.applied)
 
     def applied_by_a_learner(self) -> int:
         """The highest slot that a learner has reported within an election timeout. Its peers can fetch it."""
@@ -113,8 +128,10 @@ class LearnerWatch(Component):
         return max((slot for slot, at_ns in self.applied.values() if at_ns >= since_ns), default=0)
 
     def note_request(self, learner: int, slot: int) -> None:
-        if self.was_skipped(slot) and self.missed.get(learner, (0, 0))[0] != slot:
-            self.missed[learner] = (slot, self.context.now_ns)
+        earlier = self.missed.get(learner)
+        is_repeated = earlier is not None and earlier.slot == slot
+        if self.was_skipped(slot) and not is_repeated:
+            self.missed[learner] = TimedSlot(slot, self.context.now_ns)
 
     def was_skipped(self, slot: int) -> bool:
         return self.stable < slot < self.slots.first_slot
@@ -122,8 +139,10 @@ class LearnerWatch(Component):
     def needs_skipped_slot(self, learner: int, slot: int) -> bool:
         """Phase 1 skipped this slot, and no peer has supplied it for an election timeout.
         The acceptors still have it."""
-        missed, since_ns = self.missed.get(learner, (0, 0))
-        is_overdue = missed == slot and self.context.now_ns - since_ns >= self.config.election_timeout_ns
+        request = self.missed.get(learner)
+        if request is None or request.slot != slot:
+            return False
+        is_overdue = self.context.now_ns - request.at_ns >= self.config.election_timeout_ns
         return is_overdue and self.was_skipped(slot)
 
     def forget_applied(self) -> None:

@@ -12,7 +12,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers.blackbox.facts import final_fault, final_rounds_ns
-from harness.checkers.case import Call, Case
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
 from harness.checkers.model import shown
 from harness.checkers.recording import Recording, seconds
 from harness.record.availability import READS, kind_of

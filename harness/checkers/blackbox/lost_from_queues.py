@@ -6,7 +6,8 @@ So values count as lost only if more are missing than there were such dequeues.
 
 from collections.abc import Iterable
 
-from harness.checkers.case import Call, Case, conclude
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 

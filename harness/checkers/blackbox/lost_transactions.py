@@ -6,7 +6,7 @@ The isolation levels miss these: an empty database is serializable.
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 from harness.checkers.linearizability.history import freeze
 from harness.record.results import Coverage, Violation
 

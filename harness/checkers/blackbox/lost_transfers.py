@@ -11,7 +11,7 @@ from itertools import combinations
 from operator import add
 from typing import Any, NamedTuple
 
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 from harness.checkers.linearizability.history import freeze
 from harness.checkers.linearizability.models.bank import balances
 from harness.record.results import Coverage, Violation

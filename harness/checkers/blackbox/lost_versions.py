@@ -7,7 +7,7 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 from harness.record.results import Coverage, Violation
 from harness.workloads.version_replies import CAS, DELETE, READ, WRITE
 

@@ -6,6 +6,13 @@ before this write began. Writes with an unknown outcome and deleted keys are lef
 queues see ``lost_from_queues.py``. At the consistency levels that ignore real time, any write to a register may be the
 one that remains.
 
+The end of a run has two series of final reads, each of one or more rounds::
+
+    final fault, restart | first series | verification (writes again) | second series
+    ^ since_ns                          ^ verification_begin_ns       ^ verification_end_ns
+
+Each node's last read in each series is checked. Without a final fault, only the run's last round is.
+
 Rules
 -----
 * durability/lost-write: the final reads reflect every acknowledged write, compare-and-set, append, add and transaction.
@@ -21,7 +28,8 @@ import msgspec
 from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
 from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers, lost_versions
 from harness.checkers.blackbox.facts import final_fault, final_rounds_ns, last_reads, note
-from harness.checkers.case import Call, Case, conclude
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
@@ -32,6 +40,8 @@ NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
 UNIT = "acknowledged writes"
 BY_MODEL = "only the workload's model checks the final reads; see linearizability"
+NO_MODEL = ""
+"""The model of a workload that never reads, such as ``write-only``. This check does not apply to it."""
 FIRST_OFFSET = 0
 """The offset of a poll that starts at the beginning of a log."""
 MAX_VALUES_SHOWN = 5
@@ -39,8 +49,8 @@ MAX_VALUES_SHOWN = 5
 
 
 def check(case: Case) -> CheckResult | None:
-    workload = note(case, "workload")
-    if workload.get("model") == "":
+    """Choose the check that fits the history's functions. Returns None if the workload never reads."""
+    if note(case, "workload").get("model") == NO_MODEL:
         return None
     since_ns = _final_reads_ns(case)
     if since_ns is None or not last_reads(case):
@@ -96,7 +106,7 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
     by_key: dict[str, list[Call]] = {}
     for call in case.calls:
         by_key.setdefault(call.key, []).append(call)
-    reads = _last_reads(case, final_ops, by_key)
+    reads = _reads_to_check(case, final_ops, by_key)
     lost: dict[int, Violation] = {}
     after_power_loss = final_fault(case) is not None
     for read in reads:
@@ -138,8 +148,8 @@ class _Reader(NamedTuple):
     """A verification writes again after the first final reads. Later reads are kept apart, lest they hide a loss."""
 
 
-def _last_reads(case: Case, final_ops: list[Call], by_key: dict[str, list[Call]]) -> list[Call]:
-    """Each node's last read of each key. The pages of a log are joined into one read."""
+def _reads_to_check(case: Case, final_ops: list[Call], by_key: dict[str, list[Call]]) -> list[Call]:
+    """Each node's last read of each key in each series (see the timeline above). A log's pages are joined."""
     final = final_fault(case)
     verification_begin_ns = final.end.time_ns if final else case.ended_ns
     later_rounds_ns = (round_ns for round_ns in final_rounds_ns(case) if round_ns > verification_begin_ns)
@@ -169,6 +179,7 @@ def _last_reads(case: Case, final_ops: list[Call], by_key: dict[str, list[Call]]
 
 
 def _continues(poll: Call, read: Call) -> bool:
+    """Whether the poll asks for the page right after the (offset, value) pairs that ``read`` has so far."""
     if not read.result:
         return False
     last_offset, _ = read.result[-1]
@@ -216,17 +227,30 @@ def missing_writes(calls: Sequence[Call], read: Call) -> Iterable[Call]:
         return []
     before = list(_acknowledged_before(calls, read))
     if read.f == "poll":
-        contents = {str(value) for _, value in read.result or ()}
-        return [call for call in before if call.f == "send" and str(call.value) not in contents]
+        return _missing_from_log(before, read)
     if any(call.f in APPENDING_FUNCTIONS for call in before):
-        contents = set(map(str, read.result or ()))
-        return [call for call in before if str(call.value) not in contents]
+        return _missing_from_set_or_list(before, read)
+    return _missing_from_register(before, read, calls)
+
+
+def _missing_from_log(writes: list[Call], poll: Call) -> list[Call]:
+    contents = {str(value) for _offset, value in poll.result or ()}
+    return [call for call in writes if call.f == "send" and str(call.value) not in contents]
+
+
+def _missing_from_set_or_list(writes: list[Call], read: Call) -> list[Call]:
+    contents = set(map(str, read.result or ()))
+    return [call for call in writes if str(call.value) not in contents]
+
+
+def _missing_from_register(writes: list[Call], read: Call, calls: Sequence[Call]) -> list[Call]:
+    """The writes that began after the surviving value was acknowledged, and so should have replaced it."""
     if read.result is None:
-        return before
-    written = next((call for call in calls if written_value(call) == read.result), None)
-    if written is None or written.type != "ok" or written.ret_ns is None:
-        return []
-    return [call for call in before if call.call_ns > written.ret_ns]
+        return writes
+    survivor = next((call for call in calls if written_value(call) == read.result), None)
+    if survivor is None or survivor.type != "ok" or survivor.ret_ns is None:
+        return []  # an unacknowledged write may have taken effect after all others
+    return [call for call in writes if call.call_ns > survivor.ret_ns]
 
 
 def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_loss: bool) -> Violation:

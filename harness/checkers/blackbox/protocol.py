@@ -13,7 +13,8 @@ from collections import Counter
 from collections.abc import Iterable
 
 from harness.checkers.blackbox.facts import notes
-from harness.checkers.case import Call, Case, conclude
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.maelstrom.messages import BAD_LINES
 from harness.record.log_lines import last_lines
 from harness.record.results import CheckResult, Coverage, Violation

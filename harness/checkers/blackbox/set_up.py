@@ -9,7 +9,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from harness.checkers.blackbox.facts import declared, note, notes
-from harness.checkers.case import Call, Case
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import TIMED_OUT
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice

@@ -16,7 +16,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.case import Call, Case
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
 from harness.checkers.consistency.check import weaker_levels
 from harness.checkers.linearizability.check import check as check_linearizable
 from harness.checkers.linearizability.check import find_mistake

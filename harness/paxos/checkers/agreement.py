@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from harness.checkers.case import Case, Chosen, Learner, brief, conclude
+from harness.checkers.agreed_log import Chosen, Learner, brief
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent

@@ -14,7 +14,8 @@ Rules
 from collections.abc import Iterator
 from typing import Any
 
-from harness.checkers.case import Case, Learner, brief, conclude, skipped
+from harness.checkers.agreed_log import Learner, brief, skipped
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.memory_damage import DamagePeriods
 from harness.paxos.oracles.events import recovered_commit

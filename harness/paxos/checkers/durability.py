@@ -13,7 +13,8 @@ Rules
 
 from typing import Any
 
-from harness.checkers.case import Call, Case, conclude
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.crashes import excused, failed_disks, lost_majority
 from harness.paxos.checkers.last_members import electorate_of

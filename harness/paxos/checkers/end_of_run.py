@@ -13,7 +13,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from harness.checkers.case import Case, Chosen, Learner
+from harness.checkers.agreed_log import Chosen, Learner
+from harness.checkers.case import Case
 from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.registry import SIMULATED
 from harness.paxos.checkers.violations import problems_as_violations

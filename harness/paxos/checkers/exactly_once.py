@@ -14,7 +14,9 @@ Rules
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from harness.checkers.case import NOT_APPLIED, Case, Entry, Learner, OperationName, brief, conclude, skipped
+from harness.checkers.agreed_log import NOT_APPLIED, Entry, Learner, brief, skipped
+from harness.checkers.calls import OperationName
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN
 from harness.paxos.checkers.violations import about_entry

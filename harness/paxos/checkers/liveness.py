@@ -30,7 +30,8 @@ Rules
 
 from collections.abc import Iterable
 
-from harness.checkers.case import Call, Case, conclude
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN
 from harness.checkers.roster import client_of

@@ -13,7 +13,8 @@ Source: The Part-Time Parliament, section 3.3.4 (learning the law).
 
 from collections.abc import Iterable
 
-from harness.checkers.case import Call, Case, conclude
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import shown
 from harness.paxos.checkers.violations import about_call

@@ -14,7 +14,9 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
-from harness.checkers.case import Call, Case, Entry, Learner
+from harness.checkers.agreed_log import Entry, Learner
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, difference
 from harness.record.rows import AgentEvent
 

@@ -14,7 +14,8 @@ Rules
 Source: Ongaro's thesis, section 6.3.
 """
 
-from harness.checkers.case import Case, Entry, conclude
+from harness.checkers.agreed_log import Entry
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation

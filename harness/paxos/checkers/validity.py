@@ -9,7 +9,9 @@ Rules
 * validity/batch-too-long: a slot holds at most ``limits.batch_commands`` commands.
 """
 
-from harness.checkers.case import Call, Case, Chosen, Entry, brief, conclude
+from harness.checkers.agreed_log import Chosen, Entry, brief
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN, shown
 from harness.record.results import CheckResult, Violation

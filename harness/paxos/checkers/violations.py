@@ -2,7 +2,9 @@
 
 from typing import Any
 
-from harness.checkers.case import Call, Case, Entry, rule_of_problem
+from harness.checkers.agreed_log import Entry
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, rule_of_problem
 from harness.record.results import Violation
 
 

@@ -18,7 +18,9 @@ Rules
 
 from collections.abc import Iterable
 
-from harness.checkers.case import Call, Case, Entry, conclude
+from harness.checkers.agreed_log import Entry
+from harness.checkers.calls import Call
+from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN, difference
 from harness.paxos.checkers.memory_damage import explains

@@ -190,7 +190,7 @@ def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> t
 def client_view(plan: Plan, parts: Parts) -> str:
     """The rule that the client history of the whole run breaks; empty if none,
     or if the bug keeps the run from ending."""
-    from harness.checkers.case import pair
+    from harness.checkers.calls import pair
     from harness.checkers.linearizability.check import check
     from harness.checkers.recorded.linearizable import histories_of
     from harness.paxos.backends.simulated.simulation import Simulation

@@ -19,7 +19,7 @@ Whether phase 1 was finished correctly is checked by ``Promises``.
 
 from typing import Any
 
-from harness.checkers.case import brief
+from harness.checkers.agreed_log import brief
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 

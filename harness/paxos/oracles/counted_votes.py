@@ -18,7 +18,7 @@ Assumptions about the events
 
 from typing import Any
 
-from harness.checkers.case import brief
+from harness.checkers.agreed_log import brief
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot

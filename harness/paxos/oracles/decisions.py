@@ -23,7 +23,7 @@ A value that is lost and never learned again is caught by the liveness check.
 from collections.abc import Mapping
 from typing import Any
 
-from harness.checkers.case import brief
+from harness.checkers.agreed_log import brief
 from harness.paxos.oracles.durable_votes import DurableVotes
 from harness.paxos.oracles.events import recovered_commit
 from harness.paxos.oracles.oracle import BaseOracle, Handler, Sink, ignore

@@ -13,7 +13,7 @@ They are separate arguments, so that the simulator's hottest path creates no obj
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from harness.checkers.case import brief
+from harness.checkers.agreed_log import brief
 from harness.record.results import Violation
 from harness.record.rows import Ballot
 

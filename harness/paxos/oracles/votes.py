@@ -23,7 +23,7 @@ Assumptions about the events
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from harness.checkers.case import brief
+from harness.checkers.agreed_log import brief
 from harness.paxos.oracles.events import recovered_commit, recovered_votes
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises

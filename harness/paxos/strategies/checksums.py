@@ -1,5 +1,6 @@
 """Checksums: a portfolio plan in which replicas compare their states, and usually one replica's memory is corrupted.
 
+The *portfolio* (``portfolio.py``) is the mix of strategies; it calls ``with_checksums`` for a few of its own plans.
 Everything is healed at the end, because only a majority can determine whose state is damaged.
 """
 
@@ -23,17 +24,24 @@ _MINORITY_AWAY = 0.4
 """The share of the corruption plans that also pause or kill a minority, so that no checksum may have a majority."""
 _CHANGES = 0.2
 """The share of this strategy's plans in which the membership changes and no memory is corrupted."""
-_MOMENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
+_TIMED = 0.3
+"""The share of the corruptions that happen at a fixed time. The others wait for one of ``_TRIGGER_EVENTS``."""
+_TRIGGER_EVENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
+    """The portfolio's plan for this seed, with checksums if the plan and the caller's choices (``frame``) allow it."""
     plan = generate_by_name("portfolio", seed, frame)
     if not can_compare(plan) and frame.deployment is None:
+        # With co-located roles every node is a learner, so there may be enough of them.
         plan = generate_by_name("portfolio", seed, replace(frame, deployment="collapsed"))
-    if not plan.limits.checksum_every and frame.limits is None and can_compare(plan):
-        if can_change(plan) and stream(f"{seed}/other judges")() < _CHANGES:
+    has_checksums = bool(plan.limits.checksum_every)
+    if not has_checksums and frame.limits is None and can_compare(plan):
+        draw = stream(f"{seed}/other judges")  # the text is only a seed; changing it changes the plans
+        if can_change(plan) and draw() < _CHANGES:
             plan = with_changes(plan, frame)
-        plan = with_checksums(plan, damages=can_compare(plan))
+        may_damage = can_compare(plan)  # no longer true if membership changes were added
+        plan = with_checksums(plan, damages=may_damage)
     return replace(plan, strategy="checksums")
 
 
@@ -49,6 +57,7 @@ def can_compare(plan: Plan) -> bool:
 
 
 def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
+    """Turn checksums on. With ``damages``, usually corrupt one learner's memory too."""
     draw = stream(f"{plan.seed}/checksums")
     often = choice(draw, (1, 2, 5, 10))
     seldom = choice(draw, (20, 50))
@@ -59,10 +68,11 @@ def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     if draw() < _DAMAGED and damages:
         corruption = damage(plan, draw)
         faults.append(corruption)
-        if draw() < _MINORITY_AWAY:  # from the same moment on
-            away_ns = timeouts(plan, draw, 1.0, 4.0)
+        if draw() < _MINORITY_AWAY:
+            absence_ns = timeouts(plan, draw, 1.0, 4.0)
             kind = choice(draw, ("pause", "kill"))
-            faults.append(replace(corruption, kind=kind, target="minority", duration_ns=away_ns, params={}))
+            # A copy of the corruption has its time or trigger, so both faults begin together.
+            faults.append(replace(corruption, kind=kind, target="minority", duration_ns=absence_ns, params={}))
     heal: Heal = "all" if faults else plan.heal
     return replace(plan, limits=limits, heal=heal, faults=insert_before_last(plan.faults, faults))
 
@@ -70,7 +80,10 @@ def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
 def damage(plan: Plan, draw: Draw) -> Fault:
     """Corrupt one entry of one learner's state, once it has applied a few slots."""
     part = choice(draw, ("entry", "entry", "session"))
-    if draw() < 0.3:
+    if draw() < _TIMED:
         target = "leader" if plan.cluster.deployment == "collapsed" else "role:learner"
-        return inject("rot", target, int(plan.duration_ns * (0.2 + 0.7 * draw())), part=part)
-    return inject("rot", "it", f"{ordinal(between(draw, 5, 80))} learner {choice(draw, _MOMENTS)}", part=part)
+        at_ns = int(plan.duration_ns * (0.2 + 0.7 * draw()))  # 20 % to 90 % into the load
+        return inject("rot", target, at_ns, part=part)
+    occurrence = ordinal(between(draw, 5, 80))
+    trigger = f"{occurrence} learner {choice(draw, _TRIGGER_EVENTS)}"  # such as "12th learner applied"
+    return inject("rot", "it", trigger, part=part)  # "it" is the node that fired the trigger

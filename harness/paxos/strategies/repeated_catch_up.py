@@ -3,6 +3,8 @@
 Nodes take turns being briefly down or partitioned. The catch-up answers arrive again, reordered and several election
 timeouts later, and must not undo what the node has learned since. Often the one node that missed nothing then fails,
 and the last node to return must catch up from the others.
+
+Names that end in ``at_ns`` are instants since the load began; the other ``_ns`` names are durations.
 """
 
 from msgspec.structs import replace
@@ -25,41 +27,56 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = replace(plan, heal=choice(draw, ("majority", "majority", plan.heal)))
     learners = playing(plan.cluster, "learner")
     order = sample(draw, learners, len(learners))
-    laggard = order[0]  # is away for the last ``last_ns`` of the run
+    laggard = order[0]  # is away for most of the last phase
     informed = order[-1]  # misses nothing
-    last_ns = timeouts(plan, draw, 2.0, 8.0)
+    last_phase_ns = timeouts(plan, draw, 2.0, 8.0)
     faults = network_noise(plan, draw)
     for count, at_ns in enumerate(random_times(plan, draw, first=(0.5, 2.0), gap=(0.3, 2.0))):
-        late = at_ns >= plan.duration_ns - last_ns
-        spared = (laggard, informed) if late else (informed,)
+        in_last_phase = at_ns >= plan.duration_ns - last_phase_ns
+        spared = (laggard, informed) if in_last_phase else (informed,)
         eligible = [name for name in order if name not in spared] or order
         faults += _absence(plan, draw, eligible[count % len(eligible)], at_ns)
-    faults += _last_catch_up(plan, draw, laggard, informed, last_ns) if draw() < 0.7 else permanent_fault(plan, draw)
+    if draw() < 0.7:
+        faults += _last_catch_up(plan, draw, laggard, informed, last_phase_ns)
+    else:
+        faults += permanent_fault(plan, draw)
     return replace(plan, faults=tuple(faults))
 
 
 def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> Faults:
     """The node misses a few slots, and its incoming messages are duplicated when it returns."""
-    away_ns = timeouts(plan, draw, 0.2, 1.5)
+    absence_ns = timeouts(plan, draw, 0.2, 1.5)
     kind = choice(draw, ("partition", "partition", "drop", "pause", "kill"))
     params: Params = {"probability": 0.5, "way": "in"} if kind == "drop" else {}
-    yield inject(kind, f"agent:{name}", at_ns, away_ns, **params)
+    yield inject(kind, f"agent:{name}", at_ns, absence_ns, **params)
     probability = choice(draw, (1.0, 0.9, 0.5))
     jitter_ns = timeouts(plan, draw, 0.5, 4.0)
-    back_ns = before_end(plan, at_ns + away_ns)
-    length_ns = timeouts(plan, draw, 0.3, 1.0)
+    returns_at_ns = before_end(plan, at_ns + absence_ns)
+    duplication_ns = timeouts(plan, draw, 0.3, 1.0)
     yield inject(
-        "duplicate", f"agent:{name}", back_ns, length_ns, probability=probability, jitter_ns=jitter_ns, way="in"
+        "duplicate",
+        f"agent:{name}",
+        returns_at_ns,
+        duplication_ns,
+        probability=probability,
+        jitter_ns=jitter_ns,
+        way="in",
     )
 
 
-def _last_catch_up(plan: Plan, draw: Draw, laggard: str, informed: str, last_ns: int) -> Faults:
-    """One node misses many slots. Just before it returns, the node that missed nothing fails permanently."""
+def _last_catch_up(plan: Plan, draw: Draw, laggard: str, informed: str, last_phase_ns: int) -> Faults:
+    """One node misses many slots. Just before it returns, the node that missed nothing fails permanently.
+
+    The usual order is: the laggard leaves, the informed node fails, the laggard returns, the load ends.
+    """
     kind = choice(draw, ("kill", "pause", "partition"))
-    back_ns = timeouts(plan, draw, 0.05, 0.5)
-    before_ns = back_ns + timeouts(plan, draw, 0.0, between(draw, 1, 2))
-    gone_ns = max(0, plan.duration_ns - before_ns)
-    away_ns = max(0, plan.duration_ns - last_ns)
-    length_ns = max(1, plan.duration_ns - back_ns - away_ns)  # a very short plan has no room for all of it
-    yield inject("partition", f"agent:{laggard}", away_ns, length_ns)
-    yield inject(kind, f"agent:{informed}", gone_ns, UNTIL_THE_END)
+    end_at_ns = plan.duration_ns
+    catch_up_ns = timeouts(plan, draw, 0.05, 0.5)
+    both_away_ns = timeouts(plan, draw, 0.0, between(draw, 1, 2))
+    returns_at_ns = end_at_ns - catch_up_ns
+    # A very short plan has no room for all of it.
+    fails_at_ns = max(0, returns_at_ns - both_away_ns)
+    leaves_at_ns = max(0, end_at_ns - last_phase_ns)
+    absence_ns = max(1, returns_at_ns - leaves_at_ns)
+    yield inject("partition", f"agent:{laggard}", leaves_at_ns, absence_ns)
+    yield inject(kind, f"agent:{informed}", fails_at_ns, UNTIL_THE_END)

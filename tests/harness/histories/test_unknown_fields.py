@@ -240,3 +240,12 @@ def test_isolation_level_applies_with_unknown_initial_values(tmp_path: Path) -> 
 def test_inapplicable_option_is_refused(tmp_path: Path, text: str, options: Record) -> None:
     with pytest.raises(ValueError, match=next(iter(options))):
         checked(tmp_path, text, **options)
+
+
+def test_harmless_edn_field_does_not_hide_a_later_one_with_a_result(tmp_path):
+    write = "{:type :invoke, :f :write, :value 1, :process 0}\n{:type :ok, :f :write, :value 1, :process 0, :val 1}\n"
+    reply = "{:type :ok, :f :read, :process 0, :val 1}\n"
+    path = tmp_path / "history.edn"
+    path.write_text(write * 80 + "{:type :invoke, :f :read, :value nil, :process 0}\n" + reply)
+    with pytest.raises(ValueError, match="--fields result=val"):
+        check_file(path)

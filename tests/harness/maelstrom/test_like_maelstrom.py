@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 from harness.runs.like_maelstrom import INVALID, UNKNOWN, VALID, _never_polled, _set
 
 

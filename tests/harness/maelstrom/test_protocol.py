@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.blackbox.protocol import check
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 from harness.record.rows import FaultEvent
 
 

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from harness.checkers.case import pair
+from harness.checkers.calls import pair
 from harness.checkers.linearizability.check import check
 from harness.checkers.recorded.linearizable import histories_of
 from harness.paxos.backends.simulated.simulation import Simulation

@@ -3,7 +3,7 @@
 import pytest
 
 from harness.checkers.blackbox.lost_versions import find_lost
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 
 WRITE = ("vwrite", "a", "ok", 1)
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.blackbox import lost_writes
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
 from tests.harness.checkers.blackbox.recordings import Run

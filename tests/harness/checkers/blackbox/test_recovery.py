@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.blackbox import recovery
-from harness.checkers.case import Call
+from harness.checkers.calls import Call
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 from nemesis.deadline import STARVED
