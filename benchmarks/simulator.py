@@ -208,8 +208,10 @@ def schedule_costs(count: int) -> dict[str, float]:
 
 
 def jobs_speed_up(runs: int) -> tuple[float, dict[str, list[float]]]:
-    """Returns the speed-up of two jobs over one, measured alternately,
-    and the measured runs per second by number of jobs."""
+    """Returns the speed-up of two jobs over one, measured alternately.
+
+    Also returns the measured runs per second by number of jobs.
+    """
     rates: dict[str, list[float]] = {"1": [], "2": []}
     with tempfile.TemporaryDirectory(prefix="paxos-benchmark-") as store:
         for jobs in (1, 2, 2, 1):

@@ -60,8 +60,10 @@ __all__ = sorted(name for names in _EXPORTS.values() for name in names)
 
 
 class _Package(ModuleType):
-    """``run``, ``replay`` and ``shrink`` were modules in earlier releases,
-    so each name acts as both function and module."""
+    """``run``, ``replay`` and ``shrink`` were modules in earlier releases.
+
+    As a result, each name acts as both function and module.
+    """
 
     def __getattr__(self, name: str) -> object:
         module = next((module for module, names in _EXPORTS.items() if name in names), None)

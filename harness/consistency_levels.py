@@ -23,8 +23,10 @@ ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-
 
 
 def level_of(model: str, asked: str | None, declared: object) -> str | None:
-    """The level that the workload ``asked`` for, or else the one that the system ``declared``,
-    if it applies to ``model``."""
+    """The level that the workload ``asked`` for, or else the one that the system ``declared``.
+
+    The declared level counts only if it applies to ``model``.
+    """
     if asked:
         return LEVELS.get(asked, asked)
     if not isinstance(declared, str) or declared == LINEARIZABLE:

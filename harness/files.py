@@ -5,8 +5,10 @@ from pathlib import Path
 
 
 def write_atomically(path: Path, data: bytes) -> None:
-    """Replace a file so that readers see the old or the new content,
-    even if several processes write it or one is killed."""
+    """Replace a file so that readers see the old or the new content.
+
+    This holds even if several processes write it or one is killed.
+    """
     scratch = path.with_name(f"{path.name}.{os.getpid()}.tmp")
     try:
         scratch.write_bytes(data)

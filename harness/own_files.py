@@ -1,5 +1,7 @@
-"""Loads a class from a user's file, given as ``FILE.py:Class``,
-or as ``FILE.py`` if it defines only one suitable class."""
+"""Loads a class from a user's file, given as ``FILE.py:Class``.
+
+``FILE.py`` alone is enough if the file defines only one suitable class.
+"""
 
 import difflib
 import hashlib

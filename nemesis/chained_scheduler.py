@@ -1,5 +1,6 @@
-"""A scheduler for faults that depend on what the system does: the fields ``from_ns``, ``wait_ns``, ``within_ns``,
-``until``, ``linger_ns`` and ``name``.
+"""A scheduler for faults that depend on what the system does.
+
+It handles the fields ``from_ns``, ``wait_ns``, ``within_ns``, ``until``, ``linger_ns`` and ``name``.
 
 * At ``from_ns`` a fault's node aliases, such as ``@leader``, are bound to nodes. Its trigger is armed ``wait_ns``
   later. The fault is skipped if the trigger has not fired within ``within_ns``.
@@ -69,8 +70,10 @@ class ChainedScheduler(Scheduler):
         self._aliases_at: dict[int, dict[str, str]] = {}
         """``from_ns`` -> alias -> node name."""
         self._awaiting_success: dict[int, int | None] = {}
-        """For faults with ``until: served``: fault index -> the success count to exceed,
-        or None until it is sampled."""
+        """For faults with ``until: served``: fault index -> the success count to exceed.
+
+        It is None until it is sampled.
+        """
         self._next_sample_ns = 0
         self._leader: int | None = None
         """The latest node to have become leader."""

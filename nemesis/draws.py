@@ -1,5 +1,6 @@
-"""Random choices built only on ``random.Random.random``,
-the one method whose sequence is the same in every Python version.
+"""Random choices built only on ``random.Random.random``.
+
+It is the one method whose sequence is the same in every Python version.
 
 Every function takes ``draw``, a callable that returns a float in [0, 1). The number of calls depends only on the
 arguments, so later choices do not shift when an earlier one has a different result.

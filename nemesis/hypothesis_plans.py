@@ -1,5 +1,6 @@
-"""Plans for Hypothesis: ``@given(plans())``. Every generated plan is valid, and plans shrink towards few, short, early,
-simple faults.
+"""Plans for Hypothesis: ``@given(plans())``.
+
+Every generated plan is valid, and plans shrink towards few, short, early, simple faults.
 
 This is a separate module, so that other code need not import Hypothesis. Example::
 

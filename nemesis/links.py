@@ -34,8 +34,10 @@ EFFECTS = tuple(dict.fromkeys(one.effect for one in _ON_MESSAGES.values()))
 
 
 def evidence_of(kind: str, tally: Tally) -> Evidence:
-    """A link fault's evidence: its non-zero counts, the count of its intended effect, and why it had no effect,
-    if so."""
+    """A link fault's evidence.
+
+    It has its non-zero counts, the count of its intended effect, and why it had no effect, if so.
+    """
     shown: Evidence = {"links": tally.links, "messages": tally.seen}
     shown |= {name: tally.effects[name] for name in EFFECTS if tally.effects[name] or name == _ON_MESSAGES[kind].effect}
     if tally.dropped_earlier:

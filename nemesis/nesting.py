@@ -1,5 +1,7 @@
-"""How deeply JSON or EDN text is nested, measured without parsing it: parsers recurse,
-and deep input would crash them."""
+"""How deeply JSON or EDN text is nested, measured without parsing it.
+
+Parsers recurse, and deep input would crash them.
+"""
 
 import re
 

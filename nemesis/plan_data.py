@@ -31,11 +31,15 @@ class Plant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """A planted bug. It is stored with the plan, so that the plan repeats the same run anywhere."""
 
     id: str
-    """One of ``torture list mutants``, such as ``A01``; ``A01+P05`` plants both;
-    ``FILE.py:ID`` is a bug from that file."""
+    """One of ``torture list mutants``, such as ``A01``.
+
+    ``A01+P05`` plants both; ``FILE.py:ID`` is a bug from that file.
+    """
     source_hash: str = ""
-    """SHA-256 of the bug's source. If the source has changed, the plan is refused,
-    because it would run different code."""
+    """SHA-256 of the bug's source.
+
+    If the source has changed, the plan is refused, because it would run different code.
+    """
     texts: dict[str, str] = {}
     """File name, as in ``id`` -> its text when the plan was made. The plan runs this copy, not the current file."""
 
@@ -82,9 +86,11 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     learners: int = 2
     """The number of learners in a ``classic`` deployment."""
     reads: Reads = "log"
-    """How the leader of a ``collapsed`` deployment serves reads. ``log``: through the log; ``index``: from its state,
-    after a quorum has confirmed its leadership; ``lease``: from its state at once, while it holds a lease. Leases can
-    return stale values if a clock jumps or drifts by more than 10 %.
+    """How the leader of a ``collapsed`` deployment serves reads.
+
+    ``log``: through the log; ``index``: from its state, after a quorum has confirmed its leadership; ``lease``: from
+    its state at once, while it holds a lease. Leases can return stale values if a clock jumps or drifts by more than 10
+    %.
     """
     names: tuple[str, ...] = ()
     """The names of Maelstrom nodes, if they are not n0, n1, …"""
@@ -156,16 +162,19 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     value_bytes: int = 16
     """The size of written and appended values; at most 65,536 bytes."""
     bound: float = 0.0
-    """The fraction of multi-key commands that are bound to an epoch, and so are refused after a leader change. Above 0,
-    each new leader begins a new epoch.
+    """The fraction of multi-key commands that are bound to an epoch, and so are refused after a leader change.
+
+    Above 0, each new leader begins a new epoch.
     """
     operations: int = 0
     """Stop after this many operations; 0: at the end of the plan."""
     malformed: float = 0.0
     """Built-in Paxos: the fraction of operations that are accompanied by a malformed or oversized request."""
     pinned: bool = False
-    """With `system`: give each node a client and a reader that stay with it,
-    so that both sides of a partition get requests."""
+    """With `system`: give each node a client and a reader that stay with it.
+
+    That way, both sides of a partition get requests.
+    """
     generation: int = 1
     """With `system`: the version of the load generator, so that a stored plan keeps its requests. From 2 on, every node
     is probed when the load begins, clients reconnect less often to a node that keeps failing,
@@ -241,8 +250,10 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     are longer than a segment are split more often.
     """
     socket_buffer_bytes: int = 0
-    """The initial size of the nodes' TCP buffers once the load has begun,
-    unless a program sets it. 0: large buffers."""
+    """The initial size of the nodes' TCP buffers once the load has begun.
+
+    A program may set its own. 0: large buffers.
+    """
     processors: int = 1
     """How many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
     and tokio start a worker for each processor, so their races can happen.
@@ -305,15 +316,18 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     costs: Costs | None = None
     """Simulator: processing times and bandwidth. Without it, processing takes no time."""
     system: SystemUsed | None = None
-    """The system under test, if ``cluster.deployment`` is "system" or "maelstrom". Without it,
-    the plan runs the built-in Paxos.
+    """The system under test, if ``cluster.deployment`` is "system" or "maelstrom".
+
+    Without it, the plan runs the built-in Paxos.
     """
     storm: Storm | None = None
     """With `system`: generate faults during the run."""
     virtual: Virtual = Virtual()
     durable_first_boot: bool = False
-    """With `system`: sync the nodes' disks before the load begins,
-    so that no power cut loses files from their first start."""
+    """With `system`: sync the nodes' disks before the load begins.
+
+    That way, no power cut loses files from their first start.
+    """
     reproducer: Reproducer | None = None
     """In a shrunk plan: how it fails, and how often."""
 

@@ -93,8 +93,10 @@ class FaultHost(Protocol):
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        """Kill the nodes, and lose or damage their unsynced data according to ``seed``,
-        even if they are already down."""
+        """Kill the nodes, and lose or damage their unsynced data according to ``seed``.
+
+        This applies even if they are already down.
+        """
 
     def add_links(self, rules: list[LinkRule]) -> Evidence: ...
 

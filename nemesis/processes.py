@@ -98,8 +98,10 @@ class Tree(Victim):
         return processes
 
     def state(self) -> str:
-        """The combined status: ``gone`` or stopped if all processes are;
-        otherwise the status of one that is not stopped."""
+        """The combined status: ``gone`` or stopped if all processes are.
+
+        Otherwise the status of one that is not stopped.
+        """
         if _state(self.process) == GONE:
             return GONE
         alive = [state for state in map(_state, self.members()) if state != GONE]
@@ -162,8 +164,10 @@ class ProcessFaults:
         self._pins: dict[Identity, _Pin] = {}
 
     def kill(self, victims: Sequence[Victim]) -> Evidence:
-        """Send SIGKILL. The evidence gives each victim's final state,
-        and the milliseconds until that state was observed."""
+        """Send SIGKILL.
+
+        The evidence gives each victim's final state, and the milliseconds until that state was observed.
+        """
         for victim in victims:
             victim.kill()
             self._paused.pop(victim.identity, None)
@@ -234,8 +238,10 @@ class ProcessFaults:
         return {"cpu": cpu, "hogs": hogs, "pinned": [victim.name for victim in alive], **gone}
 
     def end_hog(self, fault: int) -> Evidence:
-        """End a hog fault. The evidence gives the CPU time of the busy loops,
-        and each victim's CPU time and preemptions."""
+        """End a hog fault.
+
+        The evidence gives the CPU time of the busy loops, and each victim's CPU time and preemptions.
+        """
         group = self._hogs.pop(fault, None)
         if group is None:
             return {}

@@ -1,5 +1,7 @@
-"""A shrunk plan's description of the failure that it reproduces,
-so that the plan file alone is enough for a retest."""
+"""A shrunk plan's description of the failure that it reproduces.
+
+With it, the plan file alone is enough for a retest.
+"""
 
 from typing import Annotated
 

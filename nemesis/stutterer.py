@@ -34,8 +34,10 @@ IDLE = "I"
 
 
 class Finished(Exception):
-    """Ends the stuttering. The message is the reason: "told" (by ``q``),
-    "orphaned" (no harness) or "gone" (no victim)."""
+    """Ends the stuttering.
+
+    The message is the reason: "told" (by ``q``), "orphaned" (no harness) or "gone" (no victim).
+    """
 
 
 class Stutterer:

@@ -77,8 +77,10 @@ WATCHABLE: dict[str, str] = {
     "sent_accept": "a node sends an Accept (one event per receiver)",
     "sent_accepted": "a node sends a vote (Accepted; one event per receiver)",
 }
-"""Events that a trigger may name: a node's protocol steps,
-and the moments when it writes its log or sends a message."""
+"""Events that a trigger may name.
+
+These are a node's protocol steps, and the moments when it writes its log or sends a message.
+"""
 
 SIMULATOR_ONLY = frozenset({"would_forget"})
 """Events that only the simulator and the lockstep backend report, because they require simulating a power cut. In real

@@ -74,8 +74,10 @@ class Verification:
         self._began_ns = self._limit_ns = 0
         self._deadline: Deadline
         self._retransmitted_by_ns = 0
-        """TCP doubles its wait after each loss,
-        so a connection can stay silent for as long again as its packets were lost."""
+        """TCP doubles its wait after each loss.
+
+        As a result, a connection can stay silent for as long again as its packets were lost.
+        """
 
     def note_fault(self, active: Active) -> None:
         """Call this when a fault has ended. It affects which nodes must serve, and how soon."""
@@ -116,8 +118,10 @@ class Verification:
         return [view.id for view in self._nodes.backend.agents() if view.up == up and view.id not in removed]
 
     def start(self, targets: Collection[int], limit_ns: int = 0) -> None:
-        """Start a verification. ``limit_ns`` is the timeout for each stage: operations succeed,
-        then state digests agree."""
+        """Start a verification.
+
+        ``limit_ns`` is the timeout for each stage: operations succeed, then state digests agree.
+        """
         self._began_ns = self._nodes.backend.now_ns()
         backoff_ns = max(0, self._retransmitted_by_ns - self._began_ns)
         self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns + backoff_ns

@@ -158,8 +158,10 @@ class Acceptor(Grants):
         )
 
     def holds_since(self, ballot: Ballot) -> bool:
-        """Whether a promise made for ``ballot`` is still accurate: no vote was cast since,
-        which would be at or above it (P1a)."""
+        """Whether a promise made for ``ballot`` is still accurate.
+
+        It is if no vote was cast since, which would be at or above it (P1a).
+        """
         return self.precedes(self.voted, ballot)
 
     # -- phase 2b -----------------------------------------------------------------------------------------------------
@@ -226,8 +228,10 @@ class Acceptor(Grants):
         self.context.log.append(VoteRecord(ballot, slot, value, self.chosen_in_log()))
 
     def chosen_in_log(self) -> int:
-        """The slot up to which all slots are chosen and have their values in this log,
-        so a restart recovers them locally."""
+        """The slot up to which all slots are chosen and have their values in this log.
+
+        As a result, a restart recovers them locally.
+        """
         return self.context.local.chosen_in_log()
 
     # -- election and heartbeats --------------------------------------------------------------------------------------
@@ -259,8 +263,10 @@ class Acceptor(Grants):
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:
-        """A readmitted node confirms no leader in slots before its readmission,
-        where it may have promised a higher ballot."""
+        """A readmitted node confirms no leader in slots before its readmission.
+
+        In those slots it may have promised a higher ballot.
+        """
         return message.commit + 1 >= self.context.votes_from
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:

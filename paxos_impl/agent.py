@@ -62,8 +62,10 @@ class Config(msgspec.Struct, frozen=True):
     clock_drift: float = 0.1
     """No clock runs faster or slower than real time by more than this share. Only leases rely on it (``leases.py``)."""
     founded: bool = False
-    """Whether each disk was initialised with a marker (``marker.py``), so an empty disk means data loss,
-    not a new node."""
+    """Whether each disk was initialised with a marker (``marker.py``).
+
+    If so, an empty disk means data loss, not a new node.
+    """
 
     @property
     def pages_at_once(self) -> int:
@@ -108,8 +110,10 @@ class Context:
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
         self.discarded: list[object] = []
-        """Compacted values, which ``Node`` frees a few at a time,
-        because freeing a million commands at once takes 200 ms."""
+        """Compacted values, which ``Node`` frees a few at a time.
+
+        Freeing a million commands at once takes 200 ms.
+        """
 
     def discard(self, by_slot: dict[int, Any], floor: int) -> None:
         """Delete the entries of slots up to ``floor``."""

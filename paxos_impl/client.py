@@ -63,8 +63,10 @@ class Finished(msgspec.Struct, frozen=True):
 
 
 class ClientSession:
-    """One operation at a time. The host sends ``outbox``, delivers replies,
-    and calls ``on_time`` at ``deadline_ns``."""
+    """One operation at a time.
+
+    The host sends ``outbox``, delivers replies, and calls ``on_time`` at ``deadline_ns``.
+    """
 
     def __init__(self, client: int, config: ClientConfig, draw: Callable[[], float]) -> None:
         self.client = client
@@ -236,8 +238,10 @@ class ClientSession:
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
 
     def bind(self, operation: Command) -> Command:
-        """Bind the operation to the latest known epoch once, so all retries use the same one (Paxos Made Live,
-        section 5.3)."""
+        """Bind the operation to the latest known epoch once.
+
+        All retries then use the same one (Paxos Made Live, section 5.3).
+        """
         if self.epoch is None or not needs_epoch(operation):
             return operation
         return bound_to(operation, self.epoch)

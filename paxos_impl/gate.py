@@ -44,8 +44,10 @@ class Gate:
         return self.log.durable
 
     def withdraw_answers(self) -> None:
-        """Drop the replies to clients that have not been sent yet,
-        because they come from a state that may be damaged."""
+        """Drop the replies to clients that have not been sent yet.
+
+        They come from a state that may be damaged.
+        """
         self.outbox = [one for one in self.outbox if one[0] < FIRST_CLIENT_ADDRESS]
         self.held = deque(one for one in self.held if one[1] < FIRST_CLIENT_ADDRESS)
 

@@ -58,8 +58,10 @@ class ImageInPieces:
 
     @property
     def content(self) -> bytes:
-        """The encoded snapshot. It shares the buffer,
-        because copying it would take as long as encoding fifty pieces."""
+        """The encoded snapshot.
+
+        It shares the buffer, because copying it would take as long as encoding fifty pieces.
+        """
         return self._content.getvalue()
 
     def step(self) -> bool:

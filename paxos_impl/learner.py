@@ -109,8 +109,10 @@ class Learner(Agent):
                 self.report_position()
 
     def report_position(self) -> None:
-        """With separate roles and a large state, report the applied slot,
-        so that the next phase 1 can start after it."""
+        """With separate roles and a large state, report the applied slot.
+
+        That way, the next phase 1 can start after it.
+        """
         if self.snapshots.is_large():
             for proposer in self.config.proposers:
                 self.send(proposer, Applied(self.applier.applied, self.scans.summing is not None))
@@ -223,8 +225,10 @@ class Learner(Agent):
             self.snapshots.write_checkpoint()
 
     def on_checkpoint_durable(self, slot: int) -> None:
-        """The log is compacted only after the snapshot is durable,
-        and not while a damaged state is being rebuilt from it."""
+        """The log is compacted only after the snapshot is durable.
+
+        It is not compacted while a damaged state is being rebuilt from it.
+        """
         previous = self.snapshots.durable_slot
         self.snapshots.durable_slot = max(previous, slot)
         if not self.checksums.damaged:
@@ -240,8 +244,10 @@ class Learner(Agent):
     # -- checksums ----------------------------------------------------------------------------------------------------
 
     def on_state_checksum(self, source: int, message: StateChecksum) -> None:
-        """A node that requests the checksum after a slot has applied that slot,
-        so a lagging learner can catch up from it."""
+        """A node that requests the checksum after a slot has applied that slot.
+
+        As a result, a lagging learner can catch up from it.
+        """
         if message.asks:
             self.catch_up.ask_first(source, message.slot)
         self.checksums.on_peer_checksum(source, message)

@@ -173,8 +173,10 @@ class Log:
         return True
 
     def cut_is_durable(self) -> bool:
-        """Nothing is written after a truncation until it is synced,
-        or a power cut could restore the old bytes after it."""
+        """Nothing is written after a truncation until it is synced.
+
+        Otherwise a power cut could restore the old bytes after it.
+        """
         return not self._cut_unsynced
 
     def on_failed_append(self, name: str, error: OSError) -> None:
@@ -444,8 +446,10 @@ class Log:
             )
 
     def _known_durable(self, names: list[str], base: int, position: int) -> int:
-        """The largest durable offset stated by intact records after a bad one,
-        which are found by their magic number."""
+        """The largest durable offset stated by intact records after a bad one.
+
+        These records are found by their magic number.
+        """
         known = 0
         for name in names:
             data = self.files.read(name)

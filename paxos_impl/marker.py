@@ -36,8 +36,10 @@ def is_marker(name: str) -> bool:
 
 
 class Marker:
-    """The marker of one node. Call ``open`` before reading the log, ``compare`` after that,
-    and ``note`` after each sync."""
+    """The marker of one node.
+
+    Call ``open`` before reading the log, ``compare`` after that, and ``note`` after each sync.
+    """
 
     def __init__(self, files: Files, incarnation: int) -> None:
         self.files = files
@@ -53,8 +55,10 @@ class Marker:
         self.name = FIRST_MARKER
         self._lines = 0
         self._line_end = b""
-        """Terminates a torn last line before the next is written,
-        so that fragments cannot join into a larger number."""
+        """Terminates a torn last line before the next is written.
+
+        That way, fragments cannot join into a larger number.
+        """
 
     def open(self) -> None:
         """Read the marker of earlier incarnations. Call it before the log creates any file."""

@@ -73,13 +73,17 @@ class Members:
         return self.terms[-1][0] if self.terms else 0
 
     def first_slot_of(self, node: int, since: int) -> int | None:
-        """The first slot in which the node votes as the member admitted with incarnation ``since``;
-        None if there is none."""
+        """The first slot in which the node votes as the member admitted with incarnation ``since``.
+
+        None if there is none.
+        """
         return next((first for first, members in self.terms if members.get(node) == since), None)
 
     def in_force_from(self, slot: int) -> int:
-        """The first slot in which a decree chosen in ``slot`` is in force (Paxos Made Simple,
-        section 3: alpha slots later)."""
+        """The first slot in which a decree chosen in ``slot`` is in force.
+
+        That is alpha slots later (Paxos Made Simple, section 3).
+        """
         return slot + self.window
 
     def apply_decree(self, slot: int, decree: Command) -> bool:

@@ -146,8 +146,10 @@ class Heartbeat(Message, frozen=True, tag=5):
 
 
 NO_BEAT = -1
-"""Marks the reply of a node that only reports its progress,
-and cannot confirm that it has promised no higher ballot."""
+"""Marks the reply of a node that only reports its progress.
+
+Such a node cannot confirm that it has promised no higher ballot.
+"""
 
 
 class HeartbeatReply(Message, frozen=True, tag=6):
@@ -255,9 +257,10 @@ class ChangeMembers(Message, frozen=True, tag=30):
 
 
 class MembersReply(Message, frozen=True, tag=31):
-    """The reply to an operator. ``ok``: the change is in force; ``busy``: retry later; ``malformed``: it is invalid;
-    ``not_leader``: ``leader`` names the likely leader. ``why`` gives details, and ``of`` is the first slot of the
-    latest membership.
+    """The reply to an operator.
+
+    ``ok``: the change is in force; ``busy``: retry later; ``malformed``: it is invalid; ``not_leader``: ``leader``
+    names the likely leader. ``why`` gives details, and ``of`` is the first slot of the latest membership.
     """
 
     client: int
@@ -278,8 +281,10 @@ class CatchUp(Message, frozen=True, tag=14):
 
 
 class Learn(Message, frozen=True, tag=15):
-    """Chosen values of the slots ``slot``, ``slot + 1``, …;
-    ``commit``: the sender has learned everything up to there."""
+    """Chosen values of consecutive slots, from ``slot`` on.
+
+    The sender has learned everything up to ``commit``.
+    """
 
     slot: int
     values: tuple[Value, ...]

@@ -49,8 +49,10 @@ from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
 
 PATIENCE_TIMEOUTS = 2
-"""How many election timeouts a leader waits, without progress,
-for values that a peer compacted: enough to ask every peer."""
+"""How many election timeouts a leader waits, without progress, for values that a peer compacted.
+
+This is enough to ask every peer.
+"""
 
 
 class Proposer(Agent):
@@ -161,8 +163,10 @@ class Proposer(Agent):
                 self.take(command)
 
     def is_full(self) -> bool:
-        """The queues are bounded. A command that does not fit is refused without being proposed,
-        so it definitely failed."""
+        """The queues are bounded.
+
+        A command that does not fit is refused without being proposed, so it definitely failed.
+        """
         return self.requests.is_full() or self.read_only.is_full()
 
     def take(self, command: Command) -> None:
@@ -325,8 +329,10 @@ class Proposer(Agent):
     # -- membership changes that take effect --------------------------------------------------------------------------
 
     def check_next_members(self) -> None:
-        """If no quorum of the next slot's members has promised this ballot, others may lead among them,
-        so phase 1 begins again."""
+        """Phase 1 begins again if no quorum of the next slot's members has promised this ballot.
+
+        Others may lead among those members.
+        """
         slots = self.slots
         slot = slots.inherited[0][0] if slots.inherited else slots.next_slot
         members = self.local.members().at(slot)
@@ -344,8 +350,10 @@ class Proposer(Agent):
         self.election.step_down(f"it is no member from slot {slot} on")
 
     def fill_to_new_members(self) -> None:
-        """Propose no-ops up to the first slot of the new membership,
-        so that it takes effect even without client commands."""
+        """Propose no-ops up to the first slot of the new membership.
+
+        That way, it takes effect even without client commands.
+        """
         slots = self.slots
         while slots.next_slot < self.local.members().last_change and self.phases.may_begin(slots.next_slot):
             self.phases.propose(slots.take_next(), NO_OP)

@@ -190,8 +190,11 @@ class Replica(Agent, LocalRoles):
         self.proposer.leadership.begin_as_new_member()
 
     def knows_all_before(self, slot: int) -> bool:
-        """A durable snapshot covers every slot before this node's readmission. Its promises are therefore complete,
-        even after a restart: the earlier slots are chosen, and it remembers its votes in the later ones."""
+        """A durable snapshot covers every slot before this node's readmission.
+
+        Its promises are therefore complete, even after a restart: the earlier slots are chosen, and it remembers its
+        votes in the later ones.
+        """
         return self.learner.snapshots.durable_slot >= slot - 1
 
     # -- bounded log --------------------------------------------------------------------------------------------------

@@ -158,8 +158,10 @@ class StateMachine(Epochs):
         self.sessions[command.client] = self.sessions.pop(command.client)
 
     def result_to_keep(self, command: Command, result: Any) -> Any:
-        """Sessions are part of every snapshot, and a client may stay idle forever. So the result of a read is not kept,
-        nor is a long list that a compare-and-set found. A retry of the latter gets an unknown outcome.
+        """Sessions are part of every snapshot, and a client may stay idle forever.
+
+        So the result of a read is not kept, nor is a long list that a compare-and-set found. A retry of the latter gets
+        an unknown outcome.
         """
         if command.f == "read":
             return None

@@ -72,8 +72,10 @@ def _text(check: CheckResult) -> str:
 
 
 def _whole_run(model: RunModel, suite: str) -> ET.Element:
-    """A test case for the overall verdict when no check explains it,
-    as in an interrupted run or one without results."""
+    """A test case for the overall verdict when no check explains it.
+
+    That happens in an interrupted run or one without results.
+    """
     case = ET.Element("testcase", name="run", classname=suite, time="0")
     results = model.results
     if results is None:

@@ -74,8 +74,10 @@ def leader_lane(model: RunModel) -> Lane:
 
 
 def event_lanes(model: RunModel) -> list[Lane]:
-    """Lanes to put below the faults: the leader, each of the system's ``log_events`` that matched,
-    and the violations."""
+    """Lanes to put below the faults.
+
+    They show the leader, each of the system's ``log_events`` that matched, and the violations.
+    """
     lanes = [leader_lane(model)]
     for name, lines in list(model.log_events.items())[:MAX_LANES]:
         during = [line for line in lines if line.time_ns >= 0]

@@ -17,8 +17,10 @@ MAX_LEADERSHIPS = 300
 
 @dataclass(frozen=True)
 class Leadership:
-    """A leader's term: from the end of phase 1 until the agent steps down, stops or is killed,
-    or until the run ends."""
+    """A leader's term.
+
+    It lasts from the end of phase 1 until the agent steps down, stops or is killed, or until the run ends.
+    """
 
     agent: str
     ballot: Ballot

@@ -72,9 +72,12 @@ class RunModel:
     """The raw timestamp at which the run began."""
     duration_ns: int
     operations: pd.DataFrame
-    """One row per operation, ordered by intended_ns. The columns are process, seq, f, key, value, seen, node, error,
-    intended_ns (its scheduled start), invoke_ns, end_ns, latency_ns (end minus intended), outcome (ok, fail or info),
-    reads (whether it is a read) and answered. An unanswered operation ends with the run, as info."""
+    """One row per operation, ordered by intended_ns.
+
+    The columns are process, seq, f, key, value, seen, node, error, intended_ns (its scheduled start), invoke_ns,
+    end_ns, latency_ns (end minus intended), outcome (ok, fail or info), reads (whether it is a read) and answered. An
+    unanswered operation ends with the run, as info.
+    """
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
     """Unplanned faults that the harness injects after the workload, such as a power cut (kind
@@ -212,7 +215,9 @@ def takes_down(kind: str) -> bool:
 
 
 def device(kind: str) -> str:
-    """The category of a fault kind, such as process, link, disk or clock;
-    ``other`` if it is unknown or has no colour."""
+    """The category of a fault kind, such as process, link, disk or clock.
+
+    It is ``other`` if it is unknown or has no colour.
+    """
     known = KINDS.get(kind.removeprefix("final "))
     return known.device if known and known.device in DEVICE_COLOURS else "other"

@@ -1,5 +1,7 @@
-"""The lifecycle events of the nodes of a black-box system,
-each with the first lines that the node printed afterwards."""
+"""The lifecycle events of the nodes of a black-box system.
+
+Each comes with the first lines that the node printed afterwards.
+"""
 
 from bisect import bisect_left
 from dataclasses import dataclass

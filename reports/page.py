@@ -63,8 +63,10 @@ class Finding:
 def report_html(
     model: RunModel, pictures: Sequence[Path], warnings: Sequence[str], baseline: RunModel | None = None
 ) -> str:
-    """The whole page. ``pictures``: PNGs to embed; ``warnings``: errors from drawing them;
-    ``baseline``: a run to compare."""
+    """The whole page.
+
+    ``pictures``: PNGs to embed; ``warnings``: errors from drawing them; ``baseline``: a run to compare.
+    """
     all_warnings = [*model.warnings, *warnings]
 
     def try_build(name: str, make: Callable[[], Part]) -> Part | None:
@@ -187,8 +189,10 @@ def _findings(
 
 
 def _fault_before(model: RunModel, time_ns: int) -> str:
-    """``kill of r0, over for 158 ms``: the last fault that ended before ``time_ns``, when none is active;
-    "" if none did."""
+    """The last fault that ended before ``time_ns``, when none is active.
+
+    For example ``kill of r0, over for 158 ms``; "" if none ended.
+    """
     healed = [span for span in model.fault_spans(0, time_ns) if span.fault.end_ns is not None]
     if not healed:
         return ""

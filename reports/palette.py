@@ -1,5 +1,6 @@
-"""Colours and shapes. They are distinguishable with common colour-vision deficiencies,
-and colour is never the only cue.
+"""Colours and shapes.
+
+They are distinguishable with common colour-vision deficiencies, and colour is never the only cue.
 
 Red and green are never contrasted. The hues follow Okabe and Ito, "Color Universal Design" (2008), darkened where they
 carry text.

@@ -129,8 +129,10 @@ def availability_png(model: RunModel) -> bytes:
 def figure_with_header(
     model: RunModel, heights: tuple[float, ...], *, shared: bool, below: float = 0.62
 ) -> tuple[Figure, list[Axes]]:
-    """A figure with its header, and the panels below each other; heights in inches,
-    ``below`` is left free at the bottom."""
+    """A figure with its header, and the panels below each other.
+
+    Heights are in inches, and ``below`` is left free at the bottom.
+    """
     sentence = model.results.sentence if model.results else "No verdict: results.json is missing."
     lines = textwrap.wrap(ascii_shown(sentence.replace("`", ""), 440), 118)
     header = 0.92 + 0.2 * len(lines)

@@ -43,8 +43,10 @@ def windowed_counts(times_ns: Ints, duration_ns: int, width_ns: int) -> Ints:
 
 
 def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
-    """The nearest-rank quantile of times: infinite if it falls among the censored ones (None),
-    and None without times."""
+    """The nearest-rank quantile of times.
+
+    It is infinite if it falls among the censored ones (None), and None without times.
+    """
     ranked = sorted(math.inf if time is None else float(time) for time in times)
     if not ranked:
         return None
@@ -166,8 +168,10 @@ def _interval(estimate: float, logs: Floats, floor: float, confidence: float, pa
 
 
 def sign_test(base_only: int, head_only: int) -> float:
-    """One-sided p-value that an event is more frequent in head than in base,
-    from the pairs in which only one side had it."""
+    """One-sided p-value that an event is more frequent in head than in base.
+
+    It is computed from the pairs in which only one side had it.
+    """
     trials = base_only + head_only
     at_least = sum(math.comb(trials, count) for count in range(head_only, trials + 1))
     return float(at_least / 2**trials)

@@ -28,8 +28,10 @@ HERE = Path(__file__).parent
 
 
 def render(template: str, context: dict[str, Any], *, scripts: Sequence[str], data: Any = None) -> str:
-    """Render a template with its style, scripts and data inlined,
-    and a content-security policy that allows nothing else."""
+    """Render a template with its style, scripts and data inlined.
+
+    Its content-security policy allows nothing else.
+    """
     style = stylesheet()
     script = "\n".join(asset(name) for name in scripts)
     policy = (

@@ -1,5 +1,6 @@
-"""The space-time diagram of a black-box run: the messages around a violation,
-with log lines and syncs on each node's lane.
+"""The space-time diagram of a black-box run.
+
+It shows the messages around a violation, with log lines and syncs on each node's lane.
 
 A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per line, with raw timestamps::
 
@@ -85,8 +86,10 @@ class _Focus:
         return self.begin_ns - NEAR_NS <= time_ns <= self.end_ns
 
     def rank(self, item: _Item) -> tuple[bool, bool, bool, int]:
-        """Sort key: prefer items that mention the violation's values, then those during this event,
-        then those on its node."""
+        """The sort key of an item.
+
+        Prefer items that mention the violation's values, then those during this event, then those on its node.
+        """
         gap = max(0, self.begin_ns - item.time_ns, item.time_ns - self.end_ns)
         is_outside = gap > 0
         is_elsewhere = self.node not in (item.lane, item.target)

@@ -208,8 +208,10 @@ def _forward_overrides_to_parts(owner: type, subclass: type[Any]) -> None:
 
 
 def overridden_old_members(owner: type, subclass: type) -> dict[str, object]:
-    """Name -> forwarding descriptor,
-    for each member that has moved out of ``owner`` and that ``subclass`` overrides."""
+    """Name -> forwarding descriptor, for the old members that ``subclass`` overrides.
+
+    These are the members that have moved out of ``owner``.
+    """
     derived_classes = subclass.__mro__[: subclass.__mro__.index(owner)]
     names = (name for derived in derived_classes for name in vars(derived))
     return {name: vars(owner)[name] for name in names if isinstance(vars(owner).get(name), MovedMember | _OldMethod)}

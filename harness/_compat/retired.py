@@ -58,8 +58,10 @@ WAITING = (
 T = TypeVar("T")
 MOST_SHAPES = 8
 NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
-"""A command prefix that runs a program as an ordinary user,
-for system files written before ``refuses_root`` existed."""
+"""A command prefix that runs a program as an ordinary user.
+
+It is kept for system files written before ``refuses_root`` existed.
+"""
 STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
 """Kinds of link fault, in the order in which they act on one link."""
 STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})

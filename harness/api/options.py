@@ -62,9 +62,11 @@ class Options(TypedDict, total=False):
 
 
 def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Validate the options that are not None and convert them to a canonical form: ``duration_ns``, ``settle_ns``,
-    ``kinds`` for names of fault kinds, ``faults`` for explicit faults, and ``settings`` as NAME=VALUE strings. Raises
-    UserError."""
+    """Validate the options that are not None and convert them to a canonical form.
+
+    That form has ``duration_ns``, ``settle_ns``, ``kinds`` for names of fault kinds, ``faults`` for explicit faults,
+    and ``settings`` as NAME=VALUE strings. Raises UserError.
+    """
     given = {name: value for name, value in options.items() if value is not None}
     known = Options.__annotations__
     for name in given.keys() - known.keys():

@@ -123,8 +123,11 @@ class Backend(FaultHost, Protocol):
     # Clients.
 
     def send_to_clients(self, word: str) -> None:
-        """Send a command to the clients: ``start`` the load, ``mark`` (count progress from here), ``stop`` it,
-        ``read_back`` the final state, or ``finish`` (returns when the history is written)."""
+        """Send a command to the clients.
+
+        The commands are: ``start`` the load, ``mark`` (count progress from here), ``stop`` it, ``read_back`` the final
+        state, or ``finish`` (returns when the history is written).
+        """
 
     def client_totals(self) -> dict[str, int] | None:
         """The workload's counters: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since
@@ -163,8 +166,10 @@ class ClientStatus(Protocol):
         """Whether the clients have reported since ``start_clients``."""
 
     def final_reads(self) -> dict[str, str]:
-        """After ``read_back``: node -> "answered", "answers" (only partly), "refuses", "asked",
-        or why it did not answer."""
+        """Each node's state after ``read_back``.
+
+        It is "answered", "answers" (only partly), "refuses", "asked", or why it did not answer.
+        """
 
     def nothing_is_missing(self) -> bool:
         """Whether the final reads found every acknowledged value on every node."""

@@ -31,8 +31,10 @@ class BackendEntry(msgspec.Struct, frozen=True):
 
     @property
     def world(self) -> str:
-        """The backend's name in the ``world`` field of env.json and results.json,
-        which keeps the old name if there is one."""
+        """The backend's name in the ``world`` field of env.json and results.json.
+
+        That field keeps the old name if there is one.
+        """
         return self.old_name or self.name
 
     def load(self) -> type[Backend]:

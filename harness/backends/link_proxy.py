@@ -1,5 +1,6 @@
-"""Shared code for the proxy processes that carry a system's messages,
-apply link faults and take commands from the harness.
+"""Shared code for the proxy processes that carry a system's messages.
+
+They also apply link faults and take commands from the harness.
 
 Depending on the proxy, a message is an IP packet (boxes), a line of JSON (Maelstrom), or a frame (the built-in Paxos).
 A command is ``[name, request id, arguments…]``, and its reply is ``["answer", request id, result]``.
@@ -74,8 +75,10 @@ def answer_frames(number: int, result: Evidence) -> list[bytes]:
 
 
 class ProxyConnection:
-    """The harness's connection to the proxy: sends commands to the proxy, nodes and clients,
-    and receives their reports."""
+    """The harness's connection to the proxy.
+
+    It sends commands to the proxy, nodes and clients, and receives their reports.
+    """
 
     def __init__(self, queue_: SeqQueue) -> None:
         self.queue = queue_

@@ -32,8 +32,10 @@ STEP_S = 0.05
 STOPPED_NS = 2 * SECOND
 """A gap this long between two readings of the clock means that the harness was suspended, by Ctrl-Z for instance."""
 PROBE_NS = SECOND
-"""The interval between health checks of the backend's own processes,
-so that their hangs are not blamed on the system."""
+"""The interval between health checks of the backend's own processes.
+
+That way, their hangs are not blamed on the system.
+"""
 SILENT_PROBES_MAX = 10
 
 
@@ -281,8 +283,11 @@ class RealTimeBackend(Generic[AnyMember]):
         return [victim for victim in victims if victim is not None]
 
     def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
-        """Process reports until ``done()`` or the timeout. Set ``for_system`` when waiting for the system under test;
-        otherwise, once the workload has started, the watchdog treats a long wait as a stall of the harness."""
+        """Process reports until ``done()`` or the timeout.
+
+        Set ``for_system`` when waiting for the system under test; otherwise, once the workload has started, the
+        watchdog treats a long wait as a stall of the harness.
+        """
         until_ns = self.now_ns() + timeout_s * SECOND
         while not done():
             left_ns = until_ns - self.now_ns()

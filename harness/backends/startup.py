@@ -87,8 +87,10 @@ class SetUp:
         return True
 
     def settled(self) -> bool:
-        """Whether start-up is over: all nodes are up and one serves clients,
-        or it is clear that this will not happen."""
+        """Whether start-up is over.
+
+        It is over when all nodes are up and one serves clients, or it is clear that this will not happen.
+        """
         self._report_errors()
         wrong = any(state.startswith(PERMANENT_FAILURES) for state in self.backend.clients.nodes.values())
         if self._ready():
@@ -210,8 +212,10 @@ class SetUp:
         return f"\n  its program listens on port {ports}; check that your client uses that port, and see {self.logs}"
 
     def disks(self) -> dict[str, Any]:
-        """Node -> its write and sync counts and, if its data folder had no writes,
-        the files that it writes elsewhere."""
+        """Node -> its write and sync counts.
+
+        If its data folder had no writes, the files that it writes elsewhere are listed too.
+        """
         by_node: dict[str, Any] = {}
         for node in self.backend.cluster.nodes:
             counts = self.backend.disk_counts(node.name)

@@ -53,8 +53,10 @@ class Replay(msgspec.Struct, frozen=True):
     outcomes: list[Outcome | None]
     """The result that each of ``Case.executions`` must give; None for a command that is not a client's operation."""
     local: dict[int, Any]
-    """The expected result of each local read,
-    by call index: the key's value after the slot that the read's reply names."""
+    """The expected result of each local read, by call index.
+
+    It is the key's value after the slot that the read's reply names.
+    """
     again: dict[int, list[Outcome]] = {}
     """For each retried read, by call index: its results at the other log positions where it was chosen."""
 

@@ -27,8 +27,10 @@ Part = Literal["end", "history", "decided", "trace", "faults"]
 _LAST_NOTES = ("network", "simulated")
 """A run that has finished has a note of one of these kinds."""
 SEEN = "violation"
-"""The kind of the note that records a violation which the simulator detected,
-but which the recorded rows do not show."""
+"""The kind of the note for a violation that only the simulator detected.
+
+The recorded rows do not show such a violation.
+"""
 Rows = TypeVar("Rows")
 
 MAX_VIOLATIONS = 20
@@ -72,8 +74,10 @@ class Case:
 
     @cached_property
     def deterministic(self) -> bool:
-        """Whether the record comes intact from the simulator,
-        so that any inconsistency is a bug in the tested system."""
+        """Whether the record comes intact from the simulator.
+
+        If so, any inconsistency is a bug in the tested system.
+        """
         if not self.notes("simulated"):
             return False
         self._load("operations")
@@ -228,8 +232,10 @@ class Case:
 
     @cached_property
     def started_ns(self) -> int:
-        """Time 0 of the run on the record's clock: the start of the load if recorded,
-        or else the earliest timestamp."""
+        """Time 0 of the run on the record's clock.
+
+        It is the start of the load if recorded, or else the earliest timestamp.
+        """
         if self._load_began_ns is None:
             return min((rows[0].time_ns for rows in self._timed_parts()), default=0)
         return min([self._load_began_ns, *(row.time_ns for row in self.operations[:1])])
@@ -279,8 +285,10 @@ class Case:
 
     @cached_property
     def compacted_before_cut(self) -> dict[str, int]:
-        """Agent -> the slot up to which it had compacted its log when the final power cut began;
-        empty if there was none."""
+        """Agent -> the slot up to which it had compacted its log when the final power cut began.
+
+        Empty if there was none.
+        """
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut

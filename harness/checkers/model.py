@@ -46,8 +46,10 @@ _DONE = Outcome()
 
 
 class KeyValueModel:
-    """One copy of the store. ``step`` executes a command;
-    the caller omits those that client sessions skip as duplicates."""
+    """One copy of the store.
+
+    ``step`` executes a command; the caller omits those that client sessions skip as duplicates.
+    """
 
     def __init__(self) -> None:
         self.state: dict[str, Any] = {}

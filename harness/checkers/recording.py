@@ -130,8 +130,10 @@ class InjectedFault(msgspec.Struct, frozen=True):
         return self.start_ns
 
     def hit(self, node: str | None) -> bool:
-        """Whether the fault targeted the node or one of its processes,
-        or left it outside the largest side of a partition."""
+        """Whether the fault targeted the node or one of its processes.
+
+        A partition also hits the nodes outside its largest side.
+        """
         if len(self.groups) > 1:
             second_largest = sorted(map(len, self.groups))[-2]  # in a tie, no side is the largest
             return any(node in group and len(group) <= second_largest for group in self.groups)
@@ -242,8 +244,10 @@ class Recording:
         return ""
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
-        """Turn a partition's recorded groups into disjoint sides: unlisted nodes form a side,
-        and bridge nodes are dropped."""
+        """Turn a partition's recorded groups into disjoint sides.
+
+        Unlisted nodes form a side, and bridge nodes are dropped.
+        """
         members = Counter(node for group in groups for node in group)
         sides = [tuple(node for node in group if members[node] == 1) for group in groups]
         sides.append(tuple(node for node in self.nodes if members and node not in members))

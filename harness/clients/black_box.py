@@ -59,8 +59,10 @@ BACKOFF = 0.1
 READER_BACKOFF = 0.6
 """A blocked reader is replaced more slowly, because it is the writers that show when the service is back."""
 PATIENCE_NS = 200_000_000
-"""A blocked pinned client is replaced after this time,
-or ``PATIENCE_LATENCIES`` times the mean latency if that is longer."""
+"""A blocked pinned client is replaced after this time.
+
+The limit is ``PATIENCE_LATENCIES`` times the mean latency if that is longer.
+"""
 PATIENCE_LATENCIES = 8
 READS_WITHOUT_RATE = 50.0
 """Reads per second of each pinned reader, if the load has no rate."""
@@ -119,8 +121,10 @@ class BlackBoxClients:
         if read_share:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
         self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
-        """The shortest pause before a retry,
-        so that retrying pinned clients cannot turn a light load into a heavy one."""
+        """The shortest pause before a retry.
+
+        That way, retrying pinned clients cannot turn a light load into a heavy one.
+        """
         self._next_due_ns = 0
         """Due time of the next operation that no client has taken."""
         self.running = False
@@ -180,8 +184,10 @@ class BlackBoxClients:
             self._released.set()
 
     def pause(self, node: int) -> None:
-        """Each client of that node stops after its next successful operation,
-        keeping any lock or lease that it holds."""
+        """Each client of that node stops after its next successful operation.
+
+        It keeps any lock or lease that it holds.
+        """
         self._pauses.setdefault(node, threading.Event())
 
     def resume(self, node: int) -> None:
@@ -284,8 +290,10 @@ class BlackBoxClients:
         }
 
     def _catch_up_request(self, client: Client) -> Request | None:
-        """After ``mark``, a consumer fetches without pause while that helps,
-        and otherwise between its usual requests."""
+        """After ``mark``, a consumer fetches without pause while that helps.
+
+        Otherwise it fetches between its usual requests.
+        """
         if not (self.workload.has_consumers and self._marked.is_set() and client.role == "roaming"):
             return None
         with self.lock:
@@ -407,8 +415,10 @@ class BlackBoxClients:
         return request if key is None else self.workload.with_key(request, key)
 
     def _backoff_s(self, client: Client, failing_s: float) -> float:
-        """Return the pause of a client that has been failing for this long. If pinned clients will notice a recovery,
-        the others can retry slowly."""
+        """Return the pause of a client that has been failing for this long.
+
+        If pinned clients will notice a recovery, the others can retry slowly.
+        """
         if client.is_pinned:
             usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)

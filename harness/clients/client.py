@@ -13,8 +13,10 @@ Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
 
 @dataclass
 class Surge:
-    """Extra load on one node. A client is added only when all existing ones are busy,
-    because connections are expensive."""
+    """Extra load on one node.
+
+    A client is added only when all existing ones are busy, because connections are expensive.
+    """
 
     key: str
     """Identifies the fault that has started it."""
@@ -28,8 +30,10 @@ class Surge:
     due_ns: int
     """The due time of the latest operation that one of the surge's clients has claimed."""
     reads_first: bool
-    """Whether to start with an immediate read, because the surge's trigger, such as an election,
-    may open a short window."""
+    """Whether to start with an immediate read.
+
+    The surge's trigger, such as an election, may open a short window.
+    """
     together: int = 1
     """How many operations share a due time."""
     claimed: int = 0

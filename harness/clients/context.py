@@ -1,5 +1,7 @@
-"""The settings that each client-side process needs besides the plan,
-and the function that loads the user's system there."""
+"""The settings that each client-side process needs besides the plan.
+
+This module also loads the user's system there.
+"""
 
 import importlib
 from collections.abc import Callable

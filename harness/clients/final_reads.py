@@ -87,8 +87,10 @@ class FinalReads:
         self._cancelled = True
 
     def states(self) -> dict[str, str]:
-        """Each node's state: "asked" (no reply), "answers" (partly done), "answered" (done),
-        "refuses" or its last error."""
+        """Each node's state.
+
+        It is "asked" (no reply), "answers" (partly done), "answered" (done), "refuses" or its last error.
+        """
         return dict(self._states)
 
     def is_complete(self) -> bool:

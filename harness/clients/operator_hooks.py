@@ -1,5 +1,7 @@
-"""Calls the hooks that do an operator's work while the load goes on: ``actions`` and ``after_restart``,
-each in a thread."""
+"""Calls the hooks that do an operator's work while the load goes on.
+
+These are ``actions`` and ``after_restart``. Each call has its own thread.
+"""
 
 import sys
 import threading
@@ -22,8 +24,10 @@ class Actions:
         self._system = system
         self._cluster = cluster
         self.outcomes: dict[str, str] = {}
-        """The state of each action, by the key given to ``begin``: running, done,
-        or the error that the action raised."""
+        """The state of each action, by the key given to ``begin``.
+
+        It is running, done, or the error that the action raised.
+        """
 
     def begin(self, key: str, action: str, node: Node) -> None:
         self.outcomes[key] = RUNNING

@@ -69,8 +69,10 @@ class ReadinessPoller:
 
 
 def _location(thread: threading.Thread, file: str) -> str:
-    """Describe the function and line of ``file`` that the thread is executing;
-    "" if its stack has no frame in ``file``."""
+    """Describe the function and line of ``file`` that the thread is executing.
+
+    It is "" if its stack has no frame in ``file``.
+    """
     frame = sys._current_frames().get(thread.ident or 0)
     while frame is not None:
         if frame.f_code.co_filename == file:
@@ -80,8 +82,10 @@ def _location(thread: threading.Thread, file: str) -> str:
 
 
 class LeaderPoller:
-    """Polls for the leader, and sets ``changed`` when it changes. Each message in ``commands`` causes a poll at once,
-    and says whether to poll lazily from then on."""
+    """Polls for the leader, and sets ``changed`` when it changes.
+
+    Each message in ``commands`` causes a poll at once, and says whether to poll lazily from then on.
+    """
 
     def __init__(self, system: System, cluster: Cluster, changed: threading.Event, commands: SeqQueue) -> None:
         self.names: list[str] = []

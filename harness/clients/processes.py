@@ -151,8 +151,10 @@ def _storable(value: Any) -> Any:
 
 
 def run_probe(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
-    """Report which nodes are ready, which functions a client supports and which node is leader,
-    until the harness exits."""
+    """Report which nodes are ready, which functions a client supports and which node is leader.
+
+    This goes on until the harness exits.
+    """
     _, system, programs = open_system(plan_text)
     polled = client_nodes(system, cluster)
     stored = _run_setup(line, system, cluster) if has_hook(system, "setup") else b""

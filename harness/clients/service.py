@@ -111,8 +111,10 @@ class Service:
         return [node for node in nodes if node not in served]
 
     def lapsed(self, nodes: Collection[int], since_ns: int, healthy_until_ns: int) -> Iterator[Pair]:
-        """Like ``missing``, where refusals are normal: if all nodes served before the first fault,
-        each must serve again."""
+        """Like ``missing``, where refusals are normal.
+
+        If all nodes served before the first fault, each must serve again.
+        """
         first_kinds: dict[int, str] = {}
         for (kind, node), time_ns in self._first_served_ns.items():
             if time_ns < healthy_until_ns:
@@ -122,8 +124,10 @@ class Service:
             yield from (pair for pair in pairs if self._last_served_ns[pair] < since_ns)
 
     def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
-        """Whether, before the first fault,
-        some node only ever declined operations of this kind's class (reads or updates)."""
+        """Whether some node only ever declined such operations before the first fault.
+
+        All operations of this kind's class (reads or updates) count.
+        """
 
         def nodes(times_ns: dict[Pair, int]) -> set[int]:
             early = (pair for pair, time_ns in times_ns.items() if time_ns < healthy_until_ns)

@@ -44,8 +44,10 @@ class Verifier:
         self._invoked_before = 0
         """The number of operations that were invoked before this verification."""
         self._served_again_ns: dict[str, int | None] = {}
-        """For each required kind of operation, when it was first seen to succeed in this verification;
-        None until then."""
+        """For each required kind of operation, when it was first seen to succeed in this verification.
+
+        None until then.
+        """
         self._probes: dict[int, Client] = {}
         self._attempts: Counter[Pair] = Counter()
 
@@ -195,8 +197,10 @@ class Verifier:
                 threading.Thread(target=self._send_reads, daemon=True).start()
 
     def _send_reads(self) -> None:
-        """Send a read through each node,
-        because some followers learn that an entry is committed only from the next entry."""
+        """Send a read through each node.
+
+        Some followers learn that an entry is committed only from the next entry.
+        """
         clients = self._clients
         reads = [kind for kind in self._served_again_ns if kind in READS and clients.workload.weights]
         if reads and clients.workload.can_probe():

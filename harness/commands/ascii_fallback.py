@@ -1,5 +1,7 @@
-"""Replace symbols that the terminal's encoding lacks (such as ✔ in Latin-1) with ASCII,
-so that printing never fails."""
+"""Replace symbols that the terminal's encoding lacks (such as ✔ in Latin-1) with ASCII.
+
+That way, printing never fails.
+"""
 
 import codecs
 import io

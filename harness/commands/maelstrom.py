@@ -114,8 +114,10 @@ def note(text: str) -> None:
 
 @contextmanager
 def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> Iterator[None]:
-    """If ``asked`` (--like-maelstrom), use Maelstrom's exit codes for user errors: 254 for arguments,
-    255 for the program."""
+    """If ``asked`` (--like-maelstrom), use Maelstrom's exit codes for user errors.
+
+    They are 254 for arguments and 255 for the program.
+    """
     try:
         yield
     except (UserError, click.UsageError) as error:

@@ -24,8 +24,10 @@ LOCAL_WORKLOADS = ("echo", "unique-ids")
 LOCAL_SETTLE_S = 2.0
 """Workloads that need no communication between nodes, and how long their fault-free runs wait for the last replies."""
 PARTITIONS = ("isolate", "halves", "majority", "ring")
-"""Maelstrom's partition shapes: one isolated node, two halves, a majority and a minority,
-and overlapping majorities."""
+"""Maelstrom's partition shapes.
+
+These are one isolated node, two halves, a majority and a minority, and overlapping majorities.
+"""
 SINGLE_REQUEST_RATE = 1e-6
 """The rate used for --rate 0, so low that only the first request is sent."""
 SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key": "writes"}

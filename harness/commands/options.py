@@ -84,8 +84,10 @@ class Name(click.ParamType[str]):
 
 
 class StrategyName(Name):
-    """Accepts a strategy's descriptive name or its older alias, and returns the older one,
-    which plans and records store."""
+    """Accepts a strategy's descriptive name or its older alias, and returns the older one.
+
+    Plans and records store the older name.
+    """
 
     def __init__(self) -> None:
         super().__init__("strategy", strategy_names)

@@ -64,8 +64,10 @@ def _override(loader: Any, node: Any) -> Replacement:
 
 
 def _plain_scalar(text: str) -> str:
-    """Compose parses unquoted numbers and booleans, and prints them again: ``010`` becomes 8,
-    and ``1.50`` becomes 1.5."""
+    """Compose parses unquoted numbers and booleans, and prints them again.
+
+    For example, ``010`` becomes 8, and ``1.50`` becomes 1.5.
+    """
     if text in ("True", "TRUE", "False", "FALSE"):
         return text.lower()
     digits = text[:1] + text[1:].replace("_", "")

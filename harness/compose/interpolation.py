@@ -1,5 +1,7 @@
-"""Compose's variable syntax: ``$NAME``, ``${NAME}``, ``${NAME:-default}``, ``${NAME:+other}``, ``${NAME:?error}``,
-``$$``."""
+"""Compose's variable syntax.
+
+The forms are ``$NAME``, ``${NAME}``, ``${NAME:-default}``, ``${NAME:+other}``, ``${NAME:?error}``, ``$$``.
+"""
 
 import re
 from collections.abc import Callable, Iterator

@@ -1,5 +1,6 @@
-"""Measures the unit costs for ``plan.costs``, which the Paxos simulator charges for messages, commands,
-snapshots and syncs.
+"""Measures the unit costs for ``plan.costs``.
+
+The Paxos simulator charges them for messages, commands, snapshots and syncs.
 
 A one-node cluster gets several loads that each vary one thing: the number of messages, their size, whether commands are
 executed and logged, and whether snapshots are taken. The unit costs are fitted to the node's processor time. Syncs are

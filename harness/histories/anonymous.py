@@ -62,8 +62,10 @@ def assign_processes(events: Iterable[Event], path: Path | str, notes: list[str]
 
 
 def _process_of(event: Event, in_flight: dict[int, Event], path: Path | str) -> int:
-    """Find the process of a completion that names none: that of the only operation in flight,
-    or of the only matching one."""
+    """Find the process of a completion that names none.
+
+    It is that of the only operation in flight, or of the only matching one.
+    """
     fitting = list(in_flight)
     if len(in_flight) > 1:
         fitting = [process for process, invocation in in_flight.items() if _matches(invocation, event)]

@@ -1,5 +1,7 @@
-"""Apply a completion to its operation: the value read, the outcome of a compare-and-set,
-or the steps of a transaction."""
+"""Apply a completion to its operation.
+
+It supplies the value read, the outcome of a compare-and-set, or the steps of a transaction.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -73,8 +75,10 @@ def _apply_differing_value(
 
 
 def step_mismatch(asked: Any, answered: Any) -> str:
-    """Describe how a transaction's returned steps differ from the requested ones (function, key or written value),
-    or ""."""
+    """Describe how a transaction's returned steps differ from the requested ones (function, key or written value).
+
+    Returns "" if they do not.
+    """
     if not asked or not answered or not is_transaction(asked) or not is_transaction(answered):
         return ""
     if len(asked) != len(answered):

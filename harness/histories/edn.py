@@ -82,8 +82,10 @@ def _character(name: str) -> str:
 
 
 def _parse_number(token: str) -> Any:
-    """Integers (``-3``, ``12N``, ``0x1F``, ``017``, ``2r101``), ratios, floats, decimals (``1.5M``);
-    all else is a symbol."""
+    """Integers (``-3``, ``12N``, ``0x1F``, ``017``, ``2r101``), ratios, floats, decimals (``1.5M``).
+
+    All else is a symbol.
+    """
     try:
         integer = _NUMBER.match(token)
         if integer is not None:
@@ -155,8 +157,10 @@ def _parse_collection(tokens: list[str], at: int) -> tuple[Any, int]:
 
 
 def _skip_prefixes(tokens: list[str], at: int) -> int:
-    """Skip the prefixes of a form: a discarded form, metadata (``^:m``, ``^{…}``),
-    or a tag (including ``#`` of ``#"…"``)."""
+    """Skip the prefixes of a form.
+
+    A prefix is a discarded form, metadata (``^:m``, ``^{…}``), or a tag (including ``#`` of ``#"…"``).
+    """
     token = tokens[at]
     if token in ("#_", "^"):
         _, after = parse(tokens, at + 1)

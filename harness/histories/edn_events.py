@@ -113,8 +113,10 @@ def _integer_field(form: dict[str, Any], name: str) -> int | None:
 
 
 def _has_custom_fields(form: dict[Any, Any]) -> bool:
-    """Whether a successful completion has a field that Jepsen's checkers would ignore,
-    but that may hold a result or status."""
+    """Whether a successful completion has a custom field that may hold a result or status.
+
+    Jepsen's checkers would ignore such a field.
+    """
     for name, value in form.items():
         if name in FIELDS or name == ":key" or is_context(name):
             continue

@@ -1,5 +1,7 @@
-"""The format-independent history event (an invocation or a completion),
-and the canonical names of functions and types."""
+"""The format-independent history event (an invocation or a completion).
+
+This module also has the canonical names of functions and types.
+"""
 
 import re
 from collections.abc import Mapping

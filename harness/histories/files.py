@@ -89,8 +89,9 @@ def check_file(
     encoding: str | None = None,
     level: str | None = None,
 ) -> CheckResult:
-    """Check whether the history in a file is linearizable: PASS, FAIL with the operations that prove it,
-    or INCONCLUSIVE.
+    """Check whether the history in a file is linearizable.
+
+    The verdict is PASS, FAIL with the operations that prove it, or INCONCLUSIVE.
 
     ``init``: the initial value of every key, or ``ANY`` if unknown. ``nothing``: the meaning of a nil read; by default
     as in the format's own tools. ``level``: an isolation or consistency level.

@@ -1,5 +1,7 @@
-"""Interpret a history: parse its initial value,
-and find other interpretations under which an illegal history is legal."""
+"""Interpret a history.
+
+Parse its initial value, and find other interpretations under which an illegal history is legal.
+"""
 
 import shlex
 from collections.abc import Iterable

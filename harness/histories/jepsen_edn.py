@@ -1,5 +1,6 @@
-"""The ``history.edn`` of Jepsen and Knossos: one map per event, either one per line or all in a vector,
-list or map field.
+"""The ``history.edn`` of Jepsen and Knossos.
+
+It has one map per event, either one per line or all in a vector, list or map field.
 
 Field names may be keywords or strings. A transaction ``[[f key value] …]`` needs no ``:f``. One-line maps take a fast
 path (``edn_lines``). From the first map that does not fit it, the full parser (``edn``) reads the rest of the file.

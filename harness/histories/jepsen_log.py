@@ -106,8 +106,10 @@ def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
 
 
 def _split_events(tokens: list[str]) -> Iterator[tuple[str, str, str, list[str]]]:
-    """(process, type, function, remaining tokens) of each event on a line;
-    concurrent writers can put several on one."""
+    """(process, type, function, remaining tokens) of each event on a line.
+
+    Concurrent writers can put several on one.
+    """
     starts = [0]
     depth = 0
     for at in range(3, len(tokens) - 2):

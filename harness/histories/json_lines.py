@@ -167,8 +167,10 @@ def _decode_line_by_line(
 
 
 def _expect_no_hidden_failure(events: list[Event], *, may_have_errors: bool) -> None:
-    """Raise NeedsGeneralReader if an ``ok`` event may hide a failure: it has an error,
-    or its value may be or hold a status."""
+    """Raise NeedsGeneralReader if an ``ok`` event may hide a failure.
+
+    It may if it has an error, or its value may be or hold a status.
+    """
     if may_have_errors and any(event.error and event.type == "ok" for event in events):
         raise NeedsGeneralReader
     arguments = None  # collected only if needed; a value that a client wrote is data

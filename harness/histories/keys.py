@@ -41,8 +41,10 @@ def _may_have_key(event: Event) -> bool:
 
 
 def first_events(events: Iterator[Event]) -> list[Event]:
-    """Take ``SAMPLE_EVENTS`` events, and more if needed,
-    until an invocation shows whether values are ``[key value]``."""
+    """Take ``SAMPLE_EVENTS`` events, and more if needed.
+
+    More are needed until an invocation shows whether values are ``[key value]``.
+    """
     first = list(itertools.islice(events, SAMPLE_EVENTS))
     invocations = [event for event in first if event.type == "invoke"]
     if all(_may_have_key(event) and event.f not in _CONCLUSIVE for event in invocations):

@@ -74,8 +74,10 @@ SAMPLE_LINES = 100
 
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
-    """The events in a JSON file. A truncated last line is skipped with a note;
-    any other bad line raises FormatError."""
+    """The events in a JSON file.
+
+    A truncated last line is skipped with a note; any other bad line raises FormatError.
+    """
     head = b"".join(itertools.islice(file, SAMPLE_LINES)).removeprefix(BOM_UTF8)
     chunks = itertools.chain([head], _chunks(file))
     fields = None if task.general_reader else json_lines.event_fields(head, task)

@@ -82,8 +82,10 @@ class OrderTracker:
 
 
 def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
-    """Return what orders the events ("time", or "place" for their position in the list),
-    and the events sorted by it."""
+    """Return what orders the events, and the events sorted by it.
+
+    The order is "time", or "place" for their position in the list.
+    """
     by_index = events
     if tally.has_indices:
         by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index)

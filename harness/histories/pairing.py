@@ -21,8 +21,10 @@ class Block(NamedTuple):
 
     events: list[Event]
     line: int = 0
-    """The line number of the first event, if events are on consecutive lines;
-    0 if each event stores its own line number."""
+    """The line number of the first event, if events are on consecutive lines.
+
+    It is 0 if each event stores its own line number.
+    """
 
     def numbered_events(self) -> list[Event]:
         """Store the line number in each event, and return the events. Call it before you filter or reorder them."""

@@ -231,8 +231,10 @@ class Stream:
             raise wrong or error from None
 
     def expect_keys(self, history: History) -> None:
-        """Refuse a --key-field that no operation has: operations on many keys, checked as one key,
-        are almost never legal."""
+        """Refuse a --key-field that no operation has.
+
+        Operations on many keys, checked as one key, are almost never legal.
+        """
         field = self.given.key_field
         every = (*history.ops, *history.failed)
         if not field or field == "value":

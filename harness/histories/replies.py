@@ -41,8 +41,10 @@ class Reply(NamedTuple):
 
 
 def _are_statuses(numbers: list[int], written: set[Any]) -> bool:
-    """Whether the numbers that writes return look like status codes (few distinct ones),
-    not revisions or previous values."""
+    """Whether the numbers that writes return look like status codes (few distinct ones).
+
+    Otherwise they may be revisions or previous values.
+    """
     distinct = set(numbers)
     if not 1 < len(distinct) <= MAX_STATUS_VALUES or distinct <= written:
         return False
@@ -52,8 +54,10 @@ def _are_statuses(numbers: list[int], written: set[Any]) -> bool:
 
 
 class ReplyParser:
-    """Interprets replies. ``written`` holds all written values: a result among them is data,
-    even if it looks like a status."""
+    """Interprets replies.
+
+    ``written`` holds all written values: a result among them is data, even if it looks like a status.
+    """
 
     def __init__(self, fields: Fields, task: ReadTask, written: set[Any], write_results: Iterable[Any] = ()) -> None:
         self.fields = fields
@@ -138,8 +142,10 @@ class ReplyParser:
         return "differed" if f == "cas" and result.lower() in ("false", "no") else outcome
 
     def _expect_data(self, row: Record, name: str, f: str, argument: Any, result: Any, line: int) -> None:
-        """Raise FormatError unless a write returned a written value or a revision-like number,
-        since it may have failed."""
+        """Raise FormatError unless a write returned a written value or a revision-like number.
+
+        With any other result, it may have failed.
+        """
         fields = self.fields
         if name in (*fields.all("applied"), *fields.all("seen"), *fields.all("ok")):
             return

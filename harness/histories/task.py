@@ -29,13 +29,17 @@ class ReadTask(msgspec.Struct):
     general_reader: bool = False
     """Use the slower record-by-record reader, not the fast path for files that have one standard event per line."""
     unclear_cas: bool = False
-    """Set by the reader: a compare-and-set did not succeed,
-    and the file does not say whether it may have taken effect."""
+    """Whether the reader has met an ambiguous failure.
+
+    A compare-and-set did not succeed, and the file does not say whether it may have taken effect.
+    """
     only_completions: bool = False
     """Set by the reader: the file does not say when transactions began."""
     clients_unordered: bool = False
-    """Set by the reader: the lines are grouped by client, so line order is ignored,
-    even among one client's transactions."""
+    """Set by the reader: the lines are grouped by client.
+
+    Line order is then ignored, even among one client's transactions.
+    """
 
     @property
     def given_fields(self) -> dict[str, str]:
@@ -55,8 +59,10 @@ class ReadTask(msgspec.Struct):
             raise self.error(line, str(error)) from None
 
     def skip_if_last_line(self, text: bytes, line: int, what: str) -> None:
-        """Raise FormatError for an unreadable line, unless it is a truncated last line,
-        which is skipped with a note."""
+        """Raise FormatError for an unreadable line, unless it is a truncated last line.
+
+        That one is skipped with a note.
+        """
         if text.endswith(b"\n"):
             raise self.error(line, what) from None
         self.notes.append(f"line {line}: the last operation is incomplete and was skipped")

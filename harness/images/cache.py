@@ -139,8 +139,10 @@ def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
 
 
 def _evict(incoming: Path) -> None:
-    """Evict the least recently used images that exceed ``CACHE_BYTES_MAX``,
-    by moving them to ``incoming`` for deletion."""
+    """Evict the least recently used images that exceed ``CACHE_BYTES_MAX``.
+
+    They are moved to ``incoming`` for deletion.
+    """
     total = 0
     for config in sorted(_cache_directory().glob("*/config.json"), key=lambda path: -path.stat().st_mtime):
         with suppress(OSError, ValueError):
@@ -179,8 +181,10 @@ def _incoming() -> Iterator[Path]:
 
 
 def _cache_directory() -> Path:
-    """Return the cache directory. Falls back to /tmp if the home directory is not writable,
-    as in many CI containers."""
+    """Return the cache directory.
+
+    Falls back to /tmp if the home directory is not writable, as in many CI containers.
+    """
     usual = cache_directory("images")
     for path in (usual, Path(tempfile.gettempdir(), f"paxos-torture-images-{os.getuid()}")):
         with suppress(OSError):

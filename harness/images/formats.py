@@ -1,5 +1,7 @@
-"""The forms in which an image arrives: a ``docker save`` archive, an OCI layout (plain or in a tar file),
-or a directory."""
+"""The forms in which an image arrives.
+
+It may be a ``docker save`` archive, an OCI layout (plain or in a tar file), or a directory.
+"""
 
 import hashlib
 import os

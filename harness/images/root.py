@@ -28,8 +28,10 @@ class Root(msgspec.Struct, frozen=True):
     """Maps a path in the image to the name of a directory that the machines of a run share."""
 
     def fill(self, folder: Path) -> None:
-        """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths,
-        as Docker does."""
+        """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths.
+
+        Docker does the same.
+        """
         for volume, relative in self.volumes.items():
             target = resolve_in(folder, relative)
             target.mkdir(parents=True, exist_ok=True)

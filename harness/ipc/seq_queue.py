@@ -25,8 +25,10 @@ KERNEL_BYTES = 32
 MAX_FRAME_BYTES = 131_072
 """The limit for frames with more than one message."""
 MAX_PACKET_BYTES = MAX_FRAME_BYTES + 4096
-"""Longer items are split even if the socket would take them,
-because every receiver keeps a buffer of twice this size."""
+"""Longer items are split even if the socket would take them.
+
+Every receiver keeps a buffer of twice this size.
+"""
 LONGEST_BYTES = 128 << 20
 """The maximum frame size. It is enough for a message that carries a maximum-length list of maximum-size values."""
 PIECE = struct.Struct("<IHH")
@@ -72,8 +74,9 @@ class SeqQueue:
         self.__init__(socket.socket(fileno=duplicate.detach()))  # type: ignore[misc]
 
     def put(self, item: bytes, block: bool = True, timeout: float | None = None) -> None:
-        """Send an item. Raises queue.Full on timeout, EOFError if the peer is gone,
-        and ValueError if the item is too long.
+        """Send an item.
+
+        Raises queue.Full on timeout, EOFError if the peer is gone, and ValueError if the item is too long.
 
         An item that exceeds the socket's buffer can be sent only while the peer reads. If ``put`` times out, the peer
         drops the part that it has received.
@@ -167,8 +170,10 @@ class SeqQueue:
         self._socket.close()
 
     def _wait(self, event: int, until: float | None) -> bool:
-        """Return whether the poll ``event`` occurs before ``until``,
-        a ``time.monotonic()`` deadline (None: wait forever)."""
+        """Return whether the poll ``event`` occurs before ``until``.
+
+        That is a ``time.monotonic()`` deadline (None: wait forever).
+        """
         poll = select.poll()
         poll.register(self._socket, event)
         return bool(poll.poll(None if until is None else max(0.0, (until - time.monotonic()) * 1000)))

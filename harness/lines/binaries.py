@@ -24,8 +24,10 @@ from harness.lines.symbols import Routine, function_symbols, routines
 from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
 
 UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
-"""Instructions that cannot be single-stepped: traps, pushf, system calls,
-REP-prefixed ones and those the tracer emulates."""
+"""Instructions that cannot be single-stepped.
+
+These are traps, pushf, system calls, REP-prefixed ones and those the tracer emulates.
+"""
 DEBUG_FILES = "usr/lib/debug"
 _NOTE_HEADER_BYTES = 16
 
@@ -164,8 +166,9 @@ def _assemble(key: str, name: str, own_routines: list[Routine], elf: ELFFile, im
 
 
 def _enclosing_functions(own_routines: list[Routine]) -> dict[tuple[str, int], str]:
-    """Map each line to the function that defines it: of the functions with code for that line,
-    the one starting nearest above.
+    """Map each line to the function that defines it.
+
+    Of the functions with code for that line, this is the one starting nearest above.
 
     Lines of always-inlined functions are left out. Such a line is recognised because its code also appears in a
     function into which the candidate function was not inlined.

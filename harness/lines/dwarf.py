@@ -97,8 +97,10 @@ def _value(entry: DIE, attribute: str) -> Any:
 
 
 def _text(value: object) -> str:
-    """Decode a string attribute. Returns "" if it is only an offset,
-    as for strings that dwz moved to a supplementary file."""
+    """Decode a string attribute.
+
+    Returns "" if it is only an offset, as for strings that dwz moved to a supplementary file.
+    """
     if isinstance(value, bytes):
         return os.fsdecode(value).encode(errors="replace").decode()
     return ""

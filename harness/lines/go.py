@@ -64,8 +64,10 @@ def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | Non
 
 
 def _relocated(elf: ELFFile, image: bytes, segments: list[_Segment]) -> bytes:
-    """Return the image with relocations applied,
-    because a position-independent program may store its pointers only there."""
+    """Return the image with relocations applied.
+
+    A position-independent program may store its pointers only there.
+    """
     if elf["e_type"] != "ET_DYN":
         return image
     data = bytearray(image)
@@ -158,8 +160,10 @@ def _own_routines(data: bytes, tables: _Tables, count: int, text: int, own: OwnC
 
 
 def _package(function: str) -> str:
-    """A function's package: go.etcd.io/bbolt for go.etcd.io/bbolt.(*DB).Close;
-    "" for generated ones such as type:.eq.T."""
+    """A function's package: go.etcd.io/bbolt for go.etcd.io/bbolt.(*DB).Close.
+
+    Returns "" for generated ones such as type:.eq.T.
+    """
     directory, slash, rest = function.rpartition("/")
     generated = re.match(r"(type|go)[.:]+(eq|hash|itab|struct|\()", function)
     return "" if generated else unquote(directory + slash + rest.partition(".")[0])

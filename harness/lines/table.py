@@ -1,5 +1,7 @@
-"""The lines and functions of a binary's *own* (non-library) code, their offsets,
-and the names that plans use for them."""
+"""The lines and functions of a binary's *own* (non-library) code.
+
+The table has their offsets, and the names that plans use for them.
+"""
 
 import re
 from collections import Counter, defaultdict

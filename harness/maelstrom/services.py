@@ -37,8 +37,10 @@ def key_of(body: dict[str, Any]) -> Any:
 
 
 def _identity(value: Any) -> str:
-    """A canonical form for comparing JSON values: ``1``, ``"1"`` and ``true`` differ,
-    and field order does not matter."""
+    """A canonical form for comparing JSON values.
+
+    In it, ``1``, ``"1"`` and ``true`` differ, and field order does not matter.
+    """
     return json.dumps(value, sort_keys=True)
 
 

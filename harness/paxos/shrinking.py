@@ -66,8 +66,10 @@ class _Event(NamedTuple):
 
 
 class SimulatorTactics:
-    """Implements ``harness.search.runner.Tactics``. ``best`` holds the smallest failing plan so far and, in ``last``,
-    its run. A *move* is a label and a candidate plan."""
+    """Implements ``harness.search.runner.Tactics``.
+
+    ``best`` holds the smallest failing plan so far and, in ``last``, its run. A *move* is a label and a candidate plan.
+    """
 
     tries = 1
     final_runs = 0

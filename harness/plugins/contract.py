@@ -49,8 +49,10 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     chained_faults: bool = False
     """Whether faults can depend on how the run unfolds (``until``, ``from_ns``, ``storm``)."""
     traces_protocol: bool = False
-    """Whether nodes report each protocol step,
-    so that triggers wait for steps instead of system calls and log lines."""
+    """Whether nodes report each protocol step.
+
+    If so, triggers wait for steps instead of system calls and log lines.
+    """
     has_simulator: bool = False
     """Whether deterministic runs happen in memory and start no programs."""
     has_planted_bugs: bool = False

@@ -27,8 +27,10 @@ def git_environment() -> dict[str, str]:
 
 
 def own_commit() -> str:
-    """The commit that this code runs or was installed from, never that of a user's enclosing repository;
-    empty if none."""
+    """The commit that this code runs or was installed from, never that of a user's enclosing repository.
+
+    Empty if none.
+    """
     with suppress(OSError, subprocess.TimeoutExpired):
         top = _git("rev-parse", "--show-toplevel")
         if top and Path(top).resolve() == PACKAGE_ROOT:

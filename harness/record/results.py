@@ -53,9 +53,11 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
     anomaly: str = ""
     """The usual name of what went wrong, such as ``Lost write`` or ``Split brain``."""
     events: tuple[dict[str, Any], ...] = ()
-    """The events, in order: ``time_ns`` on the run's clock, ``kind`` (operation, log, exit, fault or leader),
-    ``node`` and ``text``. A fault is marked ``suspect`` if a rerun without it passed, or if the check cites it as
-    evidence."""
+    """The events, in order.
+
+    Each has ``time_ns`` on the run's clock, ``kind`` (operation, log, exit, fault or leader), ``node`` and ``text``. A
+    fault is marked ``suspect`` if a rerun without it passed, or if the check cites it as evidence.
+    """
 
 
 def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, int | None]:
@@ -104,8 +106,10 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
-    """The violation that a summary starts with: the first violation of a check,
-    preferably one that names an anomaly."""
+    """The violation that a summary starts with.
+
+    It is the first violation of a check, preferably one that names an anomaly.
+    """
     firsts = (check.violations[0] for check in checks if check.violations)
     return min(firsts, key=lambda violation: not violation.anomaly, default=None)
 
@@ -137,8 +141,10 @@ class Results(msgspec.Struct, frozen=True):
     interrupted: bool
     seed: int
     world: str
-    """The backend's legacy name: simulated, lockstep,
-    free (built-in Paxos in real time) or boxed (a black-box system)."""
+    """The backend's legacy name.
+
+    It is simulated, lockstep, free (built-in Paxos in real time) or boxed (a black-box system).
+    """
     deployment: str
     mutant: str | None
     started_ns: int
@@ -153,8 +159,11 @@ class Results(msgspec.Struct, frozen=True):
     counts: dict[str, Any]
     """Operations by type and by function, shed load, incarnations, decided slots, and so on."""
     metrics: dict[str, Any]
-    """Latency quantiles (ns), throughput (1/s),
-    availability (the share of windows with a success) and recovery times (ns)."""
+    """The run's measurements.
+
+    These are latency quantiles (ns), throughput (1/s), availability (the share of windows with a success) and recovery
+    times (ns).
+    """
     environment: dict[str, Any]
     files: dict[str, str]
     """A file of the run directory -> what it holds."""

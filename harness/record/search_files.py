@@ -1,5 +1,7 @@
-"""The files that store what the search has learned about *sites*,
-the points in a program at which a fault can be injected."""
+"""The files that store what the search has learned about *sites*.
+
+Sites are the points in a program at which a fault can be injected.
+"""
 
 from pathlib import Path
 from typing import Any, TypeVar

@@ -226,8 +226,10 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
 
 
 def _decide_all(drafts: Sequence[Finding], alpha: float, counted: Mapping[str, float]) -> tuple[Finding, ...]:
-    """Decide all metrics together. ``counted`` has the p-values of the metrics that are counts,
-    and so have no interval."""
+    """Decide all metrics together.
+
+    ``counted`` has the p-values of the metrics that are counts, and so have no interval.
+    """
     p_values = {draft.metric: draft.interval.p_value for draft in drafts if draft.interval is not None} | dict(counted)
     significant = holm(p_values, alpha)
     return tuple(_decide(draft, significant.get(draft.metric, False), draft.metric in counted) for draft in drafts)

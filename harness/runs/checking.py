@@ -59,8 +59,10 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
 
 
 def _without_failures(results: Results, why: str) -> Results:
-    """Make the verdict INCONCLUSIVE: an aborted run may lack rows and did not follow its plan,
-    so its violations are void."""
+    """Make the verdict INCONCLUSIVE.
+
+    An aborted run may lack rows and did not follow its plan, so its violations are void.
+    """
     checks = tuple(
         replace(one, verdict=Verdict.INCONCLUSIVE, summary=f"not counted, because {why}: {one.summary}", violations=())
         if one.verdict is Verdict.FAIL

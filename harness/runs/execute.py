@@ -37,8 +37,10 @@ def execute(
     progress: Progress | None = None,
     recorded: Callable[[Path], None] | None = None,
 ) -> Execution:
-    """``backend``: a name from the registry; by default the system's real-time backend. ``directory``: where to record;
-    by default a new directory in ``store``, which then becomes ``latest`` and is listed in the store's index.
+    """Run the plan, and check its record.
+
+    ``backend``: a name from the registry; by default the system's real-time backend. ``directory``: where to record; by
+    default a new directory in ``store``, which then becomes ``latest`` and is listed in the store's index.
     ``adaptive``: the plan was generated, and may be changed until every fault takes effect. ``recorded`` is called
     between the run and the checks.
 

@@ -88,8 +88,11 @@ class FaultPhase:
         return violation is not None
 
     def _new_episode_follows(self, so_far: Plan) -> bool:
-        """Whether ``so_far`` ends with a finished verification,
-        and the storm has just added faults that have not begun."""
+        """Whether a new episode is about to begin.
+
+        That is so if ``so_far`` ends with a finished verification, and the storm has just added faults that have not
+        begun.
+        """
         has_grown = 0 < len(so_far.faults) < len(self.scheduler.plan.faults)
         if self.original_plan.storm is None or not has_grown:
             return False

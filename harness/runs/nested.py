@@ -1,5 +1,6 @@
-"""Runs a real-time backend as a whole inside virtual time: its run loop,
-its nodes and its clients are all traced processes.
+"""Runs a real-time backend as a whole inside virtual time.
+
+Its run loop, its nodes and its clients are all traced processes.
 
 This makes the backend deterministic. It works for backends without disks or namespaces, such as the Maelstrom backend.
 """

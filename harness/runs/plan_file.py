@@ -74,8 +74,10 @@ def plan_path(path: Path) -> Path:
 
 
 def complete_plan(data: bytes, where: str, asked: PlanOptions | None = None, folder: Path = Path()) -> Plan:
-    """Decode and complete a plan. A system file that it names is looked for in ``folder``,
-    then in the working directory."""
+    """Decode and complete a plan.
+
+    A system file that it names is looked for in ``folder``, then in the working directory.
+    """
     return decode_plan(data, where, partial(_completed, asked=asked or PlanOptions(""), folder=folder, where=where))
 
 

@@ -61,8 +61,11 @@ class RunResult:
 
     @cached_property
     def history(self) -> pd.DataFrame:
-        """One row for each operation: ``client``, ``node``, ``f``, ``key``, ``value``, ``type`` (ok, fail or info),
-        ``result``, ``error``, and ``start_s`` and ``end_s`` in seconds since the start of the run."""
+        """One row for each operation.
+
+        The columns are ``client``, ``node``, ``f``, ``key``, ``value``, ``type`` (ok, fail or info), ``result``,
+        ``error``, and ``start_s`` and ``end_s`` in seconds since the start of the run.
+        """
         import pandas as pd
 
         from harness.checkers.case import Case

@@ -47,8 +47,10 @@ from nemesis.scheduler import Edge
 PROGRESS_NS = 100 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND
 SETTLE_TIMEOUTS = 20
-"""The minimum time, in election timeouts,
-that a system gets after the heal: twice what leadership may take to settle."""
+"""The minimum time, in election timeouts, that a system gets after the heal.
+
+It is twice what leadership may take to settle.
+"""
 
 
 class RunOutcome(msgspec.Struct, frozen=True):
@@ -349,8 +351,10 @@ class Run:
         self.note("healed_rest", self.names, self.backend.heal_everything())
 
     def _settle(self) -> None:
-        """Wait for every client to make progress, then for convergence, then read the final state. After an interrupt,
-        wait only for convergence, so that acknowledged writes do not appear lost."""
+        """Wait for every client to make progress, then for convergence, then read the final state.
+
+        After an interrupt, wait only for convergence, so that acknowledged writes do not appear lost.
+        """
         self.phase = "settle"
         if self.on_track:
             works = self._procedure.verify()
@@ -445,8 +449,10 @@ class Run:
     # -- record -------------------------------------------------------------------------------------------------------
 
     def record(self, edge: Edge, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
-        """Record a fault event. ``fault`` is the fault's index in the plan,
-        or ``UNPLANNED`` for an event of the harness itself."""
+        """Record a fault event.
+
+        ``fault`` is the fault's index in the plan, or ``UNPLANNED`` for an event of the harness itself.
+        """
         self._fault_rows.write([FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)])
         if edge != "note":
             self.watchdog.beat()

@@ -35,8 +35,10 @@ _KNOWN_SITES: ContextVar[Memory | None] = ContextVar("known_sites", default=None
 
 @contextmanager
 def known_sites(memory: Memory | None) -> Iterator[None]:
-    """Within this block, the default strategy starts from these known fault injection sites,
-    and adds those that it finds."""
+    """Within this block, the default strategy starts from these known fault injection sites.
+
+    It also adds those that it finds.
+    """
     token = _KNOWN_SITES.set(memory)
     try:
         yield
@@ -57,8 +59,10 @@ def scheduler_for(
 
 
 def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
-    """Raise UserError if the backend cannot see one of the plan's triggers,
-    or supports none of the requested fault kinds."""
+    """Raise UserError if the backend cannot see one of the plan's triggers.
+
+    Also raise it if the backend supports none of the requested fault kinds.
+    """
     sees_code = "stall" not in unsupported  # both need a backend that can stop a thread at a source line
     for index, fault in enumerate(plan.faults):
         for event in (event_of(fault.trigger), event_of(fault.until)):

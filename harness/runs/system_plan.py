@@ -30,8 +30,10 @@ LOAD_GENERATION = 2
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
 REAL_TIME_EPISODES, VIRTUAL_EPISODES = 6, 12
-"""Without ``--duration``, a run is extended until this many fault scenarios are over (in real time,
-in virtual time)."""
+"""Without ``--duration``, a run is extended until this many fault scenarios are over.
+
+The first number is for real time, and the second for virtual time.
+"""
 SET_UP_NS = 5 * SECOND
 """The duration of a run without faults, which checks the system file."""
 FIRST_BOOT_SHARE = 1 / 3

@@ -142,8 +142,10 @@ class Container:
         return str(path)
 
     def _volumes(self, paths: Sequence[str]) -> dict[str, str]:
-        """Map each volume to a path in the node's folder: the folder itself for a single volume,
-        else a subdirectory."""
+        """Map each volume to a path in the node's folder.
+
+        That is the folder itself for a single volume, else a subdirectory.
+        """
         real = {"/" / resolve_in(self._files, path).relative_to(self._files) for path in paths}
         self._check_volume_paths(real)
         outer = sorted(str(path) for path in real if real.isdisjoint(path.parents))

@@ -152,8 +152,10 @@ def file_of(system: System) -> str:
 
 
 def folder_of(system: System) -> Path:
-    """The directory to which the system's paths are relative: that of its file if it exists here,
-    else the current one."""
+    """The directory to which the system's paths are relative.
+
+    It is that of its file if it exists here, else the current one.
+    """
     file = getattr(sys.modules.get(type(system).__module__), "__file__", None)
     return Path(file).absolute().parent if file and Path(file).parent.is_dir() else Path.cwd()
 

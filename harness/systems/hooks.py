@@ -194,8 +194,10 @@ def _has_hook_signature(class_: type[System], name: str) -> bool:
 
 
 def undoing_actions(system: System) -> dict[str, str]:
-    """Map each action to the action that it undoes: as declared,
-    or guessed from names like ``add_x`` and ``remove_x``."""
+    """Map each action to the action that it undoes.
+
+    The pairs are declared, or guessed from names like ``add_x`` and ``remove_x``.
+    """
     guessed = {}
     for undo in system.actions:
         undo_verb, _, undo_object = undo.partition("_")

@@ -21,8 +21,10 @@ PROXIES = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
 NOBODY = 65534
 ON_TERMINAL = {"TERM": "dumb", "NO_COLOR": "1"}
 ON_PIPE = {"PYTHONUNBUFFERED": "1"}
-"""For output to a pipe. Unbuffered Python writes each ``print`` argument separately,
-so lines of two threads can mix."""
+"""For output to a pipe.
+
+Unbuffered Python writes each ``print`` argument separately, so lines of two threads can mix.
+"""
 
 
 class Process(msgspec.Struct, frozen=True):

@@ -59,8 +59,10 @@ class Client:
             raise TimeoutError("the broker did not confirm it")
 
     def read(self, key: str) -> str | None:
-        """The broker sends the retained message after the subscription,
-        and before it acknowledges the unsubscription."""
+        """The broker sends the retained message after the subscription.
+
+        It does so before it acknowledges the unsubscription.
+        """
         self._found = None
         self._ended.clear()
         self._paho.subscribe(key, qos=0)

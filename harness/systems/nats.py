@@ -42,9 +42,11 @@ class Nats(System):
     log_events: ClassVar[dict[str, str]] = {"elected": r"JetStream cluster new .*leader"}
     actions = ("large_writes", "step_down")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"sync": ("usual", "always"), "reads": ("leader", "confirmed")}
-    """``sync=always`` syncs each write, instead of every two minutes. A deposed leader answers reads for some seconds,
-    so ``reads=confirmed`` follows each read with a write that fails unless the value is the newest (since NATS
-    2.11)."""
+    """``sync=always`` syncs each write, instead of every two minutes.
+
+    A deposed leader answers reads for some seconds, so ``reads=confirmed`` follows each read with a write that fails
+    unless the value is the newest (since NATS 2.11).
+    """
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return ["nats-server", "--config", str(node.folder / "nats.conf")]
@@ -65,8 +67,10 @@ class Nats(System):
         return Client(node.address, len(cluster.nodes), confirm_reads=self.setting("reads") == "confirmed")
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
-        """Write enough that each server starts new log files,
-        takes a snapshot of the stream and compacts its Raft log."""
+        """Write enough that each server starts new log files.
+
+        Each server then also takes a snapshot of the stream and compacts its Raft log.
+        """
         with closing(self.connect(node, cluster)) as client:
             for _ in range(COMPACTS_AT_BYTES // LARGE_VALUE_BYTES + 1):
                 client.write("scratch", "x" * LARGE_VALUE_BYTES)

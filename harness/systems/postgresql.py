@@ -78,8 +78,10 @@ class PostgreSQL(System):
 
 
 class Client:
-    """Writes go to the primary. A standby serves old values until it has replayed its log;
-    ``fresh`` rejects such a standby."""
+    """Writes go to the primary.
+
+    A standby serves old values until it has replayed its log; ``fresh`` rejects such a standby.
+    """
 
     def __init__(self, primary: str, read_from: str, *, fresh: bool = False) -> None:
         self._connection = _connected(primary)

@@ -1,5 +1,7 @@
-"""RabbitMQ, accessed through pika. Publishing waits for the broker's confirmation,
-and consuming acknowledges at once."""
+"""RabbitMQ, accessed through pika.
+
+Publishing waits for the broker's confirmation, and consuming acknowledges at once.
+"""
 
 from __future__ import annotations
 

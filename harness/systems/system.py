@@ -131,8 +131,9 @@ class System:
     services: Sequence[Service] = ()
     """For nodes in images: their names, addresses and start order, and jobs that run once. See ``Service``."""
     workload: ClassVar[str] = ""
-    """The workload, unless ``--workload`` is given. By default it is the first one that the clients' methods support,
-    or ``plain-register`` with ``client_command``.
+    """The workload, unless ``--workload`` is given.
+
+    By default it is the first one that the clients' methods support, or ``plain-register`` with ``client_command``.
     """
     test_first_boot: ClassVar[bool] = True
     """If True, then in one of three generated runs a power cut can lose the files that a node has never synced since
@@ -175,8 +176,10 @@ class System:
     """Fault kinds after which the system is documented to stay read-only until an operator steps in, such as
     ``("disk_full",)``. After such a fault, only reads must succeed again."""
     consistency: str = "linearizable"
-    """The consistency level of registers and sets: ``linearizable``, ``sequential``, ``read-after-write``,
-    ``session`` or ``eventual``. For transactions, an isolation level such as ``snapshot-isolation``.
+    """The consistency level of registers and sets.
+
+    One of ``linearizable``, ``sequential``, ``read-after-write``, ``session`` or ``eventual``. For transactions, an
+    isolation level such as ``snapshot-isolation``.
     """
     quiet_s: float = 0.0
     """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
@@ -346,8 +349,10 @@ def functions_of(client: object) -> tuple[str, ...]:
 
 
 def offers(system: System) -> tuple[str, ...]:
-    """The operations that the system's clients support, from the return annotation of ``connect``;
-    empty if it has none."""
+    """The operations that the system's clients support, from the return annotation of ``connect``.
+
+    Empty if it has none.
+    """
     try:
         connect = type(system).connect_cluster if has_cluster_client(system) else type(system).connect
         returned = typing.get_type_hints(connect).get("return", object)
@@ -357,8 +362,10 @@ def offers(system: System) -> tuple[str, ...]:
 
 
 def has_cluster_client(system: System) -> bool:
-    """Whether the system's clients choose their own node,
-    because it defines ``connect_cluster`` instead of ``connect``."""
+    """Whether the system's clients choose their own node.
+
+    They do if the system defines ``connect_cluster`` instead of ``connect``.
+    """
     return getattr(system.connect, "__func__", None) is System.connect
 
 

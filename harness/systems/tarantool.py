@@ -1,5 +1,7 @@
-"""Tarantool: a database in C with Lua, all nodes writable and replicating to each other;
-clients use its Python package."""
+"""Tarantool: a database in C with Lua, all nodes writable and replicating to each other.
+
+Clients use its Python package.
+"""
 
 from __future__ import annotations
 

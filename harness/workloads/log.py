@@ -7,8 +7,10 @@ from harness.workloads.workload import Backlog, Request, Workload
 
 
 class Logs(Workload):
-    """Settings: ``keys`` is the number of logs in use at a time;
-    a log is replaced after ``writes`` sends (0: never)."""
+    """Sends to logs, and polls them.
+
+    Settings: ``keys`` is the number of logs in use at a time; a log is replaced after ``writes`` sends (0: never).
+    """
 
     name = "log"
     about = "sends to three logs, and polls them by offset (as with Kafka)"

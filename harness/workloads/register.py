@@ -17,8 +17,10 @@ KEYS = ("r0", "r1", "r2", "r3", "r4")
 WRITES_PER_KEY = (1, 2, 2, 3, 4, 4, 8, 24)
 """Each key's number of writes is picked from these. Few writes keep a lost write visible; many cause contention."""
 KEYS_PER_GROWTH_STEP = 200
-"""The writes per key grow each time this many keys have retired,
-which limits the number of final reads in a long run."""
+"""The writes per key grow each time this many keys have retired.
+
+This limits the number of final reads in a long run.
+"""
 DELEGATED_READ_SHARE = 0.7
 """The share of reads that is delegated to dedicated readers, each of which is pinned to one node."""
 PROBE_NEWEST_BELOW = 0.45
@@ -36,8 +38,11 @@ class _Write(NamedTuple):
 
 
 class Registers(Workload):
-    """Settings: ``keys`` is the number of keys in use at a time;
-    a key retires after ``writes`` writes (0: a random number)."""
+    """Operations on registers.
+
+    Settings: ``keys`` is the number of keys in use at a time; a key retires after ``writes`` writes (0: a random
+    number).
+    """
 
     name = "register"
     about = "reads, writes and compare-and-sets; each key is written only a few times"

@@ -146,8 +146,10 @@ class Workload:
         return self.stateless_clients
 
     def can_move(self, client: int) -> bool:
-        """For a ``contended`` workload: whether the client holds nothing now,
-        so that it may reconnect to another node."""
+        """For a ``contended`` workload: whether the client holds nothing now.
+
+        If so, it may reconnect to another node.
+        """
         return False
 
     def next_of(self, client: int, method: str) -> Request | None:
@@ -206,8 +208,10 @@ class Workload:
         return []
 
     def is_complete(self, answers: list[Any]) -> bool:
-        """Whether these answers to the final requests contain every acknowledged write,
-        so that waiting longer is needless."""
+        """Whether these answers to the final requests contain every acknowledged write.
+
+        If so, waiting longer is needless.
+        """
         return False
 
     def is_behind(self, request: Request, answer: Any) -> bool:

@@ -1,5 +1,7 @@
-"""Faults that act through a system's clients: operator actions, surges of load,
-and clients that stall or are cut off."""
+"""Faults that act through a system's clients.
+
+These are operator actions, surges of load, and clients that stall or are cut off.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
@@ -11,8 +13,10 @@ from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.port import Evidence, LinkRule, NotSupported, Parameter
 
 RUNNING, DONE = "running", "done"
-"""Outcomes of an action. Any other outcome is the error that it raised; its effect is then unknown,
-as after a timeout."""
+"""Outcomes of an action.
+
+Any other outcome is the error that it raised; its effect is then unknown, as after a timeout.
+"""
 CODE_ERRORS = ("NameError", "ImportError", "ModuleNotFoundError")
 """Errors that show a mistake in the action's own code."""
 

@@ -27,8 +27,10 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     after_ns: int = 0
     """The delay between the trigger and the start of the fault."""
     duration_ns: int = 0
-    """How long it lasts. 0: it is healed at once (a killed process restarts);
-    -1 or "forever": until the end of the load."""
+    """How long it lasts.
+
+    0: it is healed at once (a killed process restarts); -1 or "forever": until the end of the load.
+    """
     params: dict[str, Parameter] = {}
     """The parameters of its kind. Omitted ones have their defaults."""
     until: str | None = None

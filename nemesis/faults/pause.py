@@ -17,8 +17,10 @@ class Pause(Steps):
         return evidence | (nodes.backend.pause(fresh) if fresh else {})
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
-        """The evidence key ``gone`` lists the targets that were killed during the pause,
-        or were already down when it began."""
+        """The evidence key ``gone`` lists the targets that were killed during the pause.
+
+        It also lists those that were already down when it began.
+        """
         released = held_only_by(nodes.paused, active)
         evidence = nodes.backend.resume(released)
         gone = {node for node in active.targets if active.index not in nodes.paused.get(node, ())}

@@ -28,8 +28,10 @@ class Strategy(msgspec.Struct, frozen=True):
 
 
 def _module_of(name: str, package: str) -> str:
-    """A strategy's module. The file is named after the strategy's descriptive name,
-    in this package or in the plug-in's."""
+    """A strategy's module.
+
+    The file is named after the strategy's descriptive name, in this package or in the plug-in's.
+    """
     file = descriptive(name).replace("-", "_")
     if Path(__file__).with_name(f"{file}.py").exists():
         return f"{__name__}.{file}"

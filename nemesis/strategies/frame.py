@@ -35,8 +35,10 @@ _RATES = (15, 15, 30, 30, 30, 60, 60, 60, 60, 120, 120, 400)
 
 _DURATIONS_MS = (800, 2400)
 _SETTLES_MS = (1200, 1200, 2000)
-"""Settle times. Most are just long enough for a stable leader, since little breaks after healing;
-some allow for late bugs."""
+"""Settle times.
+
+Most are just long enough for a stable leader, since little breaks after healing; some allow for late bugs.
+"""
 
 VALUES_PER_PAGE = 4
 """A page (one catch-up message) holds at least this many values, unless that exceeds the maximum message size."""

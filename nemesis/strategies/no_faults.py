@@ -8,8 +8,10 @@ from nemesis.strategies.frame import Frame, framed
 
 _CLOSED_LOOP_NS = 400 * MILLISECOND
 _CLOSED_LOOP_SETTLE_NS = 1200 * MILLISECOND
-"""Runs without think time are short: they soon reach every limit,
-and a longer one would cost as much as twenty other plans."""
+"""Runs without think time are short.
+
+They soon reach every limit, and a longer one would cost as much as twenty other plans.
+"""
 
 
 def generate(seed: int, frame: Frame) -> Plan:

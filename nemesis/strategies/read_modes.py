@@ -1,5 +1,7 @@
-"""Choose a plan's read mode (through the log, or from the leader's state),
-and the clock faults that leases tolerate."""
+"""Choose a plan's read mode (through the log, or from the leader's state).
+
+Also choose the clock faults that leases tolerate.
+"""
 
 from msgspec.structs import replace
 

@@ -15,8 +15,10 @@ LIGHT_RATES = (4.0, 6.0, 10.0, 16.0, 30.0)
 Light rates suit runs that add load surges."""
 CLIENTS = (4, 8, 8, 16)
 FEW_CLIENTS = (2, 3, 4, 8)
-"""Client counts. More clients leave more requests in flight on a partitioned node,
-but also retry more during an outage."""
+"""Client counts.
+
+More clients leave more requests in flight on a partitioned node, but also retry more during an outage.
+"""
 
 
 def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:

@@ -1,5 +1,6 @@
-"""The strategy of ``torture run`` for real processes: about a minute of episodes,
-each with overlapping faults and a pause.
+"""The strategy of ``torture run`` for real processes.
+
+It has about a minute of episodes, each with overlapping faults and a pause.
 
 Every kind of process and link fault occurs at least once, partitions in every shape, and every class of target. Faults
 last 0.3 to 3 s; the pause after each episode lets the report measure recovery. The times are real time, and are not
@@ -34,8 +35,10 @@ _LONGEST_NS = 3 * SECOND
 _SHORTEST_LINK_NS = 600 * MILLISECOND
 """The shortest link fault: two election timeouts, so that some message is sent during it even without a leader."""
 _SPACING_NS = 200 * MILLISECOND
-"""The gap between fault starts in an episode: a few heartbeats,
-so that each fault affects a message before the next begins."""
+"""The gap between fault starts in an episode: a few heartbeats.
+
+That way, each fault affects a message before the next begins.
+"""
 _QUIET_SHARE = 0.35
 """Share of an episode without faults, at its end."""
 _CRASH_KINDS = ("kill", "power")
@@ -124,8 +127,10 @@ def _order_in_episode(item: _Item) -> int:
 
 
 def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
-    """List the faults to deal out to the episodes: each kind and target once, each partition shape,
-    then random extras."""
+    """List the faults to deal out to the episodes.
+
+    The list has each kind and target once, each partition shape, then random extras.
+    """
     classic = plan.cluster.deployment == "classic"
     roles = ["role:proposer", "role:acceptor", "role:learner"] if classic else ["role:replica"]
     narrow = ["one", "leader", "minority", *roles]

@@ -58,8 +58,11 @@ class CatchUpClient(Component):
             self.ask_next_peer()
 
     def ask_next_peer(self) -> None:
-        """Non-members get no Accepts, and must fetch every value. In strict rotation they would mostly ask each other,
-        so they keep asking the leader as long as they make progress."""
+        """Non-members get no Accepts, and must fetch every value.
+
+        In strict rotation they would mostly ask each other, so they keep asking the leader as long as they make
+        progress.
+        """
         learned = self.chosen.learned
         if learned > self.learned_when_asked and self.config.collapsed and self.node not in self.local.members().latest:
             self.asked = 0

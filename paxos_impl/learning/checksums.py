@@ -177,15 +177,19 @@ class Checksums(Component):
             self.on_damaged(slot, [reported[self.node], agreed])
 
     def agreed_by_majority(self, told: Mapping[int, int]) -> int | None:
-        """The checksum of a majority of all learners, not just of those that have answered;
-        None if there is none yet."""
+        """The checksum of a majority of all learners, not just of those that have answered.
+
+        None if there is none yet.
+        """
         voters = self.checksum_voters()
         counts = Counter(checksum for learner, checksum in told.items() if learner in voters)
         return next((one for one, count in counts.items() if count > len(voters) // 2), None)
 
     def checksum_voters(self) -> Collection[int]:
-        """The nodes whose checksums count: the current members (removed nodes may be gone),
-        or all separate learners."""
+        """The nodes whose checksums count.
+
+        These are the current members (removed nodes may be gone), or all separate learners.
+        """
         if self.config.collapsed:
             return self.applier.machine.members.latest
         return self.config.learners

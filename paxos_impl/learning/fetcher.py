@@ -83,8 +83,10 @@ class SnapshotFetcher(Component):
         return bool(self.pages) and self.context.now_ns - self.last_page_ns < self.page_wait_ns()
 
     def fetch_pages(self) -> None:
-        """Request missing pages. Repeat a request only after a timeout,
-        or each duplicate would cause more duplicates."""
+        """Request missing pages.
+
+        Repeat a request only after a timeout, or each duplicate would cause more duplicates.
+        """
         now_ns = self.context.now_ns
         source, slot = self.pages_of
         for page in self.pages_to_fetch(self.page_count):
@@ -101,8 +103,10 @@ class SnapshotFetcher(Component):
         return missing
 
     def page_wait_ns(self) -> int:
-        """A page's timeout. It is longer for a large snapshot,
-        whose pages queue up: early retries would fill the link."""
+        """A page's timeout.
+
+        It is longer for a large snapshot, whose pages queue up: early retries would fill the link.
+        """
         large = self.page_count * self.config.page_bytes > LARGE_BYTES
         return max(self.config.retransmit_ns, self.config.election_timeout_ns if large else 0)
 

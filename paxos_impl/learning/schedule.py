@@ -28,8 +28,10 @@ class SnapshotSchedule(Component):
         self.checksums = checksums
         self.snapshots = snapshots
         self.turns_waited = 0
-        """How many checksum decrees in a row this process has let pass,
-        waiting for its turn to take a large snapshot."""
+        """How many checksum decrees in a row this process has let pass.
+
+        It is waiting for its turn to take a large snapshot.
+        """
 
     def take_snapshot_if_due(self, slot: int) -> None:
         snapshots = self.snapshots

@@ -99,7 +99,9 @@ class CatchUpServer(Component):
         self.catching_up = {}
 
     def cut_slot(self) -> int:
-        """The slot to compact up to: ``keep_slots`` before the snapshot,
-        or lower if a lagging peer still needs the values."""
+        """The slot to compact up to.
+
+        It is ``keep_slots`` before the snapshot, or lower if a lagging peer still needs the values.
+        """
         slot = max(0, self.snapshots.slot - self.config.keep_slots)
         return slot if self.kept_above is None else min(self.kept_above, slot)

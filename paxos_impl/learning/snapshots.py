@@ -105,8 +105,10 @@ class Snapshots(Component):
             self.unconfirmed = (slot, data, digest)
 
     def is_usable(self, slot: int) -> bool:
-        """A snapshot is usable at once if checksums are off,
-        or if its checksum was confirmed while it was being encoded."""
+        """A snapshot is usable at once if checksums are off.
+
+        It is also usable if its checksum was confirmed while it was being encoded.
+        """
         return not self.config.checksum_every or slot in (*self.checksums.confirmed, self.extra_slot)
 
     def on_confirmed(self, slot: int) -> None:

@@ -348,8 +348,10 @@ def hash_of(mutants: Iterable[Mutant]) -> str:
 
 
 def _released_hashes(name: str, mutants: list[Mutant]) -> Iterator[str]:
-    """The hashes that earlier versions stored in plans,
-    when the bundled bugs had another source but the same behaviour."""
+    """The hashes that earlier versions stored in plans.
+
+    The bundled bugs then had another source but the same behaviour.
+    """
     for version in Path(__file__).with_name("released_hashes.txt").read_text().split("\n\n"):
         known = dict(line.split() for line in version.splitlines() if not line.startswith("#"))
         yield _combine([known.get(part, bug.source_hash) for part, bug in zip(name.split("+"), mutants, strict=True)])

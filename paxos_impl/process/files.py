@@ -67,8 +67,10 @@ def read_disk_record(panel: Panel) -> DiskRecord:
 
 
 def publish(panel: Panel, record: DiskRecord) -> None:
-    """Publish the whole record. ``SYNCED_BYTES`` overrides it,
-    so that word is updated first and disabled afterwards."""
+    """Publish the whole record.
+
+    ``SYNCED_BYTES`` overrides it, so that word is updated first and disabled afterwards.
+    """
     words = panel.words
     if words[Word.SYNCED_INODE]:
         words[Word.SYNCED_BYTES] = record.durable.get(words[Word.SYNCED_INODE], 0)
@@ -234,8 +236,10 @@ class RealFiles:
         return self._sizes[name]
 
     def _pad(self, name: str) -> None:
-        """Pad page by page. One large write would become one large kernel page,
-        which every sync would process whole."""
+        """Pad page by page.
+
+        One large write would become one large kernel page, which every sync would process whole.
+        """
         if name != self._padded:
             self._end_padding()
         end, words = self._sizes[name], self.panel.words

@@ -25,8 +25,10 @@ from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARI
 from paxos_impl.proposing.quorums import Quorums
 
 MAX_BACKOFF = 4
-"""The largest backoff factor. A wait lasts under twice this many election timeouts,
-so ten fault-free ones elect a leader."""
+"""The largest backoff factor.
+
+A wait lasts under twice this many election timeouts, so ten fault-free ones elect a leader.
+"""
 
 
 @dataclass(eq=False, repr=False)
@@ -127,8 +129,10 @@ class Election(Component):
         self.await_leader()
 
     def position(self) -> int:
-        """The last slot learned here, which lets acceptors refuse a lagging candidate;
-        -1 for a proposer without a learner."""
+        """The last slot learned here, which lets acceptors refuse a lagging candidate.
+
+        It is -1 for a proposer without a learner.
+        """
         learned = self.local.learned()
         return -1 if learned is None else learned
 
@@ -147,8 +151,10 @@ class Election(Component):
         return self.leadership.state == POLLING and message.granted and message.ballot == self.polled
 
     def has_pre_votes(self) -> bool:
-        """A quorum would promise. With leases,
-        this node must also not have just promised another candidate's ballot."""
+        """A quorum would promise.
+
+        With leases, this node must also not have just promised another candidate's ballot.
+        """
         return self.quorums.could_elect(self.pre_votes) and not (
             self.config.reads == BY_LEASE and self.local.promised_other_node()
         )

@@ -63,8 +63,10 @@ class Leadership(Component):
         return self.leader if self.leader != self.node else -1
 
     def may_lead(self) -> bool:
-        """A leader's state must not be damaged or in doubt: it answers clients from it (Paxos Made Live,
-        section 6.2)."""
+        """A leader's state must not be damaged or in doubt.
+
+        It answers clients from it (Paxos Made Live, section 6.2).
+        """
         return self.local.is_sound()
 
     def begin_as_new_member(self) -> None:

@@ -46,8 +46,10 @@ class OwnDecrees(Component):
     # -- epochs -------------------------------------------------------------------------------------------------------
 
     def begin_epoch(self) -> None:
-        """The epoch decree goes into the leader's first new slot, before any client command (Paxos Made Live,
-        section 5.3)."""
+        """The epoch decree goes into the leader's first new slot.
+
+        It precedes any client command (Paxos Made Live, section 5.3).
+        """
         self.epoch = self.slots.next_slot
         self.requests.queue.appendleft(Command(EPOCHS, self.leadership.ballot[0] << 8 | self.node, 0, EPOCH, ""))
 
@@ -66,8 +68,10 @@ class OwnDecrees(Component):
     # -- checksums ----------------------------------------------------------------------------------------------------
 
     def next_batch(self) -> Value:
-        """The value for the newly allocated slot: a batch of waiting commands,
-        preceded by a checksum decree if one is due."""
+        """The value for the newly allocated slot.
+
+        It is a batch of waiting commands, preceded by a checksum decree if one is due.
+        """
         slot = self.slots.next_slot - 1
         if self.config.checksum_every and self.is_checksum_due(slot):
             self.ask_for_checksum(slot)

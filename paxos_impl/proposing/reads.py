@@ -96,8 +96,10 @@ class Reads(Component):
         )
 
     def needs_heartbeat(self) -> bool:
-        """No heartbeat or proposal was sent since the oldest waiting read arrived,
-        so no reply can confirm that read."""
+        """No heartbeat or proposal was sent since the oldest waiting read arrived.
+
+        As a result, no reply can confirm that read.
+        """
         first = next(iter(self.waiting.values()), None)
         return first is not None and first.beat == self.followers.beat and first.slot == self.slots.next_slot
 

@@ -51,8 +51,10 @@ class Slots(Component):
             self.chosen_above.remove(self.commit)
 
     def commit_index(self) -> int:
-        """Heartbeats report the slots up to this as chosen,
-        so that a learner notices when it misses even the last one."""
+        """Heartbeats report the slots up to this as chosen.
+
+        That way, a learner notices when it misses even the last one.
+        """
         return self.commit
 
     def skip_to(self, floor: int) -> list[Value]:

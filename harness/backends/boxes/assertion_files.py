@@ -1,5 +1,6 @@
-"""Gives each process that opens its node's assertion file a separate file,
-so that it cannot truncate another process's output.
+"""Gives each process that opens its node's assertion file a separate file.
+
+That way, it cannot truncate another process's output.
 
 The supervisor holds a read lease (``F_SETLEASE``) on an empty file. The kernel then suspends a process that opens the
 file for writing and sends SIGIO. The supervisor moves the file aside, puts a new one in its place and lets the process
@@ -16,8 +17,10 @@ from harness.record import assertions
 
 
 class AssertionFiles:
-    """The calling process must use ``signal.set_wakeup_fd``,
-    and call ``serve`` whenever that descriptor becomes readable."""
+    """The calling process must use ``signal.set_wakeup_fd``.
+
+    It must call ``serve`` whenever that descriptor becomes readable.
+    """
 
     def __init__(self) -> None:
         self._leases: dict[Path, tuple[int, int]] = {}

@@ -361,8 +361,10 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             raise BackendError(f"these processes did not start within {START_S:g} s: {late}")
 
     def _check_started(self, node: BoxedNode) -> None:
-        """A program that cannot be executed is a mistake in the system's file,
-        never a failure of the system to recover."""
+        """A program that cannot be executed is a mistake in the system's file.
+
+        It is never a failure of the system to recover.
+        """
         if node.failure and node.incarnation == 1 and not self._clock_runs:
             raise BackendError(f"{node.name} did not start: {node.failure}")
         if node.failure:

@@ -74,8 +74,10 @@ class Disks:
 
     @contextmanager
     def released(self, nodes: Iterable[int]) -> Iterator[None]:
-        """Keep triggers from blocking these disks,
-        since even a killed process exits only after its disk has answered."""
+        """Keep triggers from blocking these disks.
+
+        Even a killed process exits only after its disk has answered.
+        """
         disks = [self.controls[node] for node in nodes if node in self.controls]
         for disk in disks:
             disk.watch(())

@@ -1,5 +1,7 @@
-"""Makes the files that nodes leave in a run directory safe for whatever reads, copies,
-uploads or deletes them later."""
+"""Makes the files that nodes leave in a run directory safe to handle.
+
+Other programs may read, copy, upload or delete them later.
+"""
 
 import os
 import stat

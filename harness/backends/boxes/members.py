@@ -119,8 +119,10 @@ class BoxedNode(Member):
         return self._directory / "logs" / f"{source_name(self.name, process)}.{self.target(process).incarnation}.log"
 
     def stop_if_empty(self) -> None:
-        """Kill the node if all its named processes have exited,
-        unless an active fault is going to restart one of them."""
+        """Kill the node if all its named processes have exited.
+
+        The node is spared if an active fault is going to restart one of them.
+        """
         processes = self.processes.values()
         if not self.up or not processes or any(process.alive for process in processes):
             return

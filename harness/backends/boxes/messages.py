@@ -1,5 +1,7 @@
-"""The requests that the harness sends to the supervisor,
-and the notices that come back (see ``backends/launcher.py``)."""
+"""The requests that the harness sends to the supervisor, and the notices that come back.
+
+See ``backends/launcher.py``.
+"""
 
 from typing import Literal
 
@@ -145,8 +147,10 @@ class Ready(msgspec.Struct, frozen=True, tag=True):
 
 
 class Started(msgspec.Struct, frozen=True, tag=True):
-    """Sent by the process itself: a helper, a disk server, a node's init,
-    or the parent of one of its named programs."""
+    """Sent by the process itself.
+
+    That is a helper, a disk server, a node's init, or the parent of one of its named programs.
+    """
 
     role: Role
     number: int
@@ -185,8 +189,10 @@ class LogEvent(msgspec.Struct, frozen=True, tag=True):
 
 
 class Failed(msgspec.Struct, frozen=True, tag=True):
-    """A request has failed. ``number`` is the node whose program could not be run,
-    or ``NO_NODE`` if the backend itself failed."""
+    """A request has failed.
+
+    ``number`` is the node whose program could not be run, or ``NO_NODE`` if the backend itself failed.
+    """
 
     text: str
     number: int = NO_NODE

@@ -32,8 +32,11 @@ _RECURSIVE = 0x8000
 _READ_ONLY = 1
 _NO_DEVICES = 4
 _HOST_CAPABILITIES = (2, 16, 17, 19, 21, 22, 25, 27)
-"""DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE (for /proc/PID/root of a client), SYS_ADMIN, SYS_BOOT, SYS_TIME,
-MKNOD"""
+"""The capabilities that reach the host, by number.
+
+Their names: DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE (for /proc/PID/root of a client), SYS_ADMIN, SYS_BOOT,
+SYS_TIME, MKNOD
+"""
 
 
 class Space(IntFlag):

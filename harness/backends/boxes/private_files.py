@@ -41,8 +41,10 @@ NEVER_EXAMINED = ("fuse", "nfs", "cifs", "smb", "ceph", "9p", "autofs", "nsfs", 
 COPY_BYTES_MAX = 256 << 10
 """When a directory is rebuilt entry by entry, larger files are mounted read-only instead of being copied."""
 ENTRIES_MAX = 300
-"""A subdirectory with mounts below it and more entries than this (Docker's layers) is made read-only,
-to keep starts fast."""
+"""A subdirectory with mounts below it and more entries than this (Docker's layers) is made read-only.
+
+This keeps starts fast.
+"""
 
 
 def mount_scratch(directory: Path) -> None:
@@ -187,8 +189,10 @@ class _PrivateMounts:
                     self.cover_directory(path, source)
 
     def _rebuild(self, path: Path, source: Path, rebuilt: Path, entries: list[os.DirEntry[str]]) -> None:
-        """Replace the directory with a private one that has a copy or a mount of each entry,
-        except for sockets and pipes."""
+        """Replace the directory with a private one that has a copy or a mount of each entry.
+
+        Sockets and pipes are left out.
+        """
         first_time = _make_like(rebuilt, source)
         bind(rebuilt, path)
         for entry in entries:

@@ -1,5 +1,7 @@
-"""Measures how long other programs on this machine keep the nodes off the processor,
-from the kernel's ``schedstat`` files."""
+"""Measures how long other programs on this machine keep the nodes off the processor.
+
+The figures come from the kernel's ``schedstat`` files.
+"""
 
 import os
 import time

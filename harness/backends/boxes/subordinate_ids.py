@@ -1,5 +1,7 @@
-"""Gives an ordinary user's namespace further users, from /etc/subuid and /etc/subgid,
-as rootless container engines do."""
+"""Gives an ordinary user's namespace further users, from /etc/subuid and /etc/subgid.
+
+Rootless container engines do the same.
+"""
 
 import os
 import pwd

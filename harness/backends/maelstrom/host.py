@@ -461,8 +461,10 @@ class Host:
         self._trace.record(message, now_ns, "delivered")
 
     def _await_reading(self, program: Program) -> None:
-        """Once the node has read ``init``,
-        set a timer to deliver its held messages: it may be waiting for its peers."""
+        """Once the node has read ``init``, set a timer to deliver its held messages.
+
+        The node may be waiting for its peers.
+        """
         if program.held is None or self.nodes.get(program.number) is not program:
             return
         if program.has_read():

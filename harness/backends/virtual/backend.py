@@ -173,8 +173,10 @@ class VirtualBackend:
         return str(Path.cwd() if is_found_here else used.directory)
 
     def _call(self, request: Request) -> Any:
-        """Forward a method call on ``_simulation`` to the tracer,
-        and process the events and exits that happened during it."""
+        """Forward a method call on ``_simulation`` to the tracer.
+
+        Then process the events and exits that happened during it.
+        """
         if self._tracer is None:
             raise BackendError("the tracer has ended")
         try:
@@ -291,8 +293,10 @@ class VirtualBackend:
         self._code.survey(skip)
 
     def code_hits(self) -> list[tuple[int, int, str]]:
-        """Return each (time, node, site) that ``survey_code`` has recorded since the last call,
-        with ``now_ns`` times."""
+        """Return each (time, node, site) that ``survey_code`` has recorded since the last call.
+
+        The times are those of ``now_ns``.
+        """
         return [(time_ns - self.started_ns, node, site) for time_ns, node, site in self._code.hits()]
 
     def fault_begins(self) -> None:

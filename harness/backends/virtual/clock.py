@@ -48,8 +48,10 @@ class NodeClock:
         return max(self.floor_ns, self._reading_ns + int((now_ns - self._since_ns) * self.rate))
 
     def time_of_reading(self, reading_ns: int, wall: bool = False) -> int:
-        """Return the virtual time at which the clock will show ``reading_ns``,
-        unless it jumps or changes its rate first."""
+        """Return the virtual time at which the clock will show ``reading_ns``.
+
+        The result holds unless it jumps or changes its rate first.
+        """
         if wall:
             reading_ns -= self.wall_offset_ns
         if self.rate == 1.0:

@@ -32,8 +32,10 @@ _SIGNATURES = {
     "ddt": "clock_nanosleep",
     "": "sched_yield sync pause",
 }
-"""Signature -> calls. One letter per argument: d decimal, x hex, s string, t time, b bytes (length follows),
-_ skipped."""
+"""Signature -> calls.
+
+One letter per argument: d decimal, x hex, s string, t time, b bytes (length follows), _ skipped.
+"""
 _SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for name in names.split()}
 
 

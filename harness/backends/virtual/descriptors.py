@@ -40,9 +40,11 @@ if TYPE_CHECKING:
     from harness.backends.virtual.machine import Machine
 
 Result = Any
-"""A handler's return value: the call's result (int), None to let the kernel execute the call, ``UNLOGGED``,
-or a ``Waiting`` generator that returns one of these. A handler may also raise OSError to fail the call with that
-errno."""
+"""A handler's return value.
+
+It is the call's result (int), None to let the kernel execute the call, ``UNLOGGED``, or a ``Waiting`` generator that
+returns one of these. A handler may also raise OSError to fail the call with that errno.
+"""
 UNLOGGED = object()
 """A handler result: let the kernel execute the call, without advancing virtual time or adding a row to the call log."""
 RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
@@ -179,8 +181,10 @@ class Stream(Description):
             os.close(own_fd)
 
     def _collect(self, thread: Thread, own_fd: int, size: int, flags: int) -> Waiting:
-        """MSG_WAITALL: returns ``size`` bytes, or fewer after a signal, a timeout,
-        an error or the end of the stream."""
+        """MSG_WAITALL: returns ``size`` bytes.
+
+        Returns fewer after a signal, a timeout, an error or the end of the stream.
+        """
         if flags & PEEK:
             while queued_bytes(own_fd) < size:
                 if (yield from until_events(thread, {own_fd: select.POLLRDHUP}, RETRY_NS)) != TIMED_OUT:
@@ -224,8 +228,10 @@ class KernelSocket(Stream):
 
 
 class Epoll(Description):
-    """An epoll instance. The tracer keeps its duplicate of the descriptor open,
-    because programs wait on it constantly."""
+    """An epoll instance.
+
+    The tracer keeps its duplicate of the descriptor open, because programs wait on it constantly.
+    """
 
     def __init__(self, machine: Machine, own_fd: int) -> None:
         self._scheduler = machine.scheduler
@@ -307,8 +313,10 @@ class Emulated(Stream):
         """Set up the new pair."""
 
     def note_nonblocking(self) -> None:
-        """The program is about to set O_NONBLOCK. All duplicates share this object,
-        so no other cached flags become stale."""
+        """The program is about to set O_NONBLOCK.
+
+        All duplicates share this object, so no other cached flags become stale.
+        """
         self._flags |= os.O_NONBLOCK
 
     def on_events(self, events: int) -> None:

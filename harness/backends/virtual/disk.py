@@ -87,8 +87,10 @@ class Disk:
             machine.scheduler.report(machine.number, site)
 
     def inode(self, number: int) -> Inode | None:
-        """Return the model's inode for a real inode number;
-        None if the file has no name and a power cut cannot restore one."""
+        """Return the model's inode for a real inode number.
+
+        None if the file has no name and a power cut cannot restore one.
+        """
         inode = self._inodes.get(number)
         return inode if inode is not None and (inode.links or inode.undo_links) else None
 
@@ -158,8 +160,10 @@ class Disk:
         self.volume.all_synced()
 
     def volume_path(self, image: Root, directory: bytes) -> bytes:
-        """Translate a directory on one of the image's volumes to its path below ``folder``,
-        where the model knows it."""
+        """Translate a directory on one of the image's volumes to its path below ``folder``.
+
+        That is where the model knows it.
+        """
         seen = _resolved(directory)
         for volume, place in image.volumes.items():
             if seen.is_relative_to(volume):
@@ -242,8 +246,10 @@ class Disk:
                 file.has_unreported_error = True
 
     def evict_closed_files(self) -> None:
-        """Drop the cached state of the ``failed`` files that nobody has open,
-        so that they have their on-disk size again."""
+        """Drop the cached state of the ``failed`` files that nobody has open.
+
+        That way, they have their on-disk size again.
+        """
         still_open = self.open_inodes() | self.mappings.copies.keys() if self.failed else set()
         for inode in (failed for failed in self.failed if failed not in still_open and failed.links):
             self.volume.evict(inode)

@@ -14,8 +14,10 @@ from nemesis.port import Evidence, Parameter
 Injection = Iterator[Evidence]
 Params = Mapping[str, Parameter]
 CANDIDATES = 3
-"""A fault on a single connection or thread picks among this many recently active candidates,
-because most others are idle."""
+"""A fault on a single connection or thread picks among this many recently active candidates.
+
+Most others are idle.
+"""
 
 
 def stutter(machine: Machine, params: Params, seed: int) -> Injection:

@@ -86,8 +86,10 @@ def _monitor_sleep(thread: Thread) -> Waiting:
 
 
 def _poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, size: int) -> Result:
-    """Handle epoll_pwait. Add 1 ms to the runtime's timeout, which it rounds down,
-    so that it does not need a second wait."""
+    """Handle epoll_pwait.
+
+    Add 1 ms to the runtime's timeout, which it rounds down, so that it does not need a second wait.
+    """
     if max_count & 0xFFFFFFFF != _RUNTIME_EVENTS:
         thread.machine.scheduler.wake_monitor(thread.process)
     elif 1 < timeout_ms < 10**9:

@@ -1,5 +1,7 @@
-"""Deterministic replacements for the files in /proc, /sys and /etc that would reveal the host,
-the time or memory use."""
+"""Deterministic replacements for the files in /proc, /sys and /etc that vary.
+
+The real ones would reveal the host, the time or memory use.
+"""
 
 import errno
 import os

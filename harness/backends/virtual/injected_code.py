@@ -1,5 +1,6 @@
-"""The machine code that every traced process maps: the clock functions of ``clock.py``,
-and the stubs of ``shortcuts.py``.
+"""The machine code that every traced process maps.
+
+It holds the clock functions of ``clock.py``, and the stubs of ``shortcuts.py``.
 
 It uses three consecutive pages: the code, data shared with the tracer, and a per-process table of shortcuts (fast
 paths). Its source is ``assembly/injected_code.s``. The assembled bytes are stored, so that users need no assembler.
@@ -18,8 +19,10 @@ SHORTCUTS = CODE + 2 * PAGE
 NOW, MONOTONIC_OFFSET, WALL_OFFSET, SLICE_END, DEFERRED_BYTES, DEFERRABLE_CALLS = range(6)
 """Indexes of the 64-bit words in the shared page."""
 DEFERRED = DATA + 64
-"""The rest of the shared page queues calls for the tracer to execute later: each a ``DEFERRED_CALL``,
-plus a write's data."""
+"""The rest of the shared page queues calls for the tracer to execute later.
+
+Each is a ``DEFERRED_CALL``, plus a write's data.
+"""
 DEFERRED_CALL = struct.Struct("qq")
 """The header of a deferred call: (descriptor, length) for a write, or (address, -1) for a futex wake."""
 DIRECT_READ = 1

@@ -92,8 +92,10 @@ class Network:
         return self.machines[ip]
 
     def delays(self, source: Machine, target: Machine) -> list[int]:
-        """Return the latency of each delivered copy of a packet sent now: none if it is lost,
-        several if it is duplicated."""
+        """Return the latency of each delivered copy of a packet sent now.
+
+        There are none if it is lost, and several if it is duplicated.
+        """
         if source is target:
             return [0]
         extras = self.links.fate(source.number, target.number, self.scheduler.now)
@@ -107,8 +109,10 @@ class Network:
         return [latency_ns] if extras is UNTOUCHED else [latency_ns + extra for extra in extras]
 
     def split(self, size: int) -> tuple[int, int] | None:
-        """Randomly split a TCP message: return the first piece's size and the second's delay,
-        or None to keep it whole."""
+        """Randomly split a TCP message.
+
+        Return the first piece's size and the second's delay, or None to keep it whole.
+        """
         draw = self._draw_split
         chance = draw()
         if chance < self.split_share and size > 1:

@@ -1,5 +1,7 @@
-"""The harness's view of a node in virtual time: it starts and stops the node's programs,
-and explains why one has ended."""
+"""The harness's view of a node in virtual time.
+
+It starts and stops the node's programs, and explains why one has ended.
+"""
 
 from __future__ import annotations
 
@@ -95,8 +97,10 @@ class MachineControl:
 
     @property
     def up(self) -> bool:
-        """Whether a process runs. The node also counts as up if a fault has stopped a named process,
-        not the whole node."""
+        """Whether a process runs.
+
+        The node also counts as up if a fault has stopped a named process, not the whole node.
+        """
         return any(
             program.alive or (name and program.kept_down and not self.stopping)
             for name, program in self.programs.items()

@@ -162,8 +162,10 @@ class Box:
 
 
 def _wait_for_interface(any_socket: int) -> None:
-    """Wait until the link is up, and disable IPv6. The kernel sets up both asynchronously,
-    which no program may observe."""
+    """Wait until the link is up, and disable IPv6.
+
+    The kernel sets up both asynchronously, which no program may observe.
+    """
     with suppress(FileNotFoundError):
         Path(f"/proc/sys/net/ipv6/conf/{DEVICE}/disable_ipv6").write_text("1")
     request = DEVICE.encode().ljust(_IFREQ_BYTES, b"\0")

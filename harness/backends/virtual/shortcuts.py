@@ -64,8 +64,10 @@ SHORTCUT_HANDLERS = HANDLERS | {
     NUMBERS[name]: _offering_shortcuts(HANDLERS[NUMBERS[name]])
     for name in ("read", "write", "recvfrom", "sendto", "getsockname", "getsockopt")
 }
-"""The system call handlers for processes that have a table of shortcuts. Go calls getsockname on each new connection,
-and Python getsockopt, so even the first read and write take a shortcut."""
+"""The system call handlers for processes that have a table of shortcuts.
+
+Go calls getsockname on each new connection, and Python getsockopt, so even the first read and write take a shortcut.
+"""
 
 
 def complete_deferred(thread: Thread) -> int:

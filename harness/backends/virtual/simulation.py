@@ -1,5 +1,7 @@
-"""The tracer's side of a run. The harness calls its methods through ``remote.py``;
-nothing happens between two calls."""
+"""The tracer's side of a run.
+
+The harness calls its methods through ``remote.py``; nothing happens between two calls.
+"""
 
 from __future__ import annotations
 
@@ -139,8 +141,10 @@ class Simulation:
     # -- programs
 
     def prepare_disk(self, node: int, files: Mapping[str, str], empty: bool) -> None:
-        """Write the files that the system definition provides,
-        and fill the volumes of an empty disk from the node's image."""
+        """Write the files that the system definition provides.
+
+        Also fill the volumes of an empty disk from the node's image.
+        """
         if empty and (image := self.nodes[node].image) is not None:
             self.disk(node).fill_volumes(image)
         self.disk(node).put_files(files)

@@ -18,8 +18,10 @@ _HEADING = "  sl  local_address {}_address   st tx_queue rx_queue tr tm->when re
 
 
 class Diagnostics(KernelSocket):
-    """A sock_diag netlink socket. The kernel knows no simulated socket, so requests fail,
-    and ``ss`` reads /proc instead."""
+    """A sock_diag netlink socket.
+
+    The kernel knows no simulated socket, so requests fail, and ``ss`` reads /proc instead.
+    """
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         return -errno.ENOENT

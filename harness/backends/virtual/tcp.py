@@ -229,8 +229,10 @@ class TcpSocket(InetSocket):
         return -errno.EISCONN if returned or self.state == LISTENING else 0
 
     def disconnect(self, thread: Thread, fd: int) -> TcpSocket:
-        """Replace this socket by an unconnected one with the same options,
-        because a closed socket pair cannot be reopened."""
+        """Replace this socket by an unconnected one with the same options.
+
+        A closed socket pair cannot be reopened.
+        """
         flags = self.flags(thread, fd) & os.O_NONBLOCK
         octal_flags = thread.proc_file(f"fdinfo/{signed(fd)}").split()[3]  # the file begins "pos: N flags: N"
         flags |= int(octal_flags, 8) & os.O_CLOEXEC
@@ -278,8 +280,10 @@ class TcpSocket(InetSocket):
                     process.set_shortcuts(fd, 0)
 
     def answer_read(self, thread: Thread, own_fd: int, spans: Spans, flags: int) -> int | None:
-        """Once the socket pair is empty, return the bytes held back by SHUT_RD or SO_RCVLOWAT,
-        and then any pending error."""
+        """Once the socket pair is empty, return the bytes held back by SHUT_RD or SO_RCVLOWAT.
+
+        Any pending error comes after them.
+        """
         if not (self.error or self._unread) or flags & _URGENT or queued_bytes(own_fd):
             return None
         data = self._unread[0] if self._unread else None
@@ -354,8 +358,10 @@ class TcpSocket(InetSocket):
                 scheduler.at(self.last_sent_ns + limit_ms * 10**6, self._check_progress, self._delivered_bytes)
 
     def _grow_buffers(self) -> None:
-        """Like Linux's autotuning. Buffers that stayed small would cap the bandwidth,
-        and a follower might never catch up."""
+        """Like Linux's autotuning.
+
+        Buffers that stayed small would cap the bandwidth, and a follower might never catch up.
+        """
         for end in (self, self.peer):
             if end is not None and 0 < self.network.buffer_bytes << end._doublings < WINDOW_BYTES:
                 end._doublings += 1

@@ -207,8 +207,10 @@ class ThreadRunner:
         return None if result is UNLOGGED else result
 
     def _after_stop(self, thread: Thread, stop: int) -> Waiting:
-        """Handle a ptrace stop. Returns the number of deferred calls completed,
-        and whether the time slice continues."""
+        """Handle a ptrace stop.
+
+        Returns the number of deferred calls completed, and whether the time slice continues.
+        """
         thread.notification = None
         before = (self.scheduler.now, self._published_machine)
         if stop == TRAPPED:

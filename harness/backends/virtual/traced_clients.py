@@ -92,8 +92,10 @@ class TracedClients:
 
 
 def _plan_for_clients(plan: Plan) -> bytes:
-    """The plan without the fields that shrinking and replay change,
-    so that the clients' memory layout stays the same."""
+    """The plan without the fields that shrinking and replay change.
+
+    That way, the clients' memory layout stays the same.
+    """
     return encode_plan(
         replace(plan, faults=(), storm=None, reproducer=None, duration_ns=SECOND, name="run", virtual=Virtual())
     )

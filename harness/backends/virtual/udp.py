@@ -43,8 +43,10 @@ class Datagram(NamedTuple):
 
 
 class UdpSocket(InetSocket):
-    """A simulated UDP socket. ``items`` holds the received datagrams,
-    or a single None for a "port unreachable" error."""
+    """A simulated UDP socket.
+
+    ``items`` holds the received datagrams, or a single None for a "port unreachable" error.
+    """
 
     kind = socket.SOCK_DGRAM
     _queued_bytes = 0
@@ -119,8 +121,10 @@ class UdpSocket(InetSocket):
         return len(data)
 
     def _after(self, delay_ns: int, action: Callable[..., None], *arguments: object) -> None:
-        """Schedule the action. Within a machine there is no delay,
-        so as on Linux it happens before the call returns."""
+        """Schedule the action.
+
+        Within a machine there is no delay, so as on Linux it happens before the call returns.
+        """
         if delay_ns:
             self.machine.scheduler.at(self.machine.scheduler.now + delay_ns, action, *arguments)
         else:

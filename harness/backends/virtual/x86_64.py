@@ -1,5 +1,7 @@
-"""Everything that depends on the processor architecture, apart from ``injected_code.py``: system call numbers,
-registers and patches."""
+"""Everything that depends on the processor architecture, apart from ``injected_code.py``.
+
+That is, system call numbers, registers and patches.
+"""
 
 import struct
 from typing import Any

@@ -1,5 +1,6 @@
-"""Rewrite the violations of a black-box run so that each names its anomaly, operations and nodes,
-and the faults around it.
+"""Rewrite the violations of a black-box run so that each names its anomaly, operations and nodes.
+
+Each also names the faults around it.
 
 Rule ids never change here. The checker's own sentence is kept in ``details["proof"]``.
 """
@@ -220,8 +221,10 @@ class Explainer:
         return by_key
 
     def _explain_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
-        """Classify a miss: a stale read if the value appears again,
-        a lost write only given evidence that the value is gone."""
+        """Classify a miss.
+
+        It is a stale read if the value appears again, and a lost write only given evidence that the value is gone.
+        """
         newer = miss.newer.op
         read = miss.read.op
         seen = miss.last_seen
@@ -245,8 +248,11 @@ class Explainer:
         return Explanation(STALE, text, [newer, read])
 
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
-        """Whether a compare-and-set succeeded on the older value,
-        or a read returned it after the node had time to catch up."""
+        """Whether there is evidence that the value is gone.
+
+        Either a compare-and-set succeeded on the older value, or a read returned it after the node had time to catch
+        up.
+        """
         run = self._run
         newer_ns = miss.newer.op.start_ns
         changes_ns = [fault.end_ns for fault in run.faults if fault.kind in (*causes.CRASHES, *causes.ISOLATING)]
@@ -327,8 +333,10 @@ def _writes(op: Op) -> bool:
 
 
 def _in_seconds(reason: str) -> str:
-    """Convert a proof's times from milliseconds, which suit history files,
-    to the seconds that a run's other times use."""
+    """Convert a proof's times from milliseconds to seconds.
+
+    Milliseconds suit history files, but a run's other times are in seconds.
+    """
     return re.sub(r"\b(at|from) (\d+\.\d{3}) ms\b", lambda time: f"{time[1]} {float(time[2]) / 1e3:.6f} s", reason)
 
 

@@ -110,8 +110,10 @@ def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
 
 
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
-    """If the node's last starts all failed, including one after the faults were healed,
-    report the first of these failures."""
+    """If the node's last starts all failed, report the first of these failures.
+
+    One of them must have come after the faults were healed.
+    """
     failed = list(takewhile(lambda ended: _exited_while_starting(case, run, ended), reversed(exits)))
     failed.reverse()
     if not failed or case.healed_ns is None:

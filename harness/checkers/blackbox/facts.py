@@ -49,8 +49,10 @@ def note(case: Case, kind: str) -> dict[str, Any]:
 
 
 def verifications(case: Case) -> list[FaultEvent]:
-    """The fault log's closing row of each verification (the plan's ``verify`` steps,
-    and the check after the final heal)."""
+    """The fault log's closing row of each verification.
+
+    These are the plan's ``verify`` steps, and the check after the final heal.
+    """
     return [row for row in case.faults if row.kind == VERIFY and "outcome" in row.evidence]
 
 

@@ -137,8 +137,10 @@ def _failover_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
 
 
 def _why_no_failover(case: Case, leader: FaultEvent) -> str:
-    """Say what the record shows. ``leader()`` is polled,
-    so the record cannot show that a node was leader all the time."""
+    """Say what the record shows.
+
+    ``leader()`` is polled, so the record cannot show that a node was leader all the time.
+    """
     name = ", ".join(leader.targets)
     interruption = _interruption(case, leader)
     seen = f"no failover was seen during the faults: {interruption or f'leader() named only {name}'}"

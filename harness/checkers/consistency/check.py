@@ -93,8 +93,10 @@ def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]
 
 
 def _final_reads(ops: list[Op], since: int | None) -> list[Op]:
-    """The reads from ``since`` on. If ``since`` is None, each client's last read,
-    provided it began after all writes ended."""
+    """The reads from ``since`` on.
+
+    If ``since`` is None, each client's last read, provided it began after all writes ended.
+    """
     reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
     if since is None:
         since = max((op.ret + 1 for op in ops if op.f != "read" and not op.pending), default=-NEVER)

@@ -47,8 +47,10 @@ class RegisterHistory:
         self.steps = steps
         self.wrote: dict[int, Any] = {INITIAL: init}
         self.read: dict[int, Any] = {}
-        """Position -> the value read;
-        ``Not`` for a failed compare-and-set that did not return the value that it found."""
+        """Position -> the value read.
+
+        It is ``Not`` for a failed compare-and-set that did not return the value that it found.
+        """
         for position, op in enumerate(ops):
             if op.f == "cas":
                 expected, new = op.value
@@ -195,8 +197,10 @@ class RegisterHistory:
         return undecided
 
     def _choices(self, sources: Sources, read: int) -> Iterator[Sources]:
-        """Extend ``sources`` by each candidate write for this read,
-        starting with the one its client last saw or wrote."""
+        """Extend ``sources`` by each candidate write for this read.
+
+        Start with the one its client last saw or wrote.
+        """
         session = next(session for session in self.sessions if read in session)
         earlier = session[: session.index(read)]
         seen = (position if position in self.wrote else sources.get(position) for position in reversed(earlier))
@@ -205,8 +209,10 @@ class RegisterHistory:
         return (sources | {read: write} for write in candidates)
 
     def _sessions(self, sources: Sources) -> list[list[int]]:
-        """The sessions without the reads that have no source yet,
-        and without the writes that need not have happened."""
+        """The sessions without the reads that have no source yet.
+
+        Writes that need not have happened are left out too.
+        """
         writes = {write for write in self._writes[1:] if not self.ops[write].pending}
         kept = writes.union(sources, sources.values())
         return [[position for position in session if position in kept] for session in self.sessions]

@@ -85,8 +85,10 @@ class SetHistory:
                 raise RuleViolation("future-read", why, read, add)
 
     def check_sessions(self) -> None:
-        """Check that each read contains what its session saw or added before,
-        and the causal dependencies of its elements."""
+        """Check that each read contains what its session saw or added before.
+
+        It must also contain the causal dependencies of its elements.
+        """
         adds_of_element: dict[int, list[_Add]] = {}
         newly_seen: list[tuple[Op, int]] = []
         for indexes in self.sessions:

@@ -266,8 +266,9 @@ def failures_as_pending(history: History, *, only: Op | None = None) -> History:
 
 
 def find_mistake(history: History, model: Model, result: Result, *, steps: int = 200_000) -> str:
-    """If the history is legal once failures count as unknown, say which one was probably a timeout;
-    otherwise return "".
+    """If the history is legal once failures count as unknown, say which one was probably a timeout.
+
+    Otherwise return "".
 
     This tries at most 50 failures on the violated key, the latest before the violation first,
     within ``steps`` in total.

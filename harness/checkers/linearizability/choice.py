@@ -195,8 +195,10 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
 
 
 def init_of(name: str, init: Any, history: History) -> Any:
-    """The model's initial value. For several registers: one value for all,
-    or a map in which ``x`` also matches ``:x``."""
+    """The model's initial value.
+
+    For several registers: one value for all, or a map in which ``x`` also matches ``:x``.
+    """
     if name != "multi-register" or init is None or init == ANY:
         return init
     steps = [step for op in history.ops if isinstance(op.value, tuple) for step in op.value]

@@ -148,8 +148,10 @@ def describe_assumptions(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
 def add_witnesses(
     ops: tuple[Op, ...], every: Sequence[Op], illegal: Callable[[tuple[Op, ...]], bool]
 ) -> tuple[tuple[Op, ...], tuple[str, ...]]:
-    """Return ``ops`` and reasons. If ``ops`` alone are legal,
-    add operations whose results prove that they took effect."""
+    """Return ``ops`` and reasons.
+
+    If ``ops`` alone are legal, add operations whose results prove that they took effect.
+    """
     if illegal(ops):
         return ops, ()
     written = (written_value(op) for op in ops if op.f != "read")
@@ -169,8 +171,10 @@ def add_witnesses(
 
 
 def _witness(value: Any, ops: Sequence[Op]) -> Op | None:
-    """The operation with the smallest result that contains the value,
-    or else a pending compare-and-set that expects it."""
+    """The operation with the smallest result that contains the value.
+
+    Failing that, a pending compare-and-set that expects it.
+    """
     showing = [op for op in ops if not op.pending and _size_of_result_with(op, value)]
     if showing:
         return min(showing, key=lambda op: _size_of_result_with(op, value))

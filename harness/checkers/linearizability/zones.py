@@ -100,8 +100,10 @@ class Zones(msgspec.Struct, eq=False):
 
 
 def ambiguous(columns: Columns) -> Ints:
-    """The sorted numbers of the keys that this engine cannot check: a value is produced twice,
-    or equals the initial value."""
+    """The sorted numbers of the keys that this engine cannot check.
+
+    In such a key, a value is produced twice, or equals the initial value.
+    """
     producing = columns.kind != READ
     produced = np.bincount(columns.cluster[producing], minlength=len(columns.key_of))
     bad = (produced > 1) | (columns.initial & (produced > 0))

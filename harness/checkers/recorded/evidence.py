@@ -30,8 +30,10 @@ NAME = "evidence"
 ABOUT = "Every planned fault took effect, and operations succeeded while faults were active."
 
 MIN_WINDOW_NS = 50_000_000
-"""The shortest period in which operations count as during a fault, even if it is undone at once (kill,
-then restart)."""
+"""The shortest period in which operations count as during a fault.
+
+It applies even if the fault is undone at once (kill, then restart).
+"""
 DISABLING_KINDS = frozenset(kind.name for kind in KINDS.values() if kind.leaves != "running")
 
 

@@ -46,8 +46,10 @@ MAX_EDGES_FOLLOWED = 2_000_000
 
 
 class Cycle(msgspec.Struct):
-    """``transactions[i]`` comes before ``transactions[i + 1]`` by an edge of ``kinds[i]``;
-    the last one before the first."""
+    """``transactions[i]`` comes before ``transactions[i + 1]`` by an edge of ``kinds[i]``.
+
+    The last one comes before the first.
+    """
 
     transactions: list[int]
     kinds: list[int]

@@ -88,8 +88,10 @@ class Graph:
             last[process] = number
 
     def add_time(self, ops: Sequence[Op], numbers: Sequence[int]) -> None:
-        """Connect each transaction to all that were called after it returned,
-        through a chain of joints in time order."""
+        """Connect each transaction to all that were called after it returned.
+
+        The edges go through a chain of joints in time order.
+        """
         calls = sorted(numbers, key=lambda number: ops[number].call)
         returns = sorted((number for number in numbers if not ops[number].pending), key=lambda number: ops[number].ret)
         at = 0
@@ -131,8 +133,10 @@ def nodes_behind_cycles(graph: Graph, kinds: int) -> list[int]:
 
 
 def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]]:
-    """The strongly connected components of more than one node,
-    among these nodes (Tarjan's algorithm without recursion)."""
+    """The strongly connected components of more than one node, among these nodes.
+
+    This is Tarjan's algorithm without recursion.
+    """
     out = graph.out
     chosen = [kinds >> kind & 1 for kind in range(KIND_MASK + 1)]
     inside = set(nodes)

@@ -22,11 +22,15 @@ GATE_FACTOR = 13
 """The budget, as a multiple of the expected number of runs.
 That number is roughly geometric, so a miss has chance e^-13."""
 GATE_PRIOR = 20
-"""A prior for the expected number of runs: one extra trial of this length is averaged in,
-in case the real ones were lucky."""
+"""A prior for the expected number of runs.
+
+One extra trial of this length is averaged in, in case the real ones were lucky.
+"""
 GATE_BASE = 1000
-"""The trial index from which the gate derives its seeds,
-chosen so that they differ from those of the recorded matrix."""
+"""The trial index from which the gate derives its seeds.
+
+It is chosen so that they differ from those of the recorded matrix.
+"""
 
 
 class GateResult(msgspec.Struct, frozen=True):

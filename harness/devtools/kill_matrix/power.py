@@ -80,8 +80,10 @@ class PowerResult(msgspec.Struct, frozen=True):
 
     @property
     def exit_code(self) -> int:
-        """0 if the interval lies above 1. Otherwise 3 if there are no ratios or some are only lower bounds,
-        and else 1."""
+        """0 if the interval lies above 1.
+
+        Otherwise 3 if there are no ratios or some are only lower bounds, and else 1.
+        """
         if self.ratios and self.low > 1:
             return 0
         return 3 if self.bounds or not self.ratios else 1

@@ -77,8 +77,10 @@ def failed_disks(case: Case) -> list[str]:
 
 
 def without_memory(case: Case) -> set[str]:
-    """Agents that end the run not voting because they lost durable state,
-    provided that a fault really damaged their disk."""
+    """Agents that end the run not voting because they lost durable state.
+
+    They count only if a fault really damaged their disk.
+    """
     last_incarnation = dict(sorted(case.trace))  # the keys are (name, incarnation), and the highest one wins
     lost = set()
     for name, incarnation in last_incarnation.items():

@@ -1,5 +1,6 @@
-"""Checks the Paxos invariants on a recorded trace,
-by replaying it in time order through the oracles (``all_oracles.py``).
+"""Checks the Paxos invariants on a recorded trace.
+
+The trace is replayed in time order through the oracles (``all_oracles.py``).
 
 The oracles name the step that broke safety, often long before a client could notice. If a trace is missing or was
 truncated at its size limit, the events before that point are checked. Finding no violation is then INCONCLUSIVE.

@@ -1,5 +1,6 @@
-"""Finds wrong answers caused by the fault ``rot``,
-which corrupts an entry in a node's memory that a client may then read.
+"""Finds wrong answers caused by the fault ``rot``.
+
+That fault corrupts an entry in a node's memory that a client may then read.
 
 Such an answer is not a protocol bug. It is excused only if all of this holds:
 

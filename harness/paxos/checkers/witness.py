@@ -43,8 +43,10 @@ def check(case: Case) -> CheckResult:
 
 
 def _missing(case: Case) -> Iterable[Violation]:
-    """Find ``ok`` operations that no slot executed (except writes: see ``durability``),
-    and failed ones that were executed."""
+    """Find ``ok`` operations that no slot executed (except writes: see ``durability``).
+
+    Also find failed operations that were executed.
+    """
     execution_of = case.execution_of
     for call in case.calls:
         if call.f not in KNOWN or _needs_no_slot(case, call):
@@ -81,8 +83,10 @@ def _replay(case: Case) -> Iterable[Violation]:
 
 
 def _needs_no_slot(case: Case, call: Call) -> bool:
-    """Whether the call is a read that the leader may have answered from its state,
-    even if a retry of it is in the log."""
+    """Whether the call is a read that the leader may have answered from its state.
+
+    This holds even if a retry of it is in the log.
+    """
     return call.f == "read" and case.plan.cluster.reads != "log"
 
 

@@ -1,5 +1,6 @@
-"""Runs the kill matrix: for each planted bug and strategy,
-how many schedules (simulated runs) it takes to detect the bug.
+"""Runs the kill matrix.
+
+For each planted bug and strategy, it shows how many schedules (simulated runs) it takes to detect the bug.
 
 * Each pair of a bug and a strategy has several trials (``trial.py``) with disjoint seeds.
 * Harmless changes (equivalent mutants) must survive, that is, go undetected. Detecting a bug is called a *kill*.
@@ -25,8 +26,10 @@ from paxos_impl.mutants.registry import MutantError, all_mutants, find
 
 PORTFOLIO_TRIALS = 20
 OTHER_TRIALS = 5
-"""The default number of trials per bug: ``PORTFOLIO_TRIALS`` for the default strategy,
-``OTHER_TRIALS`` for any other."""
+"""The default number of trials per bug.
+
+It is ``PORTFOLIO_TRIALS`` for the default strategy, ``OTHER_TRIALS`` for any other.
+"""
 EQUIVALENT_TRIALS = 2
 """The most trials for a harmless change. Each one runs to its full budget."""
 BUDGET = 5000

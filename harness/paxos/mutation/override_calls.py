@@ -26,8 +26,10 @@ class MethodCalls(msgspec.Struct, frozen=True):
     """The method was called in this many simulated runs, out of ``of``."""
     of: int
     otherwise: int | None = None
-    """Calls in which the correct method would have returned something else;
-    None if it has side effects (``pure_rules``)."""
+    """Calls in which the correct method would have returned something else.
+
+    None if it has side effects (``pure_rules``).
+    """
 
 
 class _Override(NamedTuple):

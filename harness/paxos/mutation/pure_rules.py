@@ -32,8 +32,10 @@ _CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
 
 @functools.cache
 def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None:
-    """(name, correct method) of the bug's only override, if both are pure and return a bool or number;
-    otherwise None."""
+    """(name, correct method) of the bug's only override, if both are pure and return a bool or number.
+
+    Otherwise None.
+    """
     own = {name: value for name, value in vars(class_).items() if _is_written_by_author(name, value)}
     if len(own) != 1 or class_.__bases__ != (base,) or type(class_) is not type(base):
         return None

@@ -1,5 +1,6 @@
-"""Tracks mutation-testing trials (searches for one planted bug) in a state file,
-and decides which of their seeds run next.
+"""Tracks mutation-testing trials (searches for one planted bug) in a state file.
+
+Also decides which of their seeds run next.
 
 A trial's result is appended to the state file after each round, so an interrupted run can resume. A result is reused
 while the bug's source is unchanged, even if its file has moved. An unfinished trial starts over if the harness has

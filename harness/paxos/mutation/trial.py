@@ -143,8 +143,10 @@ def violation_without_bug(encoded_plan: bytes) -> Violation | None:
 
 
 def _second_run(plan: Plan, parts: Parts, found: Violation, steps: int) -> str:
-    """How a second run of the plan differs, or "". A hang is not run again,
-    since the time limit decides when it ends."""
+    """How a second run of the plan differs, or "".
+
+    A hang is not run again, since the time limit decides when it ends.
+    """
     if found.rule == "harness/hang":
         return ""
     again, steps_again = first_violation(plan, parts)
@@ -188,8 +190,10 @@ def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> t
 
 
 def client_view(plan: Plan, parts: Parts) -> str:
-    """The rule that the client history of the whole run breaks; empty if none,
-    or if the bug keeps the run from ending."""
+    """The rule that the client history of the whole run breaks.
+
+    Empty if there is none, or if the bug keeps the run from ending.
+    """
     from harness.checkers.calls import pair
     from harness.checkers.linearizability.check import check
     from harness.checkers.recorded.linearizable import histories_of

@@ -1,5 +1,6 @@
-"""The protocol rules that are checked step by step: during a simulated run, or afterwards on all nodes' traces,
-merged by time.
+"""The protocol rules that are checked step by step.
+
+They are checked during a simulated run, or afterwards on all nodes' traces, merged by time.
 
 ``docs/reference/rules.md`` lists the rules by file, and ``OnlineOracles`` shows when each check is enabled.
 

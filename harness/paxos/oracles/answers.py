@@ -145,8 +145,11 @@ def _describe(key: Key) -> str:
 
 
 def _key_of(command: Any) -> Key:
-    """Return (client, seq). Commands that readmit a node have no client and may share a seq,
-    so they are keyed by that node, as a negative number that no client has."""
+    """Return (client, seq).
+
+    Commands that readmit a node have no client and may share a seq, so they are keyed by that node, as a negative
+    number that no client has.
+    """
     if command.f == MEMBER:
         return -1 - int(command.key), command.seq
     return command.client, command.seq

@@ -74,8 +74,10 @@ class GoneLearners(BaseOracle):
         view.due_slot = self._covered_by_reachable(view, time_ns)
 
     def _covered_by_reachable(self, view: _LeaderView, time_ns: int) -> int:
-        """The slot that all reachable learners have snapshotted; 0 if all are reachable,
-        or this heartbeat lists none."""
+        """The slot that all reachable learners have snapshotted.
+
+        It is 0 if all are reachable, or this heartbeat lists none.
+        """
         since_ns = time_ns - UNREACHABLE_TIMEOUTS * self.timeout_ns
         reachable = [learner for learner, at_ns in view.heard_ns.items() if at_ns >= since_ns]
         any_heard_now = time_ns in view.heard_ns.values()

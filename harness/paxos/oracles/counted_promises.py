@@ -51,8 +51,11 @@ class CountedPromises(BaseOracle):
     def on_heard_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: first slot of the page; ``extra``: (acceptor, first slot after the page, or None for the last one);
-        ``value``: an earlier ballot whose pages are still valid for the slots below ``slot``, or None."""
+        """Note a page of a promise that the agent has received.
+
+        ``slot``: first slot of the page; ``extra``: (acceptor, first slot after the page, or None for the last one);
+        ``value``: an earlier ballot whose pages are still valid for the slots below ``slot``, or None.
+        """
         acceptor, next_slot = extra
         still_valid = value
         candidate = self.candidates.get(agent)

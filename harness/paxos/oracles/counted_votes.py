@@ -1,5 +1,6 @@
-"""Counted votes: a node considers a value chosen only if it got a quorum's votes,
-or voted for it in the leader's ballot.
+"""Counted votes: a node needs evidence to consider a value chosen.
+
+It must have got a quorum's votes, or have voted for the value in the leader's ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
 * decision/not-heard: a leader, and a learner that runs as a separate process, considers a value chosen only when it has
@@ -31,8 +32,10 @@ class CountedVotes(BaseOracle):
         self.votes = votes
         self.sees_votes = False
         self.heard: dict[int, dict[tuple[Ballot, int], int]] = {}
-        """For each agent and undecided (ballot, slot),
-        a bitmask of the acceptors whose votes this incarnation received."""
+        """The acceptors whose votes this incarnation received.
+
+        There is a bitmask for each agent and undecided (ballot, slot).
+        """
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.heard[agent] = {}

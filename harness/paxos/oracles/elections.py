@@ -84,8 +84,10 @@ class Elections(BaseOracle):
             self.led_until_ns[agent] = time_ns
 
     def on_act(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """Restart the idle time: the agent could not lead before,
-        because its state was damaged or it was not a member."""
+        """Restart the idle time.
+
+        The agent could not lead before, because its state was damaged or it was not a member.
+        """
         self.acted_ns[agent] = time_ns
 
     def on_told_pre_vote(

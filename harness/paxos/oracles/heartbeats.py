@@ -38,8 +38,10 @@ DEAF_TIMEOUTS = 2
 
 
 UNREACHABLE_TIMEOUTS = 6
-"""The stable slot may ignore a learner that has been silent for this many election timeouts. The nodes wait for ten;
-the margin allows for heartbeat events that lack the list of agents heard from."""
+"""The stable slot may ignore a learner that has been silent for this many election timeouts.
+
+The nodes wait for ten; the margin allows for heartbeat events that lack the list of agents heard from.
+"""
 
 
 class _Compaction(NamedTuple):

@@ -1,5 +1,6 @@
-"""Memberships: a node that lost its disk rejoins only through a decree (a membership command in the log),
-for later slots only.
+"""Memberships: a node that lost its disk rejoins only through a decree, for later slots only.
+
+A decree is a membership command in the log.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
 * members/not-admitted: an agent that has lost its disk takes part again only when a decree has made it a new member,

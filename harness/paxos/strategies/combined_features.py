@@ -1,5 +1,6 @@
-"""Combined features: several optional features in one plan, such as membership changes and lost disks with leases,
-checksums and epochs.
+"""Combined features: several optional features in one plan.
+
+An example is membership changes and lost disks with leases, checksums and epochs.
 
 Each feature may be correct alone and wrong in combination: a node that forgot a leader confirms a read, or a snapshot
 omits the members. If features were chosen independently, they would rarely share a plan.

@@ -1,5 +1,6 @@
-"""Conflicting values: two leaders leave different values in one slot, each at few voters,
-and a third leader finds both.
+"""Conflicting values: two leaders leave different values in one slot, each at few voters.
+
+A third leader then finds both.
 
 Phase 1 must then take the highest-ballot vote, regardless of arrival order or vote count. Random runs rarely get there.
 So the first leader reaches a minority, which is then partitioned. The second is elected without it, reaches one voter,

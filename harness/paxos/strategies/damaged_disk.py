@@ -73,8 +73,10 @@ def with_lost_memory(plan: Plan) -> Plan:
 
 
 def _faults_during_rejoin(plan: Plan, draw: Draw) -> Faults:
-    """The node restarts just before or after its readmission,
-    or the leader is isolated once it is asked to readmit it."""
+    """The node restarts just before or after its readmission.
+
+    Alternatively, the leader is isolated once it is asked to readmit it.
+    """
     for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined"):
         if draw() < 0.4:
             yield inject("kill", "it", trigger, after_ns=timeouts(plan, draw, 0.0, 1.5))

@@ -1,5 +1,6 @@
-"""Leader behind compaction: one node (the *informed* one) has chosen values in a snapshot,
-and the next leader lacks them.
+"""Leader behind compaction: the next leader lacks chosen values that are in a snapshot.
+
+The node with that snapshot is the *informed* one.
 
 The others know those values only as votes. Either the informed node's messages are lost after it learns them, or the
 next leader is partitioned. Then one of four things happens:
@@ -112,8 +113,10 @@ def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) 
 
 
 def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
-    """The informed node is muted until it has compacted values that only it knows, votes for the next leader,
-    and dies."""
+    """The informed node is muted until it has compacted values that only it knows.
+
+    It then votes for the next leader, and dies.
+    """
     event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
     trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
     others = _others(plan, draw, informed, leader)

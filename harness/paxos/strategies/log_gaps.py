@@ -112,8 +112,10 @@ def _second_leader_promises(plan: Plan, draw: Draw, trigger: str, leaders: _Lead
 
 
 def _second_leader_stays(plan: Plan, draw: Draw, trigger: str, leaders: _Leaders, reached: list[str]) -> Faults:
-    """The second leader stays. The first installs a snapshot over its own votes,
-    and crashes before the snapshot is durable."""
+    """The second leader stays.
+
+    The first installs a snapshot over its own votes, and crashes before the snapshot is durable.
+    """
     installed = f"first agent {leaders.first} installed"
     yield inject(
         "slow_sync", f"agent:{leaders.first}", installed, timeout_ns(plan), delay_ns=hops(plan, draw, 2.0, 12.0)

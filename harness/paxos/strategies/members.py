@@ -42,15 +42,19 @@ def draws_changes(plan: Plan) -> bool:
 
 
 def can_change(plan: Plan) -> bool:
-    """Whether members may change. Not with a corrupted log: that node stays down,
-    so a removal could leave no quorum."""
+    """Whether members may change.
+
+    Not with a corrupted log: that node stays down, so a removal could leave no quorum.
+    """
     replicas = plan.cluster.deployment == "collapsed" and plan.cluster.nodes > 1
     return replicas and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
 def with_changes(plan: Plan, frame: Frame) -> Plan:
-    """Add membership changes. Drop memory corruption,
-    because two remaining members could not tell whose state is right."""
+    """Add membership changes.
+
+    Drop memory corruption, because two remaining members could not tell whose state is right.
+    """
     draw = stream(f"{plan.seed}/members")
     spares = choice(draw, (1, 1, 2))
     kept = choice(draw, _KEPT)

@@ -87,8 +87,10 @@ def cut_if_unsynced(plan: Plan) -> Fault:
 
 
 def opening(plan: Plan, draw: Draw) -> list[Fault]:
-    """The first values reach only some acceptors, and the leader crashes, is replaced,
-    or steps down and leads again."""
+    """The first values reach only some acceptors.
+
+    The leader then crashes, is replaced, or steps down and leads again.
+    """
     kind = choice(draw, _KINDS)
     trigger = f"{nth(draw, 4, 12, 40)} {choice(draw, ('sent_accept', 'propose'))}"
     if kind == "reelection":

@@ -1,5 +1,6 @@
-"""Resumed election: a candidate has received pages of one acceptor's promise when its phase 1 fails. Before it retries,
-another leader gets new votes in the same slots, so the votes that those pages report are stale.
+"""Resumed election: a candidate has received pages of one acceptor's promise when its phase 1 fails.
+
+Before it retries, another leader gets new votes in the same slots, so the votes that those pages report are stale.
 
 The scenario needs separate roles, because only then does a leader propose chosen values again.
 """

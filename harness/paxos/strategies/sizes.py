@@ -1,5 +1,6 @@
-"""Sizes: a portfolio plan that models CPU and network costs, with many keys, large values,
-many clients or a slow machine.
+"""Sizes: a portfolio plan that models CPU and network costs.
+
+It has many keys, large values, many clients or a slow machine.
 
 Without costs, no node is ever busy enough to lose its leadership, and no phase 1 is too long to finish. The portfolio
 uses moderate sizes; this strategy on its own also uses large ones. The faults are those of the base plan.
@@ -83,8 +84,10 @@ def _with_time_to_settle(plan: Plan, frame: Frame) -> Plan:
 
 
 def _with_client_timeout_for(costs: Costs, plan: Plan, frame: Frame) -> Plan:
-    """Lengthen short client timeouts,
-    which a slow machine can exceed without any fault during a snapshot or a checksum."""
+    """Lengthen short client timeouts.
+
+    A slow machine can exceed them without any fault during a snapshot or a checksum.
+    """
     least_ns = int(costs.slower * plan.timing.election_timeout_ns)
     timeout_ns = max(plan.timing.operation_timeout_ns, min(least_ns, frame.base.timing.operation_timeout_ns))
     return replace(plan, timing=replace(plan.timing, operation_timeout_ns=timeout_ns))

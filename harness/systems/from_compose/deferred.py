@@ -1,5 +1,6 @@
-"""Values that depend on variables. Each acts as today's value,
-but its ``repr`` is the code that computes it at run time.
+"""Values that depend on variables.
+
+Each acts as today's value, but its ``repr`` is the code that computes it at run time.
 
 The system file is written with ``repr``, so the values of variables cannot get into it.
 """

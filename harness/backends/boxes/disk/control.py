@@ -28,8 +28,10 @@ MESSAGE_BYTES_MAX = 1 << 16
 
 Moment = Literal["appended", "synced"]
 MOMENTS: tuple[Moment, ...] = ("appended", "synced")
-"""The events that a trigger can wait for: an unsynced write,
-and a finished sync that has not returned to its caller yet."""
+"""The events that a trigger can wait for.
+
+These are an unsynced write, and a finished sync that has not returned to its caller yet.
+"""
 
 
 class DiskGone(HarnessFault):
@@ -111,8 +113,10 @@ class DiskControl:
         self.ask("power_off")
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
-        """Undo unsynced changes in the mode ``unsynced`` (lost, torn, garbled, scattered, kept),
-        and restore the power."""
+        """Undo unsynced changes in the mode ``unsynced`` (lost, torn, garbled, scattered, kept).
+
+        Then restore the power.
+        """
         return dict(self.ask("power_cut", unsynced, seed))
 
     def wipe(self) -> Evidence:

@@ -1,5 +1,6 @@
-"""Import a plain folder into a disk, and export it afterwards,
-so that users find the program's files under their names.
+"""Import a plain folder into a disk, and export it afterwards.
+
+That way, users find the program's files under their names.
 
 If the disk server is killed before the export, the files stay in ``STORE``, named by their inode numbers.
 """

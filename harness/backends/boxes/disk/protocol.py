@@ -1,5 +1,6 @@
-"""The messages of the FUSE protocol (version 7.31) that the server uses,
-with the numbers and layouts of ``linux/fuse.h``.
+"""The messages of the FUSE protocol (version 7.31) that the server uses.
+
+The numbers and layouts are those of ``linux/fuse.h``.
 
 A request is a ``REQUEST`` header and a body; an answer is an ``ANSWER`` header and a body. Numbers are in native byte
 order. The docstring of each layout lists its fields.
@@ -98,11 +99,17 @@ ENTRY = Struct("=QQQQII")
 ATTRIBUTES_HEAD = Struct("=QII")
 """cache timeout of the attributes (seconds, nanoseconds), padding; ATTRIBUTES follow"""
 ATTRIBUTES = Struct("=QQQQQQIIIIIIIIII")
-"""inode, size, 512-byte blocks, atime, mtime, ctime, their nanoseconds, mode, links, uid, gid, device, block size,
-flags"""
+"""A file's attributes.
+
+The fields: inode, size, 512-byte blocks, atime, mtime, ctime, their nanoseconds, mode, links, uid, gid, device, block
+size, flags
+"""
 SETATTR = Struct("=IIQQQQQQIIIIIIII")
-"""valid, padding, handle, size, lock owner, atime, mtime, ctime, nanoseconds of these, mode, unused, uid, gid,
-unused"""
+"""A request to set attributes.
+
+The fields: valid, padding, handle, size, lock owner, atime, mtime, ctime, nanoseconds of these, mode, unused, uid, gid,
+unused
+"""
 OPENED = Struct("=QII")
 """handle, flags, padding; RELEASE and FSYNC requests start with the same fields"""
 KEEP_CACHE = 2

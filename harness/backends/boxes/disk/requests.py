@@ -22,8 +22,10 @@ VALID_S = 1 << 20
 """How long the kernel may cache names and attributes.
 A power cut, which changes them, invalidates the cache explicitly."""
 _ABILITIES = sum(Ability) - Ability.ASYNC_DIO
-"""ASYNC_DIO is off: with it, ``io_submit`` on an O_DSYNC file sends no sync request,
-so sync faults could not affect it."""
+"""ASYNC_DIO is off.
+
+With it, ``io_submit`` on an O_DSYNC file sends no sync request, so sync faults could not affect it.
+"""
 _NO_NODE = 0
 _ENTRY_BYTES = protocol.ENTRY.size + protocol.ATTRIBUTES.size
 
@@ -69,8 +71,10 @@ class Requests:
             Operation.FALLOCATE: self.allocate,
             Operation.LSEEK: self.seek,
         }
-        """Other request types (such as the xattr lookup before a write) get ENOSYS,
-        so the kernel stops sending them."""
+        """Other request types (such as the xattr lookup before a write) get ENOSYS.
+
+        As a result, the kernel stops sending them.
+        """
 
     def known(self, node: int) -> Inode:
         inode = self.nodes.get(node)
@@ -198,8 +202,10 @@ class Requests:
         return self._list(folder, body, with_attributes=True)
 
     def _list(self, folder: Inode, body: memoryview, with_attributes: bool) -> bytes:
-        """List a snapshot taken at the first read,
-        so that concurrent changes to the directory do not cause skipped entries."""
+        """List a snapshot taken at the first read.
+
+        That way, concurrent changes to the directory do not cause skipped entries.
+        """
         handle, offset, size = protocol.READ.unpack_from(body)
         if not offset:
             self.listings[handle] = [(b".", None), (b"..", None), *folder.entries.items()]

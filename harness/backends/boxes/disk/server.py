@@ -194,8 +194,10 @@ class Server:
         self.reply(unique, b"", number)
 
     def reply(self, unique: int, body: bytes, error: int = 0) -> None:
-        """Send the reply. If the operation matched watched sites,
-        first hold the reply at each one until ``release_hold``."""
+        """Send the reply.
+
+        If the operation matched watched sites, first hold the reply at each one until ``release_hold``.
+        """
         while self._reached:
             site = self._reached.pop(0)
             if self._holds_at(site) and not error and self.held is None:
@@ -434,8 +436,10 @@ class Server:
         }
 
     def close(self) -> None:
-        """Stop the server. The harness gets two replies: one immediately,
-        and one after the files have been exported."""
+        """Stop the server.
+
+        The harness gets two replies: one immediately, and one after the files have been exported.
+        """
         self.ended = self.close_requested = True
 
     _commands: dict[str, Callable[..., Any]] = {  # noqa: RUF012

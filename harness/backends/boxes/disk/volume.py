@@ -510,8 +510,10 @@ class Volume:
     # -- I/O errors ---------------------------------------------------------------------------------------------------
 
     def fail_operations(self, count: int) -> None:
-        """Inject EIO failures. ``count`` is the total over all active faults;
-        an increase is added to ``failures_left``."""
+        """Inject EIO failures.
+
+        ``count`` is the total over all active faults; an increase is added to ``failures_left``.
+        """
         self.failures_left = min(count, self.failures_left + max(0, count - self._failures_requested))
         self._failures_requested = count
 

@@ -172,8 +172,10 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 
 @handles("statfs", "fstatfs")
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
-    """Report the node's disk as ext4 with its simulated size and free space,
-    and every other file system as half empty."""
+    """Report the node's disk as ext4 with its simulated size and free space.
+
+    Every other file system appears half empty.
+    """
     path = path_at(thread, AT_CWD, which) if thread.syscall == NUMBERS["statfs"] else path_at(thread, which, 0)
     if thread.execute_call() == 0:
         kind = thread.read(buffer, 8)

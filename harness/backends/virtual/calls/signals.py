@@ -46,8 +46,10 @@ class SignalFile(Queue):
             thread.process.signal_files.append(self)
 
     def refresh(self, thread: Thread, fd: int) -> bool:
-        """Return whether a signal in ``mask`` is pending for the thread,
-        and make the descriptor readable only if so."""
+        """Return whether a signal in ``mask`` is pending for the thread.
+
+        The descriptor is made readable only if so.
+        """
         pending = bool(thread.signal_state().pending & self.mask)
         if not pending:
             self.clear(thread, fd)

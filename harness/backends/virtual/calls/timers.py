@@ -22,8 +22,10 @@ from harness.backends.virtual.x86_64 import NUMBERS
 
 SLACK_NS = 50_000
 MAX_SLACK_NS = 10_000_000
-"""Extra time added to each sleep: Linux's timer slack,
-growing to the maximum for a thread that polls with short sleeps."""
+"""Extra time added to each sleep.
+
+It is Linux's timer slack, growing to the maximum for a thread that polls with short sleeps.
+"""
 SHORT_SLEEP_NS = 1_000_000
 MIN_INTERVAL_NS = 50_000
 ABSOLUTE = 1

@@ -82,7 +82,8 @@ def fewest_permits(ops: list[Op]) -> int:
 
 
 def first_impossible(ops: list[Op], most: int) -> Op | None:
-    """The first single-permit operation that cannot have taken effect by its return, given ``most`` permits;
+    """The first single-permit operation that cannot have taken effect by its return, given ``most`` permits.
+
     None if all can.
 
     Operations take effect as late as possible: at their return, or when a returning one needs them, earliest deadline

@@ -268,8 +268,10 @@ class LockstepProcess(SimulatedProcess):
             raise HarnessFault(f"the process of {self.name} exited although it was not killed") from error
 
     def _ended_by_itself(self) -> Exception:
-        """Handle an unexpected exit (perhaps due to a planted bug): undo unreported file changes,
-        and return the exception."""
+        """Handle an unexpected exit (perhaps due to a planted bug).
+
+        Undo unreported file changes, and return the exception.
+        """
         os.kill(self.pid, signal.SIGKILL)  # in case it has only closed the connection
         status = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
         assert status is not None

@@ -44,8 +44,10 @@ class SimulatedLoad:
         self.step(self.clients.start, self._loop.now_ns)
 
     def step(self, event: Callable[..., None], *arguments: Any) -> None:
-        """Run one client event. Client sessions are part of the code under test,
-        so an exception in them is a violation."""
+        """Run one client event.
+
+        Client sessions are part of the code under test, so an exception in them is a violation.
+        """
         try:
             event(*arguments)
             self.flush()

@@ -66,8 +66,10 @@ class SimulatedDisk:
         """Called after bytes were appended, before anything else happens, so that a trigger can fire there."""
         self.appended_bytes = 0
         self.name_syncs = 0
-        """The number of syncs that made a directory change durable,
-        and so changed which files a power cut would leave."""
+        """The number of syncs that made a directory change durable.
+
+        Each of them changed which files a power cut would leave.
+        """
         self._durable_names: dict[str, _File] = {}
         self._directory_changes: list[_NameChange] = []
         self._syncing: list[tuple[_File, int]] = []

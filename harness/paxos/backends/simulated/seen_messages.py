@@ -55,8 +55,10 @@ LONG_SYNC = 8
 
 
 def recent_ns(plan: Plan) -> int:
-    """How long a received message counts as recent,
-    and how long timing checks stay off after a delay or clock change."""
+    """How long a received message counts as recent.
+
+    This is also how long timing checks stay off after a delay or clock change.
+    """
     return DEAF_TIMEOUTS * plan.timing.election_timeout_ns
 
 
@@ -160,8 +162,10 @@ class SeenMessages:
         handler(process.id, process.incarnation, self.loop.now_ns, ballot, slot, value, extra)
 
     def _is_on_time(self, process: SimulatedProcess) -> bool:
-        """Whether the agent's timing can be trusted: its clock runs at the true rate,
-        and nothing has delayed it recently."""
+        """Whether the agent's timing can be trusted.
+
+        It can if its clock runs at the true rate, and nothing has delayed it recently.
+        """
         runs_true = process.clock_is_true or process.clock.rate == 1.0
         return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
 

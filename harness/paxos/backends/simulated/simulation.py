@@ -139,8 +139,10 @@ class Simulation:
         self.loop.at(RESTART_NS, self.cluster.load.start)
 
     def _heal(self) -> None:
-        """Heal all faults. If ``plan.heal`` is "majority",
-        heal only a majority of the voters and half of the other nodes."""
+        """Heal all faults.
+
+        If ``plan.heal`` is "majority", heal only a majority of the voters and half of the other nodes.
+        """
         broken = self.nemesis.scheduler.minority() if self.plan.heal == "majority" else frozenset[int]()
         self._heal_and_restart(lambda: self.nemesis.scheduler.heal_all(broken), broken)
 
@@ -171,8 +173,10 @@ class Simulation:
             self.loop.run_until(min(self.loop.now_ns + self.plan.timing.client_retry_ns, bound_ns))
 
     def _await_convergence(self, furthest: int, bound_ns: int) -> None:
-        """Wait until all agents are up and all learners stay at one slot, at least ``furthest``,
-        for an election timeout."""
+        """Wait until all agents are up and all learners agree on a slot.
+
+        They must stay at that slot, which is at least ``furthest``, for an election timeout.
+        """
         timeout_ns = self.plan.timing.election_timeout_ns
         previous: set[int] = set()
         while self.loop.now_ns < bound_ns:
@@ -192,8 +196,11 @@ class Simulation:
         }
 
     def _await_catch_up(self) -> None:
-        """Give lagging learners time to catch up: one round trip and one sync per page, which may hold a single slot,
-        plus a heartbeat to learn that the last slot is chosen."""
+        """Give lagging learners time to catch up.
+
+        Allow one round trip and one sync per page, which may hold a single slot, plus a heartbeat to learn that the
+        last slot is chosen.
+        """
         network = self.plan.network
         disk = self.plan.disk
         round_trip_ns = 2 * (network.latency_ns + network.jitter_ns) + 2 * (disk.sync_ns + disk.jitter_ns)
@@ -236,8 +243,10 @@ class Simulation:
             crashes.append(Violation("liveness/down", sentence, self.loop.now_ns))
 
     def _check_rejoined(self) -> None:
-        """Liveness: long after the heal, agents that lost their disks are readmitted,
-        unless the leader is still faulted."""
+        """Liveness: long after the heal, agents that lost their disks are readmitted.
+
+        This is not required if the leader is still faulted.
+        """
         broken = self.nemesis.scheduler.broken()
         if self.observer.last_leader in broken:
             return

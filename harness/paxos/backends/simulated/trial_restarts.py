@@ -18,11 +18,15 @@ from harness.paxos.oracles.recall import RECOVERY_KINDS, Recall, Step
 from paxos_impl.node import Node
 
 TRIALS_AFTER_EVENT = {"installed": 3, "restored": 1}
-"""For each event that can leave an agent's memory ahead of its files,
-how many of the next syncs get a trial restart."""
+"""Event -> how many of the next syncs get a trial restart.
+
+These events can leave an agent's memory ahead of its files.
+"""
 ALWAYS_TRIED_SYNCS = 6
-"""The first this many syncs that change the set of files always get a trial restart;
-later ones get one ever more rarely."""
+"""The first this many syncs that change the set of files always get a trial restart.
+
+Later ones get one ever more rarely.
+"""
 ONE_SYNC_IN = 64
 """Of the other syncs, one in this many is followed by a trial restart."""
 
@@ -65,8 +69,10 @@ class TrialRestarts:
         return self._draw() * one_in < 1.0
 
     def would_forget(self, process: SimulatedProcess, now_ns: int) -> bool:
-        """Whether a power cut now would leave the agent unable to start,
-        or lose state that it has reported to peers."""
+        """Whether a power cut now would harm the agent.
+
+        It would if the agent could not start, or lost state that it has reported to peers.
+        """
         self.made += 1
         steps: list[Step] = []
 
