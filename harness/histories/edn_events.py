@@ -45,10 +45,10 @@ def is_event(form: dict[str, Any]) -> bool:
     return ":f" in form and _WHOLE_OPERATION_FIELDS.isdisjoint(form)
 
 
-def to_event(form: dict[str, Any], line: int, place: int, key_field: str, task: ReadTask) -> Event | None:
+def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTask) -> Event | None:
     """The map as an event; None if it belongs to neither a client nor the nemesis.
 
-    ``place``: the map's position in the file, for messages. ``key_field``: the keyword that holds the key.
+    ``place``: the map's position in the file, for messages. ``key``: the keyword that holds the key.
     """
     process = form.get(":process")
     time = _integer_field(form, ":time")
@@ -72,11 +72,11 @@ def to_event(form: dict[str, Any], line: int, place: int, key_field: str, task: 
     if type_ == "ok" and _has_custom_fields(form):
         raise NeedsGeneralReader
     error = type_ == "fail" and form.get(":error") is not None
-    if form.get(key_field) is None:
-        key, value = _split_key_and_value(value)
+    if form.get(key) is None:
+        event_key, value = _split_key_and_value(value)
     else:
-        key = edn.freeze_map(form[key_field])
-    return Event(type_, process, task.names[f], value, line, time, key, error=error, index=index)
+        event_key = edn.freeze_map(form[key])
+    return Event(type_, process, task.names[f], value, line, time, event_key, error=error, index=index)
 
 
 def key_keyword(task: ReadTask) -> str:
