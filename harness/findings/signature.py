@@ -28,7 +28,7 @@ _EFFECTS = {
     "power": {POWER_LOSS, RESTART, DISRUPTION},
     **{kind: {RESTART, DISRUPTION} for kind in ("kill", "terminate")},
     **{kind: {kind, RESTART, DISRUPTION} for kind in ("upgrade", "wipe", "corrupt")},
-    **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "stutter")},
+    **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "stutter", "slow_sync")},
     **{kind: {"disk error"} for kind in ("sync_error", "io_error", "disk_full")},
     **{kind: {"wrong clock"} for kind in ("clock_jump", "clock_drift")},
     **{kind: {kind} for kind in ("members", "rot")},
@@ -70,7 +70,9 @@ class Signature(msgspec.Struct, frozen=True):
 
     def may_explain(self, symptom: Symptom, before: Cause) -> bool:
         """Whether the failure could turn out to belong to this finding once it is shrunk."""
-        return self.has_symptom(symptom) and _effects(self.cause) - _TIMING <= _effects(before)
+        needed = _effects(self.cause)
+        essential = _unusual(needed) or needed - _TIMING  # as in ``explains``
+        return self.has_symptom(symptom) and essential <= _effects(before)
 
     def allows(self, fault: Fault) -> bool:
         """Whether the fault does nothing that this finding's cause lacks, apart from disturbing the timing."""

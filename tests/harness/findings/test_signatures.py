@@ -89,6 +89,7 @@ def cause(text):
         (LOST, "partition", "delay drop", True),
         (LOST, "partition", "partition clock_jump", False),
         (LOST, "pause", "partition", False),
+        (LOST, "stall kill", "slow_sync kill", True),
         (LOST, "kill", "power", False),
         (LOST, "power", "kill", False),
         (LOST, "kill@log:compacting", "kill@log:compacting delay", True),
@@ -136,3 +137,10 @@ def test_mistake_in_the_known_file_is_named(tmp_path, old, new, named):
     path.write_bytes(path.read_bytes().replace(old, new))
     with pytest.raises(UserError, match=named):
         read_known(path)
+
+
+def test_finding_is_not_ruled_out_if_it_explains_a_part_of_the_faults():
+    finding = Signature((LOST,), cause("clock_jump power partition"))
+    assert finding.explains(LOST, cause("clock_jump partition"))
+    assert finding.may_explain(LOST, cause("clock_jump partition disk_full"))
+    assert not finding.may_explain(LOST, cause("power partition"))
