@@ -43,6 +43,8 @@ def explanation(finding: Finding) -> str:
     if finding.variations:
         rate = f"{finding.variations_failed} of {count(finding.variations, 'variation')}"
         sentences.append(f"A plan of {count(finding.faults, 'fault')} fails {rate}")
+    if finding.other_plans:
+        sentences.append(f"The retest includes {count(len(finding.other_plans), 'more plan')} with this symptom")
     if finding.unsorted:
         sentences.append(f"{count(finding.unsorted, 'run')} with this symptom may have another cause")
     if finding.resembles:

@@ -17,7 +17,7 @@ from harness.api.reproducing import shrink
 from harness.api.running import default_jobs
 from harness.errors import UserError
 from harness.findings import known as known_file
-from harness.findings.finding import kept_for
+from harness.findings.finding import kept_for, other_plans_of
 from harness.findings.symptoms import title
 from harness.record.store import ensure_writable, new_run_directory
 from harness.runs.bundle_file import SUFFIX
@@ -84,7 +84,9 @@ def add_known(
     file: PathLike, target: PathLike, *, name: str | None = None, note: str = "", listener: Listener | None = None
 ) -> str:
     """Add a finding to a file of known findings, and return its name. ``target`` is the finding's run or its shrunk
-    plan; a run is shrunk first if necessary. Entries with the same ``name`` count as one finding."""
+    plan; a run is shrunk first if necessary, and brings its finding's other plans along. Entries with the same
+    ``name`` count as one finding."""
+    listener = listener or Listener()
     path = Path(target)
     shrunk = path / SHRUNK_PLAN if path.is_dir() else plan_path(path)
     plan = load_plan(shrunk) if shrunk.is_file() else None
@@ -103,7 +105,10 @@ def add_known(
     name = name or (f"{title(first)} after {faults}" if faults else title(first))
     symptoms = tuple(dict.fromkeys((first, *signature.symptoms)))
     if not known_file.add_known(Path(file), known_file.Known(name, symptoms, signature.cause, note)):
-        (listener or Listener()).note(f"{os.fspath(file)} has this finding already, and is unchanged")
+        listener.note(f"{os.fspath(file)} has this finding already, and is unchanged")
+    for other in other_plans_of(path):
+        add_known(file, other, name=name, note=note)
+        listener.note(f"the finding's plan {other} has an entry too; delete that if it is another bug")
     return name
 
 

@@ -44,6 +44,8 @@ class Finding(msgspec.Struct):
     """How many of the runs are counted here for their symptom alone, because their cause was not found in time."""
     resembles: str = ""
     """A known finding that has the same symptom, but was not shown to have the same cause."""
+    other_plans: tuple[str, ...] = ()
+    """Further shrunk plans that have the symptom, and do not point to another bug. A fix must pass them too."""
 
     @property
     def rule(self) -> str:
@@ -56,7 +58,7 @@ class Finding(msgspec.Struct):
         if self.plan and not self.variations_failed:  # a retest could not confirm a fix yet
             return f"torture shrink {shlex.quote(self.plan)} --for 20m"
         if self.plan:
-            return f"torture retest {shlex.quote(self.plan)}"
+            return shlex.join(["torture", "retest", self.plan, *self.other_plans])
         verb = "replay" if self.rule.startswith("harness/") else "shrink"
         return f"torture {verb} {shlex.quote(self.directory)}"
 
@@ -66,3 +68,19 @@ def kept_for(run: Path) -> Symptom | None:
         return msgspec.json.decode((run / SYMPTOM_FILE).read_bytes(), type=Symptom)
     except (OSError, msgspec.DecodeError):
         return None
+
+
+class _Campaign(msgspec.Struct):
+    findings: list[Finding] = []
+
+
+def other_plans_of(run: Path) -> list[Path]:
+    """The further plans of the finding for which a campaign has kept this run. The campaign may have been moved."""
+    run = run.resolve()
+    try:
+        campaign = msgspec.json.decode((run.parent / "campaign.json").read_bytes(), type=_Campaign)
+    except (OSError, msgspec.DecodeError):
+        return []
+    own = [one for one in campaign.findings if Path(one.directory).name == run.name]
+    stored = [Path(plan) for finding in own for plan in finding.other_plans]
+    return [run.parent / plan.parent.name / plan.name for plan in stored]

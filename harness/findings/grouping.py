@@ -2,6 +2,9 @@
 
 A failure that no signature explains joins the *open* group for its symptom. When its first member has been shrunk,
 it either turns out to belong to an older group, or gives its group a signature. The other members are then sorted again.
+
+One bug often has several small causes. So new groups are *listed* as one finding, with all their plans, unless their causes
+point to different bugs. Known findings get no such benefit of the doubt.
 """
 
 from collections.abc import Sequence
@@ -18,6 +21,8 @@ from nemesis.reproducer import Symptom
 
 MAX_WAITING = 200
 """Further failures of an open group are only counted."""
+RELIABLE_RATE = 0.4
+"""A plan that fails this share of its variations has captured the cause."""
 Run = TypeVar("Run")
 
 
@@ -42,7 +47,8 @@ class Group(Generic[Run]):
 
 
 class Grouping(Generic[Run]):
-    def __init__(self, known: Sequence[Known] = ()) -> None:
+    def __init__(self, known: Sequence[Known] = (), jobs: int = 1) -> None:
+        self._jobs = jobs
         self._known = known
         self.groups: list[Group[Run]] = []
         for name in dict.fromkeys(one.name for one in known):
@@ -77,13 +83,20 @@ class Grouping(Generic[Run]):
         return any(one.may_explain(member.failure.symptom, member.before) for one in signatures)
 
     def _open_group(self, member: Member[Run]) -> Group[Run]:
-        """Likely duplicates have a group of their own, so that a different bug does not wait behind them."""
+        """Likely duplicates have a group of their own, so that a different bug does not wait behind them.
+
+        Those of a known finding have one for each job, because each of them must be shrunk before the campaign can pass.
+        """
         symptom = member.failure.symptom
+        fitting = []
         for group in self.groups:
             if not group.is_open or group.first is None or not is_same(group.finding.symptoms[0], symptom):
                 continue
             if self.is_likely_duplicate(group.first) == self.is_likely_duplicate(member):
-                return group
+                fitting.append(group)
+        may_be_known = any(one.signature.may_explain(symptom, member.before) for one in self._known)
+        if len(fitting) >= (self._jobs if may_be_known else 1):
+            return min(fitting, key=lambda group: len(group.waiting))
         similar = (one.name for one in self._known if one.signature.has_symptom(symptom))
         group = Group(Finding(NEW, title(symptom), (symptom,), resembles=next(similar, "")), is_open=True)
         self.groups.append(group)
@@ -121,20 +134,38 @@ class Grouping(Generic[Run]):
     def findings(self) -> list[Finding]:
         """New findings first. Failures without a cause are listed with a new finding of their symptom, never a known one."""
         new: list[Finding] = []
-        for group in sorted(self.groups, key=lambda group: not group.signatures):
+        for group in sorted(self.groups, key=lambda group: (not group.signatures, -_failure_rate(group.finding))):
             finding = replace(group.finding)
             if finding.status == KNOWN:
                 continue
-            symptom = finding.symptoms[0]
-            same = [one for one in new if Signature(one.symptoms, one.cause).has_symptom(symptom)]
-            if group.signatures or not same:
+            same = [one for one in new if _signature(one).has_symptom(finding.symptoms[0])]
+            if group.signatures:
+                same = [one for one in same if not _are_distinct(one, finding)]
+            if not same:
                 new.append(finding)
+                continue
+            listed = same[0]
+            listed.count += finding.count
+            if group.signatures and finding.variations_failed:
+                listed.other_plans += (finding.plan,)
             else:
-                same[0].count += finding.count
-                same[0].unsorted += finding.count
+                listed.unsorted += finding.count
         known = [group.finding for group in self.groups if group.finding.status == KNOWN and group.finding.count]
         return sorted([*new, *known], key=lambda one: (one.status == KNOWN, -one.count))
 
     def absent(self) -> list[str]:
         """The names of the known findings that no run has shown."""
         return [group.finding.title for group in self.groups if not group.finding.count]
+
+
+def _signature(finding: Finding) -> Signature:
+    return Signature(finding.symptoms, finding.cause)
+
+
+def _failure_rate(finding: Finding) -> float:
+    return finding.variations_failed / max(1, finding.variations)
+
+
+def _are_distinct(one: Finding, other: Finding) -> bool:
+    are_reliable = min(_failure_rate(one), _failure_rate(other)) >= RELIABLE_RATE
+    return _signature(one).differs_from(_signature(other), are_reliable=are_reliable)

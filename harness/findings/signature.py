@@ -17,23 +17,26 @@ from harness.findings.symptoms import is_same, is_similar, is_specific
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.reproducer import Symptom
-from nemesis.sites import LINE, PREFIXES
+from nemesis.sites import FILE, LINE, PREFIXES
 from nemesis.triggers import event_of
 
 DISRUPTION = "disruption"
 PAUSE = "pause"
 RESTART = "restart"
 POWER_LOSS = "power loss"
+DISK_ERROR = "disk error"
+WRONG_CLOCK = "wrong clock"
 _EFFECTS = {
     "power": {POWER_LOSS, RESTART, DISRUPTION},
     **{kind: {RESTART, DISRUPTION} for kind in ("kill", "terminate")},
     **{kind: {kind, RESTART, DISRUPTION} for kind in ("upgrade", "wipe", "corrupt")},
     **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "stutter", "slow_sync")},
-    **{kind: {"disk error"} for kind in ("sync_error", "io_error", "disk_full")},
-    **{kind: {"wrong clock"} for kind in ("clock_jump", "clock_drift")},
+    **{kind: {DISK_ERROR} for kind in ("sync_error", "io_error", "disk_full")},
+    **{kind: {WRONG_CLOCK} for kind in ("clock_jump", "clock_drift")},
     **{kind: {kind} for kind in ("members", "rot")},
 }
 """Fault kind -> what it does to a node. Any other kind is only a disruption."""
+_DEVICES = {DISK_ERROR, WRONG_CLOCK}
 _TIMING = {DISRUPTION, PAUSE}
 _LOAD = (VERIFY, "surge")
 
@@ -99,6 +102,42 @@ class Signature(msgspec.Struct, frozen=True):
             return False
         return _crash_sites(self.cause) == _crash_sites(before)
 
+    def explains_all_but_actions(self, symptom: Symptom, before: Cause) -> bool:
+        """Whether only operator actions set the failure apart from a finding that needs a broken disk or clock.
+
+        An action often just brings about an ordinary event, such as an election. The failure belongs to this finding if
+        it needs that broken device too, which only further runs can show.
+        """
+        needs_device = any(breaks_device(step.fault) for step in self.cause)
+        has_same_symptom = any(is_same(own, symptom) for own in self.symptoms)
+        return needs_device and has_same_symptom and self.explains(symptom, self.without_other_actions(before))
+
+    def without_other_actions(self, cause: Cause) -> Cause:
+        own = {step.action for step in self.cause}
+        return tuple(step for step in cause if not step.action or step.action in own)
+
+    def differs_from(self, other: "Signature", *, are_reliable: bool) -> bool:
+        """Whether the causes of two shrunk plans point to two bugs, although their symptom is the same.
+
+        ``are_reliable``: both plans fail often. A plan that rarely fails owes more to luck than to its exact faults.
+        """
+        own_effects = _effects(self.cause)
+        other_effects = _effects(other.cause)
+        own_unusual = _unusual(own_effects)
+        other_unusual = _unusual(other_effects)
+        if own_effects & _DEVICES != other_effects & _DEVICES:
+            return True
+        if own_unusual and other_unusual:
+            return own_unusual.isdisjoint(other_unusual)
+        if not are_reliable:
+            return False
+        return own_effects - _TIMING != other_effects - _TIMING or _are_far_apart(self.cause, other.cause)
+
+
+def breaks_device(kind: str) -> bool:
+    """Whether a fault of this kind makes a disk fail, or a clock wrong."""
+    return not _DEVICES.isdisjoint(_EFFECTS.get(kind, ()))
+
 
 def _effects(cause: Cause) -> set[str]:
     effects = set()
@@ -124,3 +163,23 @@ def _crash_sites(cause: Cause) -> set[str]:
         elif step.site and RESTART in _EFFECTS.get(step.fault, ()):
             sites.add(step.site)
     return sites
+
+
+def _are_far_apart(one: Cause, other: Cause) -> bool:
+    """Whether both causes strike in different source files, or at different data files."""
+    for places_of in (_source_files, _data_files):
+        own_places = places_of(one)
+        other_places = places_of(other)
+        if own_places and other_places and own_places.isdisjoint(other_places):
+            return True
+    return False
+
+
+def _source_files(cause: Cause) -> set[str]:
+    return {site for site in _crash_sites(cause) if site.startswith(LINE)}
+
+
+def _data_files(cause: Cause) -> set[str]:
+    """What the files at the crash sites are for, such as "snap" for `file:sync snap/*.tmp/meta` and `file:write snap.1`."""
+    paths = (site.partition(" ")[2] for site in _crash_sites(cause) if site.startswith(FILE))
+    return {re.split(r"/\*|[. ]", path)[0] for path in paths}

@@ -252,7 +252,7 @@ class Shrinker:
         if not used or used == self.plan.faults or len(used) > SHORT_PLAN:
             return
         plans = [replace(self.plan, faults=used, seed=self.plan.seed + step) for step in range(SEEDS_WITHOUT_UNUSED)]
-        for plan in filter(_is_valid, plans):
+        for plan in filter(is_valid, plans):
             self.replays += 1
             (attempt,) = self._run([plan])
             failure = self._failure(plan, attempt)
@@ -315,7 +315,7 @@ class Shrinker:
         return None
 
     def failing(self, plans: Sequence[Plan]) -> list[tuple[Plan, Attempt]]:
-        valid = list(filter(_is_valid, plans))
+        valid = list(filter(is_valid, plans))
         for _ in valid:
             self.count_replay()
         failures = []
@@ -355,7 +355,7 @@ class Shrinker:
         """Yield (position, plan) for each new and valid candidate, once per try."""
         for position, candidate in enumerate(candidates):
             key = encode_plan(candidate)
-            if key in self._tried or candidate == self.plan or not _is_valid(candidate):
+            if key in self._tried or candidate == self.plan or not is_valid(candidate):
                 continue
             self._tried.add(key)
             for _ in range(self._tactics.tries):
@@ -388,7 +388,7 @@ def _counted(so_far: Reproducer, plan: Plan, attempt: Attempt, failure: Attempt 
     )
 
 
-def _is_valid(plan: Plan) -> bool:
+def is_valid(plan: Plan) -> bool:
     try:
         validate(plan)
     except PlanError:

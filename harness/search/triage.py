@@ -33,6 +33,10 @@ LONGEST_SHARE = 0.05
 SHORTEST_SHRINK_S = 20.0
 SHARE = 0.5
 """The share of the workers' time that shrinking may take."""
+VERDICT_SHARE = 0.8
+"""That share, for failures which fail the build unless shrinking shows that they are known."""
+VERDICT_OVERRUN = 2
+"""Those may be shrunk for this many allowances beyond the campaign's time limit."""
 DUPLICATE_SHARE = 0.25
 """A likely duplicate of a new finding is shrunk only while shrinking has taken less than this share of the time so far."""
 SPARE_RECORDS = 10
@@ -71,11 +75,11 @@ class ShrinkBudget:
         each_s = self._full_allowance_s(run_s, total_s)
         if is_repeat and self.spent_s > DUPLICATE_SHARE * elapsed_s * self.jobs + each_s:
             return 0
-        left_s = SHARE * total_s - self.spent_s
-        if decides_verdict:
-            left_s += each_s
-        elif self.limit_s is not None:
-            left_s = min(left_s, self.limit_s - elapsed_s)
+        budget_s = VERDICT_SHARE * total_s + each_s if decides_verdict else SHARE * total_s
+        left_s = budget_s - self.spent_s
+        if self.limit_s is not None:
+            overrun_s = VERDICT_OVERRUN * each_s if decides_verdict else 0
+            left_s = min(left_s, self.limit_s + overrun_s - elapsed_s)
         # Without a time limit the budget grows, so it is better to wait for a full allowance.
         can_grow = self.limit_s is None and not is_over
         least_s = each_s if can_grow else min(each_s, SHORTEST_SHRINK_S)
@@ -91,7 +95,7 @@ class Triage:
     def __init__(
         self, known: Sequence[Known], runner: Runner, store: CampaignStore, memory: CampaignMemory, budget: ShrinkBudget
     ) -> None:
-        self.grouping: Grouping[FailedTask] = Grouping(known)
+        self.grouping: Grouping[FailedTask] = Grouping(known, budget.jobs)
         self.shrinking: dict[Group[FailedTask], float] = {}
         """The groups that are being shrunk, with their allowances."""
         self._runner = runner

@@ -144,3 +144,25 @@ def test_finding_is_not_ruled_out_if_it_explains_a_part_of_the_faults():
     assert finding.explains(LOST, cause("clock_jump partition"))
     assert finding.may_explain(LOST, cause("clock_jump partition disk_full"))
     assert not finding.may_explain(LOST, cause("power partition"))
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "if_reliable", "if_rare"),
+    [
+        ("clock_jump partition", "partition", True, True),
+        ("clock_jump kill", "sync_error kill", True, True),
+        ("power", "partition", True, False),
+        ("stall@line:a.go:5 kill", "stall@line:b.go:5 kill", True, False),
+        ("stall@line:a.go:5 kill", "slow_sync kill@log:applied", False, False),
+    ],
+)
+def test_causes_point_to_two_bugs_only_if_their_difference_matters(one, other, if_reliable, if_rare):
+    first, second = (Signature((LOST,), cause(text)) for text in (one, other))
+    assert first.differs_from(second, are_reliable=True) is if_reliable
+    assert second.differs_from(first, are_reliable=False) is if_rare
+
+
+@pytest.mark.parametrize(("site", "differs"), [("rename db/snap/*.tmp -> db/snap/*", False), ("sync db/wal.*", True)])
+def test_crashes_at_different_files_point_to_two_bugs(site, differs):
+    first, second = (Signature((LOST,), (Step("power", site=f"file:{one}"),)) for one in (site, "write db/snap/*/x"))
+    assert first.differs_from(second, are_reliable=True) is differs

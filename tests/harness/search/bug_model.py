@@ -20,6 +20,8 @@ SITE = "file:rename snapshot"
 BUGS = {
     "clock": (LOST, {"clock_jump", "partition"}),
     "disk": (LOST, {"sync_error", "kill"}),
+    "clock and action": (LOST, {"clock_jump", "action"}),
+    "action": (LOST, {"action"}),
     "full": (PANIC, {"disk_full"}),
     "window": (PANIC, {"kill"}),
 }
@@ -34,7 +36,8 @@ def plan_of(*episodes, seed=0):
         from_ns = (1 + 5 * number) * SECOND
         for place, kind in enumerate(kinds.split()):
             times = {"from_ns": from_ns, "at_ns": from_ns + 1000 * (place + 1), "duration_ns": SECOND + place}
-            faults.append(Fault(kind, "agent:@leader", scenario=str(number), **times))
+            params = {"name": "transfer"} if kind == "action" else {}
+            faults.append(Fault(kind, "agent:@leader", params=params, scenario=str(number), **times))
     duration_ns = 5 * (len(episodes) + 1) * SECOND
     system = {"cluster": Cluster("system", 3), "system": SystemUsed("raft_kv")}
     return Plan(seed=seed, faults=tuple(faults), duration_ns=duration_ns, **system)

@@ -17,6 +17,7 @@ from harness.search.pool import local_executor
 from harness.search.retest import Retest, chance_of_passing
 from harness.search.shrink import Shrinker
 from harness.search.shrink_job import ShrinkJob, run_shrink_job
+from harness.search.shrinking.tactics import BlackBoxTactics
 from harness.search.tasks import Task
 from harness.search.triage import ShrinkBudget
 from harness.search.trials import Trials
@@ -218,3 +219,31 @@ def test_older_finding_is_recognized_in_a_few_runs_but_only_if_its_cause_suffice
     result = run_shrink_job(ShrinkJob(plan, None, LOST, 3600, (older,), ()), BugModel(bug)).result
     assert (result.stopped == "the failure was recognized") is is_recognized
     assert (result.replays <= 3) is is_recognized
+
+
+def test_two_causes_of_one_bug_are_one_finding_whose_retest_and_known_entries_have_both(tmp_path):
+    episodes = ["clock_jump action", "clock_jump partition", "sync_error kill"]
+    result = campaign(tmp_path, "clock", "clock and action", "disk", episodes=episodes)
+    clock, disk = result.findings
+    assert (clock.count, len(clock.other_plans), disk.other_plans) == (2, 1, ())
+    assert clock.command == f"torture retest {clock.plan} {clock.other_plans[0]}"
+    harness.add_known(tmp_path / "known.toml", clock.directory, name="clock")
+    assert [entry.name for entry in read_known(tmp_path / "known.toml")] == ["clock", "clock"]
+
+
+@pytest.mark.parametrize(("bug", "status"), [("clock and action", "known"), ("action", "new")])
+def test_failure_with_an_action_is_known_only_if_it_needs_the_known_broken_device(tmp_path, monkeypatch, bug, status):
+    known = known_after(tmp_path, "clock")
+    monkeypatch.setattr(BlackBoxTactics, "reduce", lambda *_: None)  # as if time had run out
+    job = ShrinkJob(plan_of("clock_jump action"), None, LOST, 3600, (known[0].signature,), ())
+    cause = run_shrink_job(job, BugModel(bug)).cause
+    assert known[0].signature.explains(LOST, cause) is (status == "known")
+
+
+def test_shrinking_for_the_verdict_overruns_the_time_limit_by_at_most_two_allowances():
+    budget = ShrinkBudget(jobs=8, limit_s=28_800)
+    allowed = [
+        budget.allowance_s(28_800 + late_s, is_over=True, is_repeat=False, decides_verdict=True)
+        for late_s in (0, 400, 480)
+    ]
+    assert allowed == [240, 80, 0]
