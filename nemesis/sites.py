@@ -43,6 +43,8 @@ _THREE_LETTERS = re.compile(r"[^\W\d]{3}")
 _WORD = re.compile(r"[^\W_]+")
 _UNPRINTABLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x1f\x7f-\x9f\ufffd]")
 _WILDCARDS = re.compile(r"\*(?:[\W_]*\*)+")
+_DIGITS_TO_ZERO = str.maketrans("123456789", "000000000")
+"""Masking hides all digits anyway, and most lines then find their template in the cache."""
 _RANDOM_NAME = re.compile(r"(?<=tmp)[^/.]{6,}")
 
 
@@ -79,9 +81,14 @@ def _masked(text: str) -> str:
 
 def log_site(line: str) -> str:
     """The template of a log line; empty for a line without words, or one that continues a stack trace."""
+    return _log_template(line[:SCANNED_CHARACTERS].translate(_DIGITS_TO_ZERO))
+
+
+@lru_cache(maxsize=4096)
+def _log_template(line: str) -> str:
     if line.startswith(("\t", "    ")):
         return ""
-    text = " ".join(line[:SCANNED_CHARACTERS].split())
+    text = " ".join(line.split())
     structured = _MESSAGE.search(text)
     before_payload, _, _ = text.partition("{")
     if structured:

@@ -95,8 +95,13 @@ def late_links(script: Script, opening: Opening) -> None:
 
 
 def failing_disk(script: Script, opening: Opening) -> None:
+    """A disk fails for a while. The node may then restart, and has only what it really stored."""
+    dice = script.dice
     node = opening.subject or script.scene.node()
-    script.add(script.scene.kind(*ERRORS), node, script.dice.short_ns, at_ns=-script.dice.time(BRIEF))
+    at_ns = opening.strike_ns - dice.time(BRIEF)
+    script.add(script.scene.kind(*ERRORS), node, dice.short_ns, at_ns=at_ns)
+    if dice.chance(EVENLY):
+        script.crash(node, FLASH, at_ns=at_ns + dice.short_ns + dice.time(SHORT))
 
 
 def degraded(script: Script, opening: Opening) -> None:
@@ -174,7 +179,7 @@ BACKGROUNDS: dict[str, Background] = {
         nodes=SMALLEST_CLUSTER,
         traits=(Trait.LAGGING, *_DOWN),
         affinity={
-            Trait.MINORITY_DOWN: NEVER,
+            Trait.INTRICATE: NEVER,
             Trait.NEW_QUORUM: FAR_MORE,
             Trait.INTERRUPTS: FAR_LESS * FAR_LESS,
             Trait.OPERATOR: MAJOR,

@@ -142,7 +142,7 @@ FOLLOW_UPS: dict[str, FollowUp] = {
         OUTAGES,
         PAIR,
         _NEW_QUORUM,
-        {Trait.ERROR: NEVER, Trait.REPEATED: NEVER, Trait.STALL: LESS},
+        {Trait.ERROR: NEVER, Trait.REPEATED: NEVER, Trait.STALL: LESS, Trait.INTERRUPTS: LESS},
     ),
     "strike again": Part(
         strike_again,

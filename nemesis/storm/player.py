@@ -85,7 +85,8 @@ class Player:
         is_cut_short = episode.hit.kind and Trait.PERIODIC in episode.traits
         context = "" if is_cut_short or episode.parent else episode.context
         is_undisturbed = context == episode.stimulus
-        self._survey.begin(context, all_lines=is_undisturbed)
+        is_rarely_struck = Trait.INTRICATE in episode.traits
+        self._survey.begin(context, all_lines=is_undisturbed and not is_rarely_struck)
         if Trait.REPEATED in episode.traits and episode.hit.repeats:
             yield self.settled
         else:
@@ -93,7 +94,7 @@ class Player:
 
         failovers_ns = self._failovers_ns() if is_undisturbed and Trait.DEPOSES in episode.traits else []
         self._knowledge.add(Memory(failovers_ns=failovers_ns))
-        is_plain = episode.parts == (episode.stimulus,) and Trait.INTRICATE not in episode.traits
+        is_plain = episode.parts == (episode.stimulus,) and not is_rarely_struck
         self._survey.end(self.roles(episode.opening.subject), election=bool(failovers_ns) and is_plain)
 
     def verify(self) -> Steps:

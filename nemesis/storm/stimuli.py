@@ -228,10 +228,11 @@ def blackout(script: Script) -> Opening:
 def catch_up(script: Script) -> Opening:
     """A follower returns after it has fallen behind."""
     dice, node = script.dice, script.cluster.follower
-    away_ns = max(dice.time(LONG), dice.time(ANY_LENGTH))
+    missed_ns = max(dice.time(LONG), dice.time(ANY_LENGTH))
+    away_ns = missed_ns + _without_quorum_ns(script)
     script.take_away(node, away_ns)
     if dice.chance(USUALLY):
-        script.pile_up(min(away_ns, dice.within(script.backlog_ns())))
+        script.pile_up(min(missed_ns, dice.within(script.backlog_ns())))
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=dice.short_ns)
 
 
@@ -239,10 +240,16 @@ def state_transfer(script: Script) -> Opening:
     """A follower misses so many writes that it may need a snapshot. Usually it is down meanwhile, because the
     connection to a paused or isolated node can hold all that it missed."""
     scene, node = script.scene, script.cluster.follower
-    away_ns = script.backlog_ns()
+    missed_ns = script.backlog_ns()
+    away_ns = missed_ns + _without_quorum_ns(script)
     script.take_away(node, away_ns, scene.crash_kind() if script.dice.chance(USUALLY) else None)
-    script.pile_up(away_ns)
+    script.pile_up(missed_ns)
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=script.dice.short_ns + scene.knowledge.recovery_ns)
+
+
+def _without_quorum_ns(script: Script) -> int:
+    """A lagging minority leaves this long before the follower returns, so the next quorum needs that stale follower."""
+    return script.dice.failover_ns if Trait.LAGGING in script.scene.traits else 0
 
 
 def late_delivery(script: Script) -> Opening:
@@ -298,7 +305,8 @@ def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
     stimuli = dict(STIMULI)
     weights = scene.action_weights()
     for name, weight in weights.items():
-        stimuli |= action_stimulus(name, weight=tuning.ALL_ACTIONS * weight / sum(weights.values()))
+        scale = min(tuning.ONE_ACTION, tuning.ALL_ACTIONS / sum(weights.values()))
+        stimuli |= action_stimulus(name, weight=scale * weight)
     return stimuli
 
 

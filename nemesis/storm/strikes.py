@@ -17,7 +17,7 @@ from nemesis.storm.memory import BASELINE, LEADING, OTHER, STALL_AND_CRASH, SUBJ
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.scene import Scene
-from nemesis.storm.script import ISOLATE, Script
+from nemesis.storm.script import DEAF, ISOLATE, Script
 from nemesis.storm.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
@@ -222,7 +222,10 @@ def _stall_node(script: Script, opening: Opening, node: str, lines: Sequence[str
 
 
 def at_first_sign(script: Script, aim: Aim) -> Hit:
-    """Strike when the stimulus first shows in any node's log, or a few messages later, so that it cannot finish."""
+    """Strike when the stimulus first shows in any node's log, or a few messages later, so that it cannot finish.
+
+    A partition may also let the node's requests through, and lose only the replies.
+    """
     scene, dice = script.scene, script.dice
     sites = aiming.telltale_sites(scene)
     if not sites:
@@ -231,12 +234,18 @@ def at_first_sign(script: Script, aim: Aim) -> Hit:
     brief = Trait.FOLLOWED in scene.traits and aim.kind in CRASHES  # a brief partition would only delay the work
     length_ns = _length_ns(scene, aim.kind, brief=brief)
     when: dict[str, Any] = {"at_ns": aim.opening.strike_ns}
-    if scene.has("delay") and scene.choose("moment", {"now": NORMAL, "later": NORMAL}) == "later":
+    ways = {
+        "now": NORMAL,
+        "later": NORMAL if scene.has("delay") else NEVER,
+        "replies": NORMAL if aim.kind == "partition" else NEVER,
+    }
+    way = scene.choose("interruption", ways)
+    if way == "later":
         when["after_ns"] = int(script.fix_message_delay() * dice.uniform(*tuning.REQUEST_HOPS))
-        if not brief:
-            length_ns = dice.time(BEYOND_FAILOVER) + dice.moment_ns
+    if way != "now" and not brief:
+        length_ns = dice.time(BEYOND_FAILOVER) + dice.moment_ns
     for site in sites:
-        script.take_away(target, length_ns, aim.kind, ISOLATE, on=site, **when)
+        script.take_away(target, length_ns, aim.kind, DEAF if way == "replies" else ISOLATE, on=site, **when)
     return Hit(aim.kind)
 
 

@@ -1,9 +1,10 @@
 """Records which nodes reach which sites in each context, and notices what no earlier episode has reached.
 
 A source line costs a breakpoint each time that it is recorded. Rare lines are therefore recorded all the time, but the
-full set of a context only at its 1st, 2nd, 4th, 8th… recording.
+full set of a context only at its 1st, 4th, 16th… recording.
 """
 
+import math
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from typing import Protocol, runtime_checkable
@@ -53,8 +54,8 @@ class Survey:
             return
         knowledge = self._knowledge
         recording = knowledge.known.observed.get(context, 0) + 1
-        is_power_of_two = recording.bit_count() == 1
-        if context and all_lines and is_power_of_two:
+        is_power_of_four = math.log2(recording) % 2 == 0
+        if context and all_lines and is_power_of_four:
             skipped = [*knowledge.sites_in(BASELINE), *knowledge.sites_in(context)]
             self._records_rare_lines = False
         elif not self._records_rare_lines:

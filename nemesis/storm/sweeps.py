@@ -1,7 +1,7 @@
 """Sweeps: systematic crash tests that start from the least tested sites, and not from a stimulus."""
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
@@ -48,7 +48,7 @@ def line_sweep(scene: Scene) -> Sweep | None:
 
 
 def file_sweep(scene: Scene, stimuli: Iterable[str]) -> Sweep | None:
-    """Sometimes crash a node at a little tested file site, during a stimulus that reaches it cheaply.
+    """Sometimes strike a node at a little tested file site, during a stimulus that reaches it cheaply.
 
     The site comes first; otherwise a site that every stimulus reaches would crowd out one that only a surge does."""
     if not scene.has("power"):
@@ -60,12 +60,31 @@ def file_sweep(scene: Scene, stimuli: Iterable[str]) -> Sweep | None:
     if not best or not scene.dice.chance(share):
         return None
     site = weighted(draw, best)
-    stimulus = weighted(draw, {name: score / knowledge.cost(name) ** 2 for name, score in scores[site].items()})
-    operation, _, _ = site.removeprefix(FILE).partition(" ")
-    kill_weight = _KILL_WEIGHTS.get(operation, NEVER) if scene.has("kill") else NEVER
-    kind = knowledge.choose(f"crash at {site}", {"power": NORMAL, "kill": kill_weight}, draw)
+    stimulus = _stimulus_for(scene, site, scores[site])
+    kind = knowledge.choose(f"crash at {site}", _kinds_at(scene, site), draw)
     strike: Strike = Part(partial(at_given_site, site), needs=(kind,), traits=(Trait.PRECISE, Trait.DURABILITY))
     return Sweep("file sweep", stimulus, strike)
+
+
+def _stimulus_for(scene: Scene, site: str, scores: Mapping[str, float]) -> str:
+    """The cheapest stimulus comes first. Then others follow, in which the node has another state at that site."""
+    knowledge = scene.knowledge
+    weights = {}
+    for name, score in scores.items():
+        sweeps = knowledge.count(f"swept in {name}: {site}")
+        weights[name] = score / knowledge.cost(name) ** 2 / (1 + sweeps) ** tuning.SHARPNESS
+    stimulus = weighted(scene.dice.draw, weights)
+    knowledge.note(f"swept in {stimulus}: {site}")
+    return stimulus
+
+
+def _kinds_at(scene: Scene, site: str) -> dict[str, float]:
+    """The faults that test a file operation: a crash after it, or the failure of the next one."""
+    operation, _, _ = site.removeprefix(FILE).partition(" ")
+    weights = {"power": NORMAL, "kill": _KILL_WEIGHTS.get(operation, NEVER)}
+    if not risk_of(site):
+        weights["sync_error" if operation == "write" else "io_error"] = MINOR
+    return {kind: weight for kind, weight in weights.items() if scene.has(kind)}
 
 
 def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dict[str, float]]:

@@ -17,8 +17,7 @@ NORMAL = 1.0
 MAJOR = 2.0
 CENTRAL = 4.5
 ALL_ACTIONS = 7.5  # divided among the operator actions
-
-CHOICE_OFFSET = 0.2  # added to the count of every option, so that a light one is never the first choice
+ONE_ACTION = 3.0  # at most
 
 # Factors on a weight.
 NEVER = 0.0
