@@ -182,4 +182,4 @@ def _source_files(cause: Cause) -> set[str]:
 def _data_files(cause: Cause) -> set[str]:
     """What the files at the crash sites are for, such as "snap" for `file:sync snap/*.tmp/meta` and `file:write snap.1`."""
     paths = (site.partition(" ")[2] for site in _crash_sites(cause) if site.startswith(FILE))
-    return {re.split(r"/\*|[. ]", path)[0] for path in paths}
+    return {re.split(r"/\*|[. ]", path)[0] for path in paths if path != "*"}

@@ -10,6 +10,6 @@ four tables of parts, which know each other only by their traits (``parts``):
 
 A part is a function that reads a ``scene`` and writes faults to its own ``script``, so it can be called without a run.
 Episodes that reach something new enter the ``corpus``, and ``mutations`` derives more from them. ``selection`` chooses
-between the two sources, ``scheduler`` orders the episodes of a run, and ``player`` runs one. ``memory`` holds what the
-campaign has seen and tried, and ``tuning`` the constants.
+between the two sources and adds ``traps``, ``scheduler`` orders the episodes of a run, and ``player`` runs one.
+``memory`` holds what the campaign has seen and tried, and ``tuning`` the constants.
 """

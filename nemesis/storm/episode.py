@@ -64,10 +64,12 @@ class Episode(msgspec.Struct, frozen=True, omit_defaults=True):
     parent: str = ""
     """The key of the corpus entry that it was derived from."""
     mutation: str = ""
+    during_verification: tuple[Fault, ...] = ()
+    """Late strikes that are armed when the first verification begins."""
 
     @property
     def all_faults(self) -> tuple[Fault, ...]:
-        return self.faults + self.during_recovery + self.after_recovery
+        return self.faults + self.during_recovery + self.during_verification + self.after_recovery
 
     @property
     def combination(self) -> str:
@@ -75,11 +77,12 @@ class Episode(msgspec.Struct, frozen=True, omit_defaults=True):
         return f"{self.context}: {self.hit.kind}"
 
     def with_stages(self, change: Callable[[Sequence[Fault]], Iterable[Fault]]) -> "Episode":
-        """Apply ``change`` to each of the three lists of faults."""
+        """Apply ``change`` to each of the lists of faults."""
         return replace(
             self,
             faults=tuple(change(self.faults)),
             during_recovery=tuple(change(self.during_recovery)),
+            during_verification=tuple(change(self.during_verification)),
             after_recovery=tuple(change(self.after_recovery)),
         )
 
@@ -88,7 +91,7 @@ class Episode(msgspec.Struct, frozen=True, omit_defaults=True):
         faults = tuple(
             fault for fault in self.faults if not is_strike(fault) and not event_of(fault.trigger).startswith(FAULT)
         )
-        return replace(self, faults=faults, during_recovery=(), after_recovery=(), hit=Hit())
+        return replace(self, faults=faults, during_recovery=(), during_verification=(), after_recovery=(), hit=Hit())
 
 
 def is_strike(fault: Fault) -> bool:

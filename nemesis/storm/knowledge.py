@@ -82,6 +82,13 @@ class Knowledge:
     def strikes(self, site: str, kind: str) -> int:
         return self.known.strikes.get(site, {}).get(kind, 0)
 
+    def note_trapped(self, site: str, kind: str) -> None:
+        self.note(f"{kind} in recovery: {site}")
+
+    def trapped(self, site: str, kind: str) -> int:
+        """How many of those strikes were traps during a recovery (``traps.py``)."""
+        return self.count(f"{kind} in recovery: {site}")
+
     def note_miss(self, stimulus: str, site: str) -> None:
         self.note(f"missed in {stimulus}: {site}")
 

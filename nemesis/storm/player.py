@@ -21,7 +21,7 @@ from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.survey import Survey
-from nemesis.storm.sweeps import CUT_AT_RISK
+from nemesis.storm.traps import CRASH_IN_RECOVERY, CUT_AT_RISK
 from nemesis.triggers import FAULT, SERVED, event_of
 
 OUTAGE_NS = REPORT_DELAY_NS + 4 * GRID_NS
@@ -64,6 +64,10 @@ class Player:
         if goes_on:
             self.extend(self._bound(episode.during_recovery))
             yield self.settled
+        if episode.during_verification:
+            self.extend(episode.during_verification)
+            armed_ns = self._live.backend.now_ns() + SOON_NS
+            yield lambda: self._live.wake_at(armed_ns)
         yield from self.verify()
         self._survey.end(self.roles(self._struck_alias()), late=True)
         if goes_on and episode.after_recovery:
@@ -106,7 +110,9 @@ class Player:
         late = {index for index, fault in self._waiting().items() if _is_late(fault)}
         self._unverified = bool(self.indexes)
         yield from self._verify_except(late)
-        yield from self._verify_except(set())  # verifies again only if a late strike has fired
+        # Each of these verifies again only if a late strike has fired. One strike may lead to the site of another.
+        yield from self._verify_except(late)
+        yield from self._verify_except(set())
         polled_ns = live.now_ns + GRID_NS  # the next episode needs the current leader
         if self._scene.offer.names_leader:
             yield lambda: live.now_ns >= polled_ns
@@ -211,6 +217,8 @@ class Player:
         crash_follows = fault.kind == STALL and event.startswith(CODE) and fault.until
         label = STALL_AND_CRASH if crash_follows else fault.kind
         self._knowledge.add(Memory(strikes={event: {label: 1}}))
+        if fault.name == CRASH_IN_RECOVERY:
+            self._knowledge.note_trapped(event, fault.kind)
         if site_of(fault):
             self._outcome.struck_sites.append((fault.kind, event))
 

@@ -12,7 +12,7 @@ from nemesis.storm.episode import Episode
 from nemesis.storm.memory import BRED
 from nemesis.storm.mutations import breed
 from nemesis.storm.scene import Scene
-from nemesis.storm.sweeps import with_cuts_at_risks
+from nemesis.storm.traps import with_traps
 
 
 def next_episode(scene: Scene) -> Episode:
@@ -21,7 +21,7 @@ def next_episode(scene: Scene) -> Episode:
     episode = _avoiding_known_causes(scene)
     if episode.stimulus not in memory.observed:
         return episode  # the first episode of a stimulus records its sites, which further faults would hide
-    extended = with_cuts_at_risks(episode, scene)
+    extended = with_traps(episode, scene)
     completes_a_cause = causes_in(memory, extended) != causes_in(memory, episode)
     return episode if completes_a_cause else extended
 

@@ -5,25 +5,20 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from nemesis.disk_risks import risk_of
-from nemesis.draws import sample, weighted
+from nemesis.draws import weighted
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
 from nemesis.storm.dice import clamp
-from nemesis.storm.episode import LATE_STRIKE, Episode
 from nemesis.storm.kinds import CRASHES, STALL
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import BASELINE, STALL_AND_CRASH
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
-from nemesis.storm.script import Script
-from nemesis.storm.strikes import Aim, Strike, at_any_site, at_given_site, strike_at
-from nemesis.storm.tuning import MAJOR, MINOR, NEVER, NORMAL, RARELY, SOMETIMES
+from nemesis.storm.strikes import Strike, at_any_site, at_given_site
+from nemesis.storm.tuning import MAJOR, MINOR, NEVER, NORMAL
 
-CUT_AT_RISK = f"{LATE_STRIKE}-at-risk"
-_KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": MINOR}
+_KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": NORMAL}
 """A power cut usually undoes these operations, so only a kill tests a restart from the state after them."""
 
 
@@ -61,7 +56,7 @@ def file_sweep(scene: Scene, stimuli: Iterable[str]) -> Sweep | None:
         return None
     site = weighted(draw, best)
     stimulus = _stimulus_for(scene, site, scores[site])
-    kind = knowledge.choose(f"crash at {site}", _kinds_at(scene, site), draw)
+    kind = knowledge.choose(f"crash at {site}", kinds_at(scene, site), draw)
     strike: Strike = Part(partial(at_given_site, site), needs=(kind,), traits=(Trait.PRECISE, Trait.DURABILITY))
     return Sweep("file sweep", stimulus, strike)
 
@@ -78,7 +73,7 @@ def _stimulus_for(scene: Scene, site: str, scores: Mapping[str, float]) -> str:
     return stimulus
 
 
-def _kinds_at(scene: Scene, site: str) -> dict[str, float]:
+def kinds_at(scene: Scene, site: str) -> dict[str, float]:
     """The faults that test a file operation: a crash after it, or the failure of the next one."""
     operation, _, _ = site.removeprefix(FILE).partition(" ")
     weights = {"power": NORMAL, "kill": _KILL_WEIGHTS.get(operation, NEVER)}
@@ -97,7 +92,7 @@ def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dic
     scores: dict[str, dict[str, float]] = defaultdict(dict)
     for site, by_stimulus in rates.items():
         # A kill counts less, because it cannot show that a sync is missing.
-        crashes = knowledge.strikes(site, "power") + MINOR * knowledge.strikes(site, "kill")
+        crashes = _followed_strikes(knowledge, site, "power") + MINOR * _followed_strikes(knowledge, site, "kill")
         priority = knowledge.known.priority(site)
         for stimulus, rate in by_stimulus.items():
             promise = rate / max(by_stimulus.values()) / (1 + crashes + knowledge.misses(stimulus, site))
@@ -105,18 +100,6 @@ def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dic
     return scores
 
 
-def with_cuts_at_risks(episode: Episode, scene: Scene) -> Episode:
-    """Also cut the power if a node enters a rare risky disk state. Such a state needs an earlier fault at the right
-    moment, so no stimulus reaches it reliably; but waiting for it costs nothing."""
-    knowledge = scene.knowledge
-    rare = RARELY * knowledge.known.episodes
-    risks = [site for site, episodes in knowledge.known.reached.items() if episodes <= rare and risk_of(site)]
-    chances = {
-        site: SOMETIMES * knowledge.known.priority(site) / (1 + knowledge.strikes(site, "power")) for site in risks
-    }
-    sites = [site for site in risks if scene.dice.chance(chances[site])]
-    if not sites:
-        return episode
-    script = Script(scene.having(Trait.PRECISE), CUT_AT_RISK)
-    strike_at(script, Aim("power", episode.opening), sample(scene.dice.draw, sites, tuning.ALTERNATIVES))
-    return replace(episode, faults=(*episode.faults, *script.faults))
+def _followed_strikes(knowledge: Knowledge, site: str, kind: str) -> int:
+    """Traps do not count: after one, the cluster does not depend on the node, so lost data goes unnoticed."""
+    return max(0, knowledge.strikes(site, kind) - knowledge.trapped(site, kind))

@@ -11,6 +11,7 @@ from harness.search.memory import CampaignMemory, learned_in
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import SECOND
+from nemesis.sites import SiteWatcher
 from nemesis.storm import corpus, tuning
 from nemesis.storm.avoidance import site_of
 from nemesis.storm.dice import Dice
@@ -24,6 +25,7 @@ from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
 from nemesis.storm.stimuli import STIMULI, state_transfer
+from nemesis.storm.traps import with_traps
 from reports.sites import reached
 
 KINDS = ("kill", "power", "partition", "surge")
@@ -152,3 +154,18 @@ def test_report_lists_risky_disk_states_and_the_yield_of_parts(scene, tmp_path):
     assert [(risk.site, risk.episodes, risk.power_cuts) for risk in summary.risks] == [(RISK, 3, 2)]
     assert "1 risky disk state" in summary.sentence
     assert STEADY in [part.name for part in summary.parts]
+
+
+def test_kill_is_followed_by_a_power_cut_at_a_risky_state_that_was_never_seen(scene):
+    watcher = SiteWatcher()
+    traps = [fault for _ in range(5) for fault in with_traps(KILLING, scene).faults if fault.kind == "power"]
+    watcher.watch(fault.trigger for fault in traps)
+    assert watcher.file_operation(0, "sync-over-inherited", "never seen", "log")
+    assert not watcher.file_operation(0, "sync-after-error", "log")
+
+
+def test_crashes_during_recovery_prefer_untested_sites(scene):
+    scene.knowledge.add(Memory(reached={WRITE: 50, SYNC: 50}))
+    scene.knowledge.note_trapped(SYNC, "power")
+    sites = Counter(fault.trigger for one in episodes(scene) for fault in one.during_verification)
+    assert sites[WRITE] > 3 * sites[SYNC] > 0
