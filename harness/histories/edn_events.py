@@ -15,6 +15,7 @@ Two others are left to the general reader in ``records``, which infers what each
 """
 
 import re
+from collections.abc import Iterator
 from typing import Any
 
 from harness.checkers.linearizability.history import Truth
@@ -23,6 +24,7 @@ from harness.checkers.linearizability.registers import is_transaction
 from harness.histories import edn
 from harness.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, NeedsGeneralReader
 from harness.histories.fields import ROLE_BY_NAME, is_context, normalize_name
+from harness.histories.pairing import Block
 from harness.histories.task import ReadTask
 
 FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
@@ -31,7 +33,8 @@ _WHOLE_OPERATION_FIELDS = {":start", ":call", ":end", ":return"}
 _REPLY_ROLES = ("result", "ok", "applied", "found", "seen")
 """The roles that hold an outcome. A *role* is what a field means, whatever its name; see ``fields.py``."""
 _OTHER_FIELD = re.compile(
-    rb":(?!(?:type|f|value|process|time|index|key|invoke|ok|read|write|cas|txn|append|r|w)[ ,])[\w?-]+ (?:false)?"
+    rb":(?!(?:type|f|value|process|time|index|key|invoke|ok|read|write|cas|txn|append|r|w)[ ,])"
+    rb"[\w?./-]+[ \t]+(?:false)?"
 )
 """Any keyword but the usual ones. A following ``false`` is included, because it may report a failure."""
 
@@ -69,8 +72,8 @@ def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTa
     type_ = str(form[":type"]).removeprefix(":").lower()
     if type_ not in TYPES:
         raise task.error(line, f"unknown type {form[':type']!r}; expected one of {', '.join(TYPES)}")
-    if type_ == "ok" and _has_custom_fields(form):
-        raise NeedsGeneralReader
+    if type_ == "ok":
+        _check_other_fields(form, task)
     error = type_ == "fail" and form.get(":error") is not None
     if form.get(key) is None:
         event_key, value = _split_key_and_value(value)
@@ -112,21 +115,24 @@ def _integer_field(form: dict[str, Any], name: str) -> int | None:
     return value if type(value) is int else None
 
 
-def _has_custom_fields(form: dict[Any, Any]) -> bool:
-    """Whether a successful completion has a custom field that may hold a result or status.
+def _check_other_fields(form: dict[Any, Any], task: ReadTask) -> None:
+    """Raise NeedsGeneralReader if a successful completion has a custom field that may hold a result or status.
 
-    Jepsen's checkers would ignore such a field.
+    Jepsen's checkers would ignore such a field. If one map is not enough to decide, the field is added to
+    ``task.skipped_fields``, for ``check_empty_reads``.
     """
     for name, value in form.items():
         if name in FIELDS or name == ":key" or is_context(name):
             continue
-        if value is Truth.FALSE or ":value" not in form or ROLE_BY_NAME.get(normalize_name(name)) in _REPLY_ROLES:
-            return True
-    return False
+        role = ROLE_BY_NAME.get(normalize_name(name))
+        if value is Truth.FALSE or ":value" not in form or role in _REPLY_ROLES:
+            raise NeedsGeneralReader
+        if role in (None, "value") and name != key_keyword(task):
+            task.skipped_fields.add(name)
 
 
-def may_have_custom_fields(chunk: bytes) -> bool:
-    """Like ``_has_custom_fields``, for a chunk of text that the fast paths in ``edn_lines`` are about to read.
+def check_other_fields_in(chunk: bytes, task: ReadTask) -> None:
+    """Like ``_check_other_fields``, for a chunk of text that the fast paths in ``edn_lines`` are about to read.
 
     One line is parsed for each unusual keyword. A later line with that keyword can differ in two ways: its value is
     ``false``, which counts as another keyword here, or it lacks ``:value``. The fast paths pass a line without
@@ -139,6 +145,28 @@ def may_have_custom_fields(chunk: bytes) -> bool:
         line = chunk[line_start:line_end]
         if b":ok" in line and keyword[0] not in tried:
             tried.add(keyword[0])
-            if any(map(_has_custom_fields, edn.maps_on_line(line.decode(errors="replace")) or ())):
-                return True
-    return False
+            for form in edn.maps_on_line(line.decode(errors="replace")) or ():
+                _check_other_fields(form, task)
+
+
+def check_empty_reads(blocks: Iterator[Block], task: ReadTask) -> Iterator[Block]:
+    """Pass the blocks on. At their end, raise NeedsGeneralReader if reads may have their value in a skipped field.
+
+    A client that returns ``(assoc op :val 3)`` leaves the ``:value nil`` of the invocation in place. Harmless fields
+    are common too, so this applies only if no read has a value, or if the field is named like one.
+    """
+    reads = empty_reads = 0
+    for block in blocks:
+        if task.skipped_fields:
+            values = [event.value for event in block.events if event.type == "ok" and event.f in ("read", "dequeue")]
+            reads += len(values)
+            empty_reads += sum(map(_is_empty, values))
+        yield block
+    named_like_value = any(ROLE_BY_NAME.get(normalize_name(name)) == "value" for name in task.skipped_fields)
+    if empty_reads and (empty_reads == reads or named_like_value):
+        raise NeedsGeneralReader
+
+
+def _is_empty(value: Any) -> bool:
+    """Whether the value is ``nil`` or ``[key nil]``."""
+    return value is None or (isinstance(value, tuple) and len(value) == 2 and value[1] is None)

@@ -16,13 +16,14 @@ from typing import Any, BinaryIO
 from harness.checkers.linearizability.models.fields import without_colon
 from harness.histories import edn, records
 from harness.histories.edn_events import (
+    check_empty_reads,
+    check_other_fields_in,
     is_event,
     key_keyword,
-    may_have_custom_fields,
     to_event,
 )
 from harness.histories.edn_lines import LineReader
-from harness.histories.events import Event, NeedsGeneralReader
+from harness.histories.events import Event
 from harness.histories.pairing import Block, client_events_of, in_blocks
 from harness.histories.task import ReadTask, read_all
 
@@ -35,14 +36,17 @@ def read_blocks(file: BinaryIO, path: Path | str, notes: list[str], *, key_field
 
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
+    return check_empty_reads(_parse(file, task), task)
+
+
+def _parse(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     chunk = file.read(CHUNK_BYTES).removeprefix(BOM_UTF8)
     chunk += file.readline()
     line = 1
     needs_errors = task.fails == "differed"  # the fast paths skip :error, which then says that a cas did not run
     reader = None if task.fields or task.general_reader or needs_errors else LineReader.of(chunk, task)
     while reader is not None and chunk:
-        if may_have_custom_fields(chunk):
-            raise NeedsGeneralReader
+        check_other_fields_in(chunk, task)
         block, rest = reader.read(chunk, line)
         yield block
         line += chunk.count(b"\n", 0, len(chunk) - len(rest))

@@ -22,8 +22,7 @@ class ReadTask(msgspec.Struct):
     key_field: str | None = None
     fails: Fails | None = None
     clock: Clock = "place"
-    """Set by the reader: whether events are ordered by their position in the file ("place") or by timestamp
-    ("time")."""
+    """Set by the reader: whether events are ordered by position in the file ("place") or by timestamp ("time")."""
     in_ns: bool = True
     """Set by the reader: whether times are nanoseconds rather than an unknown unit."""
     general_reader: bool = False
@@ -40,6 +39,8 @@ class ReadTask(msgspec.Struct):
 
     Line order is then ignored, even among one client's transactions.
     """
+    skipped_fields: set[str] = set()
+    """Set by the EDN reader: the fields of successful completions that it skips, although they may hold data."""
 
     @property
     def given_fields(self) -> dict[str, str]:

@@ -74,14 +74,14 @@ class _Suspect(NamedTuple):
 def reject_ambiguous_fields(
     successes: Sequence[Success], unknown: Sequence[str], fields: Fields, task: ReadTask
 ) -> None:
-    """Raise FormatError if an unknown field could change the verdict.
-    The message suggests ``--fields`` options for it."""
+    """Raise FormatError, with ``--fields`` options to try, if an unknown field could change the verdict."""
     written = set()
     if unknown:
         written = {op.argument for op in successes if op.f in WRITES} - {None}
     suspects: list[_Suspect] = []
     for name in unknown:
         suspects += _could_be_value(name, successes, written)
+        suspects += _could_be_missing_result(name, successes)
     for name in unknown:
         suspects += _could_be_outcome(name, successes, fields)
     if suspects:
@@ -97,7 +97,9 @@ def reject_ambiguous_fields(
 
 def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: bool = False) -> str:
     """Build the message that asks the user to pick one of ``roles`` (likeliest first).
-    ``required``: do not offer "ignore"."""
+
+    ``required``: do not offer "ignore".
+    """
     roles = roles if required else [*roles, "ignore"]
     options = [(f"--fields {shlex.quote(f'{role}={name}')}", _MEANINGS[role]) for role in roles]
     width = max(len(option) for option, _ in options)
@@ -119,6 +121,17 @@ def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) 
             lacking = [op for op in lacking if op.get(name) in written]
         if lacking and all(op.lacks_value for op in successes if op.f in functions):
             yield _Suspect(name, lacking[0], [role])
+
+
+def _could_be_missing_result(name: str, successes: Sequence[Success]) -> Iterator[_Suspect]:
+    """Suspect a field that is set in a read without a value, and repeats the value of all other reads and writes."""
+    if is_context(name):
+        return
+    filled = [op for op in successes if (op.f == "read" or op.f in WRITES) and op.get(name) is not None]
+    empty_reads = [op for op in filled if op.f == "read" and op.lacks_value]
+    with_value = [op for op in filled if not op.lacks_value]
+    if empty_reads and with_value and all(op.get(name) in (op.argument, op.result) for op in with_value):
+        yield _Suspect(name, empty_reads[0], ["result"])
 
 
 def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iterator[_Suspect]:

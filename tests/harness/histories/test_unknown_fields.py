@@ -249,3 +249,29 @@ def test_harmless_edn_field_does_not_hide_a_later_one_with_a_result(tmp_path):
     path.write_text(write * 80 + "{:type :invoke, :f :read, :value nil, :process 0}\n" + reply)
     with pytest.raises(ValueError, match="--fields result=val"):
         check_file(path)
+
+
+def read_then_write(read_fields: str, write_fields: str = "") -> str:
+    return (
+        "{:type :invoke, :f :read, :value nil, :process 0}\n"
+        f"{{:type :ok, :f :read, :process 0, {read_fields}}}\n"
+        "{:type :invoke, :f :write, :value 1, :process 0}\n"
+        f"{{:type :ok, :f :write, :value 1, :process 0 {write_fields}}}\n"
+    )
+
+
+@pytest.mark.parametrize("name", ["val", "contents"])
+@pytest.mark.parametrize("leftover", ["", ":value nil"])
+@pytest.mark.parametrize("write_has_field", [False, True])
+def test_edn_read_with_its_value_in_another_field_is_refused(tmp_path, name, leftover, write_has_field):
+    text = read_then_write(f"{leftover} :{name} 2", f":{name} 1" if write_has_field else "")
+    in_usual_order = text.replace(":process 0, :value nil", ":value nil, :process 0")
+    for layout in (text, in_usual_order, text.replace(", ", "\n")):
+        with pytest.raises(ValueError, match=f"--fields result={name}"):
+            checked(tmp_path, layout)
+    assert checked(tmp_path, text, fields={"result": name}).verdict is Verdict.FAIL
+
+
+def test_edn_read_of_nil_may_have_a_harmless_field(tmp_path):
+    text = read_then_write(":value nil :colour :red") + read_then_write(":value 1 :colour :blue")
+    assert checked(tmp_path, text).verdict is Verdict.PASS
