@@ -1,4 +1,5 @@
 """A fault-injection harness for distributed systems.
+
 ``docs/reference/api.md`` describes the names that this module exports.
 
 They are imported on first use, so that ``import harness`` stays fast.
@@ -72,7 +73,7 @@ class _Package(ModuleType):
         value = getattr(import_module(module), name)
         former_module = _compat.old_modules.MODULES.get(f"harness.{name}")
         if former_module is not None:
-            value = _compat.FunctionAndModule(value, former_module)
+            value = _compat.module_names.FunctionAndModule(value, former_module)
         setattr(self, name, value)  # so that this method is not called again
         return value
 

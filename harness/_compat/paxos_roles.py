@@ -15,7 +15,7 @@ import functools
 from collections.abc import Callable, Collection
 from typing import Any
 
-from harness._compat import MovedMember, overridden_old_members
+from harness._compat.class_members import MovedMember, overridden_old_members
 from paxos_impl.agent import Context
 from paxos_impl.learner import Learner
 from paxos_impl.mutants.registry import all_mutants
@@ -102,7 +102,9 @@ def _is_ready_for_hook(quorums: Any, slot: int) -> Any:
 
 def bundled_bug(id_: str) -> type:
     """Return a bundled planted bug in its old form, a subclass of the role.
-    Its current form is a replacement for one part."""
+
+    Its current form is a replacement for one part.
+    """
     place, bug = all_mutants()[id_].classes[-1]
     part = getattr(CORRECT, place)
     role = Proposer if part.__module__.startswith("paxos_impl.proposing.") else Learner

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness._compat import add_old_member
+from harness._compat.class_members import add_old_member
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from harness._compat import MovedMember
+from harness._compat.class_members import MovedMember
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import plan_for
 from paxos_impl.learner import Learner
