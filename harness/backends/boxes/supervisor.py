@@ -4,6 +4,10 @@ It consists of two processes, because only the children of the process that crea
 outer process waits, and the inner one is process 1 of the run. When the harness dies, even by SIGKILL, the kernel kills
 both, and with them every process in the namespace. Mounts and devices disappear with the last process.
 ``KILLS=100 pytest tests/harness/backends/boxes/test_cleanup.py`` checks this by killing the harness at random moments.
+
+The children are a server for each disk, the *switch* that applies link faults, an *init* for each running node
+(``node.py``), and *helpers*, which run the harness's code in the clients' box. ``messages.py`` defines the requests
+from the harness and the notices to it.
 """
 
 import fcntl
@@ -56,6 +60,13 @@ class _Child(msgspec.Struct, frozen=True):
     """The number of the helper, or else of the node that this process belongs to."""
     incarnation: int = 1
 
+    @property
+    def name(self) -> str:
+        if self.role == "switch":
+            return "switch"
+        prefix = CLIENTS if self.role == "helper" else self.role
+        return f"{prefix}-{self.number + 1}"
+
 
 class _Output(msgspec.Struct, frozen=True):
     node: int
@@ -64,14 +75,19 @@ class _Output(msgspec.Struct, frozen=True):
     log_file: NodeOutput
 
 
-class _Channel(msgspec.Struct):
+class _NodeInit(msgspec.Struct):
     """The connection to a node's init."""
 
     start: Start
-    end: socket.socket
+    connection: socket.socket
     pidfd: int
     ready: bool = False
     """Whether the init has built its box, so that other processes can join it."""
+
+
+def _is_readable(fd: int) -> bool:
+    readable, _, _ = select.select([fd], [], [], 0)
+    return bool(readable)
 
 
 class _Server:
@@ -87,13 +103,15 @@ class _Server:
         self.own_pid_namespace = os.open("/proc/self/ns/pid", os.O_RDONLY)
         self.outputs: dict[int, _Output] = {}
         """The nodes' output streams, by descriptor."""
-        self.channels: dict[int, _Channel] = {}
+        self.inits: dict[int, _NodeInit] = {}
+        """By the descriptor of their connection."""
         self.assertion_files = AssertionFiles()
         self.poll = select.poll()
         self.plain_folders: list[Path] = []
         """The directories of the host that serve as disks, on a machine without FUSE."""
         self.sites = SiteWatcher()
         self.exec_calls, self.exec_callers = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        """Helpers send their calls of ``Node.exec`` to the second socket, and they arrive at the first."""
 
     def run(self) -> None:
         self.poll.register(self.control, select.POLLIN)
@@ -106,7 +124,7 @@ class _Server:
                 elif fd == self.children.wake:
                     self._reap()
                     self.assertion_files.serve()
-                elif fd in self.channels:
+                elif fd in self.inits:
                     self._read_init(fd)
                 elif fd == self.exec_calls.fileno():
                     self._start_exec()
@@ -151,6 +169,7 @@ class _Server:
     # -- shared set-up -------------------------------------------------------------------------------------------------
 
     def _set_up(self, setup: Setup, fds: list[int]) -> None:
+        """Mount the disks, build the network, and start the disk servers and the switch."""
         self._setup = setup
         sys.path[:] = setup.paths
         mount_processes()
@@ -227,6 +246,7 @@ class _Server:
     # -- processes ----------------------------------------------------------------------------------------------------
 
     def _start(self, request: Start) -> None:
+        """Fork a node's init, which starts its programs."""
         box = self._box(self._setup.nodes[request.node].address)
         streams = [fd for program in request.programs for fd in self._open_streams(request, program)]
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -236,7 +256,7 @@ class _Server:
             keep = {box, *streams, far.fileno(), self.control.fileno()}
             run = partial(run_node, self._setup, request, box, streams, self._notify, far)
             pid = self._fork(_Child("node", request.node, request.incarnation), keep, run)
-            self.channels[near.fileno()] = _Channel(request, near, os.pidfd_open(pid))
+            self.inits[near.fileno()] = _NodeInit(request, near, os.pidfd_open(pid))
             self.poll.register(near, select.POLLIN)
         finally:
             namespaces.enter(self.own_pid_namespace, Space.PROCESSES)
@@ -246,44 +266,44 @@ class _Server:
 
     def _restart_process(self, request: RestartProcess) -> None:
         """Restart a named program. If the node has died, its exit notice serves as the answer."""
-        for channel in self.channels.values():
-            if (channel.start.node, channel.start.incarnation) == (request.node, request.incarnation):
+        for init in self.inits.values():
+            if (init.start.node, init.start.incarnation) == (request.node, request.incarnation):
                 streams = self._open_streams(request, request.program)
                 with suppress(BrokenPipeError, ConnectionResetError):
-                    send_request(channel.end, messages.encode(request), streams)
+                    send_request(init.connection, messages.encode(request), streams)
                 for fd in streams:
                     os.close(fd)
 
     def _read_init(self, fd: int) -> None:
         """Forward a named program's exit notice, after its last output has been logged."""
-        channel = self.channels[fd]
+        init = self.inits[fd]
         try:
-            data, _ = receive_request(channel.end)
+            data, _ = receive_request(init.connection)
         except BlockingIOError:
             return
         if not data:
             self.poll.unregister(fd)
-            self.channels.pop(fd).end.close()
-            os.close(channel.pidfd)
+            self.inits.pop(fd).connection.close()
+            os.close(init.pidfd)
             return
         notice = messages.decode_notice(data)
         if isinstance(notice, messages.Exited):
-            self._drain_output(channel.start.node, notice.process)
+            self._drain_output(init.start.node, notice.process)
             self._notify(notice)
         else:
-            channel.ready = True
+            init.ready = True
 
     def _start_exec(self) -> None:
         """Serve a call of ``Node.exec``. If the node is down, closing the descriptors is the answer."""
         _, fds = receive_request(self.exec_calls)
         call = node_exec.Channels(*fds)
         node = call.read_request().node
-        for fd in list(self.channels):  # the caller may have heard of a start before this process has
+        for fd in list(self.inits):  # the caller may have heard of a start before this process has
             self._read_init(fd)
-        for channel in self.channels.values():
-            if channel.ready and channel.start.node == node:
-                run = partial(run_in_node, self._setup, channel.start, channel.pidfd, call)
-                self._fork(_Child("exec", node, channel.start.incarnation), {channel.pidfd, *fds}, run)
+        for init in self.inits.values():
+            if init.ready and init.start.node == node:
+                run = partial(run_in_node, self._setup, init.start, init.pidfd, call)
+                self._fork(_Child("exec", node, init.start.incarnation), {init.pidfd, *fds}, run)
         for fd in fds:
             os.close(fd)
 
@@ -326,12 +346,13 @@ class _Server:
         for output in list(self.outputs.values()):
             if output.node != node or process not in (None, output.process):
                 continue
-            while select.select([output.log_file], [], [], 0)[0] and self._read_output(output):
+            while _is_readable(output.log_file.fileno()) and self._read_output(output):
                 pass
 
     def _start_helper(self, request: messages.StartHelper, queue: int) -> None:
         box = self._box(CLIENTS_ADDRESS)
-        environment = assertions.environment(Path(self._setup.directory), f"{CLIENTS}-{request.number + 1}", 1)
+        child = _Child("helper", request.number)
+        environment = assertions.environment(Path(self._setup.directory), child.name, child.incarnation)
         self.assertion_files.guard(Path(environment[assertions.VARIABLE]))
 
         def run() -> int:
@@ -348,17 +369,15 @@ class _Server:
             return 0
 
         keep = {box, queue, self.control.fileno(), self.exec_callers.fileno(), *self._client_files.fds}
-        self._fork(_Child("helper", request.number), keep, run)
+        self._fork(child, keep, run)
 
     def _fork(self, child: _Child, keep: set[int], run: Callable[[], int]) -> int:
         """Call ``run`` in a new process that has only the descriptors in ``keep``. Returns its pid."""
-        names = {"switch": "switch", "helper": f"{CLIENTS}-{child.number + 1}"}
-        name = names.get(child.role, f"{child.role}-{child.number + 1}")
-        log = "supervisor" if child.role in ("node", "exec") else name
+        log = "supervisor" if child.role in ("node", "exec") else child.name
 
         def run_child() -> int:
             close_all_but(keep)
-            namespaces.set_process_name(name)
+            namespaces.set_process_name(child.name)
             print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
             return run()
 
@@ -378,7 +397,9 @@ class SupervisorError(HarnessFault):
 
 class Supervisor(LauncherHandle):
     """The harness's handle on the supervisor process.
-    Its methods raise SupervisorError if the supervisor has exited."""
+
+    Its methods raise SupervisorError if the supervisor has exited.
+    """
 
     exit_s = 1.0
 
@@ -396,7 +417,8 @@ class Supervisor(LauncherHandle):
         self.pending.append((pid, messages.decode_notice(data)))
 
     def _error(self, how_it_ended: str) -> Exception:
-        output = "".join(f": {line}" for line in self.log.read_text("utf-8", "replace").strip().splitlines()[-1:])
+        lines = self.log.read_text("utf-8", "replace").strip().splitlines()
+        output = f": {lines[-1]}" if lines else ""
         return SupervisorError(f"the supervisor of the boxes has exited ({how_it_ended}){output}; see {self.log}")
 
 
@@ -419,7 +441,7 @@ def main() -> None:
         os._exit(abs(os.waitstatus_to_exitcode(status)))
     namespaces.die_with_parent()
     os.close(outer_end)
-    if select.select([alive], [], [], 0)[0]:
+    if _is_readable(alive):
         return  # the outer process has already exited
     gc.collect()
     gc.freeze()

@@ -2,12 +2,16 @@
 
 Each also names the faults around it.
 
+Many violations come down to a *miss* (``missed_writes.py``): a read that did not return a newer value, although that
+value was already established. What later reads return decides between a stale read, a lost write and divergence.
+*Final* reads are those at the end of the run, after all faults have been healed.
+
 Rule ids never change here. The checker's own sentence is kept in ``details["proof"]``.
 """
 
 import re
 from collections.abc import Collection, Sequence
-from functools import cache, cached_property
+from functools import cached_property
 from itertools import chain
 from typing import Any
 
@@ -49,7 +53,9 @@ _BY_RULE = {
     "G2-item": ("Write skew", "each transaction missed a write of the next"),
 }
 """(anomaly, meaning) for the rules that determine the anomaly on their own, keyed by the last part of the rule id.
-An empty meaning stands for the model's own reason."""
+
+An empty meaning stands for the model's own reason.
+"""
 _SELF_EXPLAINING = {
     "unwritten-change": GARBAGE,
     "two-versions": DUPLICATE,
@@ -83,6 +89,7 @@ _WITHOUT_OPERATIONS = {
 }
 _HISTORY_RULES = ("durability/", "linearizability/")
 _FAILOVER_NOTICED_NS = 1_000_000_000
+"""How long after a failover the new leader may first be reported."""
 _CAUGHT_UP_NS = 1_000_000_000
 """A read this soon after a crash or failover may come from a node that is still catching up."""
 MAX_EVENTS = 16
@@ -113,7 +120,7 @@ class Explainer:
     def __init__(self, case: Case) -> None:
         self._case = case
         self._run = Recording(case)
-        self._key = cache(lambda key: KeyHistory(self._accesses.get(key, ())))
+        self._key_histories: dict[str, KeyHistory] = {}
 
     @cached_property
     def _reruns(self) -> Reruns | None:
@@ -132,18 +139,26 @@ class Explainer:
         calls = map(self._case.call_of.get, ids)
         ops = [self._run.operation(call) for call in calls if call is not None]
         if ops and violation.rule.startswith(_HISTORY_RULES) and violation.rule not in _WITHOUT_OPERATIONS:
-            explanation = self._explain_operations(violation, ops)
-            violation = replace(
-                violation,
-                sentence=f"{explanation.anomaly}: {explanation.text}",
-                details=violation.details | {"proof": violation.sentence},
-                agents=tuple(dict.fromkeys(op.node for op in explanation.ops if op.node)),
-                anomaly=explanation.anomaly,
-                time_ns=max(op.time_ns for op in explanation.ops) + self._case.started_ns,
-                because=tuple(map(_in_seconds, violation.because)),
-            )
-            since_ns = min(op.start_ns for op in explanation.ops)
-            return self._with_faults(violation, [event_of(op) for op in explanation.ops], since_ns)
+            return self._rewrite(violation, ops)
+        return self._annotate(violation, ops)
+
+    def _rewrite(self, violation: Violation, ops: list[Op]) -> Violation:
+        """Replace the checker's sentence by one that says what these operations did."""
+        explanation = self._explain_operations(violation, ops)
+        violation = replace(
+            violation,
+            sentence=f"{explanation.anomaly}: {explanation.text}",
+            details=violation.details | {"proof": violation.sentence},
+            agents=tuple(dict.fromkeys(op.node for op in explanation.ops if op.node)),
+            anomaly=explanation.anomaly,
+            time_ns=max(op.time_ns for op in explanation.ops) + self._case.started_ns,
+            because=tuple(map(_in_seconds, violation.because)),
+        )
+        since_ns = min(op.start_ns for op in explanation.ops)
+        return self._with_faults(violation, [event_of(op) for op in explanation.ops], since_ns)
+
+    def _annotate(self, violation: Violation, ops: list[Op]) -> Violation:
+        """Keep the checker's sentence, and add the anomaly and the faults where they are known."""
         anomaly = _WITHOUT_OPERATIONS.get(violation.rule)
         if anomaly:
             violation = replace(violation, anomaly=anomaly, sentence=f"{anomaly}: {violation.sentence}")
@@ -193,16 +208,13 @@ class Explainer:
         if rule in _SELF_EXPLAINING:
             evidence = "; ".join(map(_describe_op, sorted(ops, key=lambda op: op.time_ns)))
             return Explanation(_SELF_EXPLAINING[rule], f"{violation.because[0]}: {evidence}", ops)
-        final = violation.rule.startswith("durability/")
-        if rule not in _BY_RULE and (final or not any(op.f == "poll" for op in ops)):  # a poll may be only one batch
-            lost_write = ops[0] if final and ops else None
-            for op in sorted(ops, key=lambda op: op.start_ns):
-                for read in (access for access in accesses(op) if not access.writes):
-                    key = self._key(read.key)
-                    miss = key.miss(read, lost_write) if key.usable else None
-                    if miss:
-                        return self._explain_miss(key, miss)
-        if final:
+        missing_at_end = violation.rule.startswith("durability/")
+        reads_are_complete = not any(op.f == "poll" for op in ops)  # a poll may be only one batch
+        if rule not in _BY_RULE and (missing_at_end or reads_are_complete):
+            explanation = self._explain_first_miss(ops, lost_write=ops[0] if missing_at_end else None)
+            if explanation:
+                return explanation
+        if missing_at_end:
             return Explanation(LOST, f"{_describe_op(ops[0])}, but it was missing at the end", ops)
         anomaly, meaning = (
             _BY_RULE.get(rule) or _FALLBACK.get(rule) or (_default_anomaly(violation, ops), violation.sentence)
@@ -212,6 +224,21 @@ class Explainer:
         reason = (meaning or violation.because[0]).rstrip(".")
         evidence = "; ".join(map(_describe_op, shown))
         return Explanation(anomaly, f"{reason}: {evidence}", ops)
+
+    def _explain_first_miss(self, ops: list[Op], lost_write: Op | None) -> Explanation | None:
+        by_start = sorted(ops, key=lambda op: op.start_ns)
+        reads = (access for op in by_start for access in accesses(op) if not access.writes)
+        for read in reads:
+            key = self._key_history(read.key)
+            miss = key.miss(read, lost_write) if key.usable else None
+            if miss:
+                return self._explain_miss(key, miss)
+        return None
+
+    def _key_history(self, key: str) -> KeyHistory:
+        if key not in self._key_histories:
+            self._key_histories[key] = KeyHistory(self._accesses.get(key, ()))
+        return self._key_histories[key]
 
     @cached_property
     def _accesses(self) -> dict[str, list[Access]]:
@@ -234,7 +261,8 @@ class Explainer:
                 miss = replace(miss, newer=miss.write)
             if seen.op.node != read.node:
                 return _divergence(key, miss, seen.op)
-        if seen and seen.op.time_ns >= read.start_ns:
+        appears_again = seen and seen.op.time_ns >= read.start_ns
+        if appears_again:
             text = _describe_miss(key, miss)
             if split:
                 return Explanation(SPLIT_BRAIN, f"{text}; both sides of a partition accepted writes", [newer, read])
@@ -269,26 +297,30 @@ class Explainer:
 
     def _could_be_lost(self, miss: Miss) -> bool:
         """Whether a crash or failover could have lost the value.
-        If not, it may just have been overwritten before any read."""
+
+        If not, it may just have been overwritten before any read.
+        """
         run = self._run
         newer = miss.newer.op
         read = miss.read.op
         if _builds_on(read):
             return True
-        old = run.leader_at(newer.start_ns)
-        new = run.leader_at(read.time_ns + _FAILOVER_NOTICED_NS)
+        old_leader = run.leader_at(newer.start_ns)
+        new_leader = run.leader_at(read.time_ns + _FAILOVER_NOTICED_NS)
         between = [fault for fault in run.faults if fault.start_ns <= read.time_ns and fault.end_ns >= newer.start_ns]
         crashes = [fault for fault in between if fault.kind in causes.CRASHES and fault.start_ns >= newer.start_ns]
-        if any(crash.hit(newer.node) or (old and crash.hit(old)) for crash in crashes):
+        if any(crash.hit(newer.node) or (old_leader and crash.hit(old_leader)) for crash in crashes):
             return True
         if run.leaders:
-            return old != new and (read.node != old or newer.node == old)
+            # A deposed leader that lacks another node's write is only behind.
+            is_behind = read.node == old_leader and newer.node != old_leader
+            return old_leader != new_leader and not is_behind
+        # The system reports no leaders, so assume a failover if the writer's node was cut off.
         isolating = (fault for fault in between if fault.kind in causes.ISOLATING)
         return any(fault.hit(newer.node) and not fault.hit(read.node) for fault in isolating)
 
     def _split_brain(self, one: Op, other: Op) -> InjectedFault | None:
-        """A partition between the two nodes during which both acknowledged writes and the leader did not stay the
-        same."""
+        """A partition between the two nodes during which both acknowledged writes and the leader changed."""
         run = self._run
         for fault in run.faults:
             same_side = any(one.node in side and other.node in side for side in fault.groups)

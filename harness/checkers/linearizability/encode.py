@@ -78,12 +78,14 @@ class _Encoder(msgspec.Struct):
     initial: list[bool] = []
     values: list[Any] = []
     settled: set[Any] = set()
+    clusters: dict[Any, int] = {}
+    """Value -> cluster, for the key that is being added."""
 
-    def cluster(self, known: dict[Any, int], value: Any, *, initial: bool = False) -> int:
-        """The cluster of a value of the current key. A new value gets the next number, and is added to ``known``."""
-        number = known.get(value)
+    def cluster(self, value: Any, *, initial: bool = False) -> int:
+        """The cluster of a value of the current key. A new value gets the next number."""
+        number = self.clusters.get(value)
         if number is None:
-            number = known[value] = len(self.key_of)
+            number = self.clusters[value] = len(self.key_of)
             self.key_of.append(len(self.keys) - 1)
             self.initial.append(initial)
             self.values.append(value)
@@ -95,9 +97,10 @@ class _Encoder(msgspec.Struct):
 
     def add(self, key: Any, ops: list[Op]) -> None:
         """Encode all of a key's operations, or raise _Unsuitable or _Violation and encode none."""
-        rows = len(self.rows)
-        clusters = len(self.key_of)
+        first_row = len(self.rows)
+        first_cluster = len(self.key_of)
         self.keys.append(key)
+        self.clusters = {}
         try:
             if self.texts:
                 self.add_text(ops)
@@ -107,16 +110,15 @@ class _Encoder(msgspec.Struct):
                 self.add_register(ops)
         except (_Unsuitable, _Violation):
             self.keys.pop()
-            del self.rows[rows:], self.ops[rows:]
-            del self.key_of[clusters:], self.initial[clusters:], self.values[clusters:]
+            del self.rows[first_row:], self.ops[first_row:]
+            del self.key_of[first_cluster:], self.initial[first_cluster:], self.values[first_cluster:]
             raise
 
     def add_register(self, ops: list[Op]) -> None:
-        known: dict[Any, int] = {}
         cluster = self.cluster
         rows = self.rows
         if self.init is not UNKNOWN:
-            cluster(known, self.init, initial=True)
+            cluster(self.init, initial=True)
         for op in ops:
             f = op.f
             value = op.value
@@ -124,39 +126,39 @@ class _Encoder(msgspec.Struct):
                 if op.result is UNKNOWN:
                     continue
                 result = None if op.result == () else op.result  # an empty list, where nothing was appended
-                row = (READ, cluster(known, result), _NO_SOURCE, op.call, op.ret)
+                row = (READ, cluster(result), _NO_SOURCE, op.call, op.ret)
             elif f == "write":
-                row = (WRITE, cluster(known, value), _NO_SOURCE, op.call, op.ret)
+                row = (WRITE, cluster(value), _NO_SOURCE, op.call, op.ret)
             elif f == "delete":
-                row = (WRITE, cluster(known, tombstone(value)), _NO_SOURCE, op.call, op.ret)
+                row = (WRITE, cluster(tombstone(value)), _NO_SOURCE, op.call, op.ret)
             elif f == "cas":
-                row = self.compare_and_set(known, op)
+                row = self.compare_and_set(op)
             else:
                 raise _Unsuitable(f"the zones engine does not support {f!r}")
             rows.append(row)
             self.ops.append(op)
         if self.init is UNKNOWN:
-            self.guess_initial(ops, known)
+            self.guess_initial(ops)
 
-    def compare_and_set(self, known: dict[Any, int], op: Op) -> _Row:
+    def compare_and_set(self, op: Op) -> _Row:
         expected, new = op.value
         if op.result is UNKNOWN or op.result[0]:
-            return CAS, self.cluster(known, new), self.cluster(known, expected), op.call, op.ret
+            return CAS, self.cluster(new), self.cluster(expected), op.call, op.ret
         found = op.result[1]
         if found is UNKNOWN:
             raise _Unsuitable("a failed compare-and-set does not report what it found")
         if found == expected:
             raise _Violation("failed-on-a-match", "the compare-and-set failed although it found the expected value", op)
-        return READ, self.cluster(known, found), _NO_SOURCE, op.call, op.ret
+        return READ, self.cluster(found), _NO_SOURCE, op.call, op.ret
 
-    def guess_initial(self, ops: list[Op], known: dict[Any, int]) -> None:
+    def guess_initial(self, ops: list[Op]) -> None:
         """An unknown initial value is the one value that was seen but never written."""
         produced = _produced_values(ops)
         observers = [op for op in ops if op.f in ("read", "cas") and not op.pending]
         for op in sorted(observers, key=lambda op: op.ret):
             value = _observed_value(op)
             if value is not UNKNOWN and value not in produced:
-                self.initial[known[value]] = True
+                self.initial[self.clusters[value]] = True
                 self.settled.add(self.keys[-1])
                 return
 
@@ -176,14 +178,14 @@ class _Encoder(msgspec.Struct):
         if len(appends) > self.list_bound:
             raise _Unsuitable(f"a list may have grown beyond the {self.list_bound} values that are kept")
         positions = self.list_positions(reads, appends)
-        known: dict[Any, int] = {}
-        self.cluster(known, 0, initial=True)
+        self.cluster(0, initial=True)
         for op, content in reads:
-            self.emit(op, READ, self.cluster(known, len(content)))
+            self.emit(op, READ, self.cluster(len(content)))
         for value, at in positions.items():
-            self.emit(appends[value], CAS, self.cluster(known, at), self.cluster(known, at - 1))
+            self.emit(appends[value], CAS, self.cluster(at), self.cluster(at - 1))
 
     def add_text(self, ops: list[Op]) -> None:
+        """The pieces are unique, so the last piece of a text stands for the whole text."""
         if self.init != "":
             raise _Unsuitable("the string is not initially empty")
         pieces: dict[str, Op] = {}
@@ -196,28 +198,27 @@ class _Encoder(msgspec.Struct):
         if any(longer.startswith(piece) for piece, longer in itertools.pairwise(ordered)):
             raise _Unsuitable("one written or appended string is a prefix of another")
         lengths = sorted({len(piece) for piece in pieces})
-        before: dict[str, str] = {}
-        known: dict[Any, int] = {}
-        self.cluster(known, "", initial=True)
-        last_of: dict[str, str] = {"": ""}
+        before: dict[str, str] = {}  # appended piece -> the piece before it
+        self.cluster("", initial=True)
+        last_piece: dict[str, str] = {"": ""}  # by text
         for op in ops:
             if op.f != "read" or op.result is UNKNOWN:
                 continue
             text = op.result or ""
-            if text not in last_of:
-                last_of[text] = split_text(op, text, pieces, lengths, before)
-            self.emit(op, READ, self.cluster(known, last_of[text]))
+            if text not in last_piece:
+                last_piece[text] = split_text(op, text, pieces, lengths, before)
+            self.emit(op, READ, self.cluster(last_piece[text]))
         for piece, op in pieces.items():
             if op.f == "append" and piece in before:
-                self.emit(op, CAS, self.cluster(known, piece), self.cluster(known, before[piece]))
+                self.emit(op, CAS, self.cluster(piece), self.cluster(before[piece]))
             else:
-                self.emit(op, WRITE, self.cluster(known, piece))
+                self.emit(op, WRITE, self.cluster(piece))
 
     def list_positions(self, reads: list[tuple[Op, tuple[Any, ...]]], appends: dict[Any, Op]) -> dict[Any, int]:
-        """Value -> its position in the list, from 1."""
+        """Value -> its position in the list, from 1. An append's result, if any, is the list's new length."""
         longest_read, longest = max(reads, key=lambda read: len(read[1]), default=(None, ()))
         positions = {} if longest_read is None else _read_positions(reads, longest_read, longest, appends)
-        taken = {at: value for value, at in positions.items()}
+        value_at = {at: value for value, at in positions.items()}
         unplaced: list[Op] = []
         for value, op in appends.items():
             if op.result in (UNKNOWN, None):
@@ -229,14 +230,15 @@ class _Encoder(msgspec.Struct):
             if positions.get(value, op.result) != op.result:
                 assert longest_read is not None
                 raise _Violation("append-place", f"it appears at position {positions[value]}", op, longest_read)
-            if taken.setdefault(op.result, value) != value:
-                raise _Violation("append-place", "another value is at that position", op, appends[taken[op.result]])
+            if value_at.setdefault(op.result, value) != value:
+                raise _Violation("append-place", "another value is at that position", op, appends[value_at[op.result]])
             positions[value] = op.result
+        # Fill the gaps with pending appends, the earliest call first.
         unplaced.sort(key=lambda op: op.call, reverse=True)
-        gaps = (at for at in range(1, max(taken, default=0)) if at not in taken)
+        gaps = (at for at in range(1, max(value_at, default=0)) if at not in value_at)
         for at in gaps:
             if not unplaced:
-                last = appends[taken[max(taken)]]
+                last = appends[value_at[max(value_at)]]
                 raise _Violation("missing-append", f"no append can account for position {at}", last)
             positions[unplaced.pop().value] = at
         return positions
@@ -339,16 +341,29 @@ def encode(
         except _Violation as violation:
             findings.append(violation.finding)
     columns = _columns(encoder)
-    if len(duplicate_keys := ambiguous(columns)):
-        unsuitable |= {encoder.keys[number]: "a value was produced more than once" for number in duplicate_keys}
-        kept = np.flatnonzero(~np.isin(columns.key_of[columns.cluster], duplicate_keys))
-        per_operation = {name: getattr(columns, name)[kept] for name in ("kind", "cluster", "source", "call", "ret")}
-        columns = msgspec.structs.replace(columns, **per_operation)
-        encoder.ops = [encoder.ops[at] for at in kept.tolist()]
-    return Encoded(columns, encoder.ops, encoder.keys, encoder.values, unsuitable, findings, encoder.settled)
+    encoded = Encoded(columns, encoder.ops, encoder.keys, encoder.values, unsuitable, findings, encoder.settled)
+    return _without_ambiguous_keys(encoded)
+
+
+def _without_ambiguous_keys(encoded: Encoded) -> Encoded:
+    """Leave the keys in which a value is produced twice to the search. Keys and clusters keep their numbers."""
+    columns = encoded.columns
+    key_numbers = ambiguous(columns)
+    if not len(key_numbers):
+        return encoded
+    unsuitable = {encoded.keys[number]: "a value was produced more than once" for number in key_numbers}
+    kept = np.flatnonzero(~np.isin(columns.key_of[columns.cluster], key_numbers))
+    per_operation = {name: getattr(columns, name)[kept] for name in ("kind", "cluster", "source", "call", "ret")}
+    return msgspec.structs.replace(
+        encoded,
+        columns=msgspec.structs.replace(columns, **per_operation),
+        ops=[encoded.ops[at] for at in kept.tolist()],
+        unsuitable=encoded.unsuitable | unsuitable,
+    )
 
 
 def _columns(encoder: _Encoder) -> Columns:
+    """Transpose the rows, and let the times start at 0, since the engine needs them non-negative."""
     table = np.array(encoder.rows, dtype=np.int64).reshape(-1, 5)
     kind, cluster, source, call, ret = (column.copy() for column in table.T)
     base = int(call.min()) if len(table) else 0

@@ -4,8 +4,21 @@ An operation must take effect before it returns. At each return, every configura
 extended with in-flight operations until it has. The extension stops there, because the others can still take effect
 later.
 
-A *query* only reads, an *overwrite* sets the state whatever it was, and any other operation is a *change*. A *path* is
-one configuration. ``configurations`` defines *debts*, and ``transitions`` the *kind* of an operation.
+A *query* only reads, an *overwrite* sets the state whatever it was, and any other operation is a *change*. A *pending*
+operation never returns, and may take effect or not. Operations of one *kind* have the same request and result.
+
+A configuration, or *path*, is ``(state, done, debts)``: the number of a model state, and two bit sets. It is a plain
+tuple, because the search makes millions. Each operation in flight owns a bit, which means:
+
+    operation   bit is in   if the operation
+    change      done        has taken effect
+    query       debts       has yet to take effect
+    overwrite   debts       has yet to take effect; its ``visible_bit``: has taken effect visibly, so cannot again
+    pending     debts       has taken effect, so cannot again
+
+For example, a register holds 0 when ``write 1`` and a read of 1 are called. Both become debts. At the read's return,
+the write is applied, which pays both debts and sets its ``visible_bit``. The write's return only clears that bit.
+
 These prunings never lose a solution:
 1. *Queries* in flight take effect as soon as they fit.
 2. *Hidden overwrites*: an overwrite in flight can always be linearized unobserved: just before the next overwrite, or
@@ -18,7 +31,7 @@ These prunings never lose a solution:
 """
 
 import bisect
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
@@ -58,17 +71,59 @@ class _Enabled(msgspec.Struct):
     """Which operations in flight fit a state, as bits."""
 
     fitting_queries: int
-    hides: int
+    hidden_overwrites: int
     """Overwrites that would not change the state."""
     fitting_changes: int
-    pending_can_change: bool
+    always_useful: bool
+    """Whether a pending change can alter the state, or a query may reveal an unknown one, on whichever path."""
+
+
+class _Return(msgspec.Struct):
+    """The return of one operation, and the paths that are found for it."""
+
+    target: InFlight
+    is_overwrite: bool
+    is_change: bool
+    seen: Configs
+    """The paths that have been queued for extension."""
+    survivors: Configs = {}
+
+    def keep_or_queue(self, current: list[Path]) -> list[Path]:
+        """Keep the paths on which the target has taken effect. Returns those that must be extended."""
+        todo = []
+        for state, done, debts in current:
+            if self.is_complete(done, debts):
+                self.keep(state, done, debts)
+                continue
+            is_hidden = self.is_overwrite and not debts & self.target.bit
+            if is_hidden:
+                self.keep(state, done, debts)
+            if add(self.seen, state, done, debts):
+                todo.append((state, done, debts))
+        return todo
+
+    def is_complete(self, done: int, debts: int) -> bool:
+        """Whether a path needs no extension. An overwrite that is only hidden may still take effect visibly."""
+        if self.is_overwrite:
+            return bool(debts & self.target.visible_bit)
+        if self.is_change:
+            return bool(done & self.target.bit)
+        return not debts & self.target.bit
+
+    def keep(self, state: int, done: int, debts: int) -> None:
+        """Add a survivor. The target's bits are cleared, because another operation will reuse them."""
+        target = self.target
+        if self.is_change:
+            add(self.survivors, state, done & ~target.bit, debts)
+        else:
+            add(self.survivors, state, done, debts & ~(target.bit | target.visible_bit))
 
 
 class _Candidates(msgspec.Struct):
-    """The state that all paths share while they are extended for one return."""
+    """The operations with which paths can be extended, computed once for each return."""
 
     target: InFlight
-    hiding: int
+    overwrite_bits: int
     """The bits of the overwrites in flight. The next overwrite hides them all."""
     overwrites: list[tuple[InFlight, int]]
     """Each with the state that it leaves."""
@@ -76,7 +131,15 @@ class _Candidates(msgspec.Struct):
     """Each kind of pending operation, with its bits and whether it is an overwrite."""
 
 
+def _idle_configs(states: Iterable[int]) -> Configs:
+    """The configurations for these states while nothing is in flight."""
+    done = debts = 0
+    return {(state, done): [debts] for state in states}
+
+
 class Frontier:
+    """``search`` calls ``call`` and ``ret`` in time order, with positions in ``ops``. ``steps`` is the budget."""
+
     def __init__(self, ops: Sequence[Op], model: Model, steps: int) -> None:
         self.ops = ops
         self.model = model
@@ -84,7 +147,9 @@ class Frontier:
         self.steps_total = steps
         self.moves = 0
         self.max_configurations = 0
+        """How many configurations one return may hold. The search sets it before each ``ret``."""
         self.peak = 1
+        """The most configurations that have survived one return."""
         self.queries: list[InFlight] = []
         self.overwrites: list[InFlight] = []
         self.changes: list[InFlight] = []
@@ -95,8 +160,9 @@ class Frontier:
         self.next_bit = 0
         self.init_unknown = model.init is UNKNOWN
         """Whether the initial state is unknown. A query may then reveal it, and so change the model's state."""
-        self.configs: Configs = {(self.transitions.state(model.init), 0): [0]}
+        self.configs: Configs = _idle_configs([self.transitions.state(model.init)])
         self._enabled: dict[int, _Enabled] = {}
+        """A cache by state. It is cleared whenever the operations in flight change."""
 
     @property
     def steps(self) -> int:
@@ -139,17 +205,19 @@ class Frontier:
 
     def apply_isolated(self, position: int) -> bool:
         """Process an operation that overlaps no other.
-        Returns False, and changes nothing, if no configuration survives."""
+
+        Returns False, and changes nothing, if no configuration survives.
+        """
         after = {self.transitions.take(self.ops[position], state) for state, _ in self.configs} - {ILLEGAL}
-        self.spend(0)
+        self.spend(moves=0)  # the calls of the model count too
         if after:
-            self.configs = {(state, 0): [0] for state in after}
+            self.configs = _idle_configs(after)
         return bool(after)
 
     def forget_states(self) -> None:
         """Free the state table, which the states of a growing list would make huge. Nothing may be in flight."""
         states = self.transitions.forget([state for state, _ in self.configs])
-        self.configs = {(state, 0): [0] for state in states}
+        self.configs = _idle_configs(states)
         self._enabled.clear()
 
     def call(self, position: int) -> None:
@@ -191,32 +259,24 @@ class Frontier:
 
     def ret(self, position: int, seen: Configs, width: int, *, resumed: bool) -> list[Path] | None:
         """Advance past an operation's return.
-        Returns the postponed paths, or None (changing nothing) if no path survives.
 
-        ``seen`` collects the paths found. ``resumed``: the configurations are postponed paths, and already in ``seen``.
+        Returns the paths that were postponed because ``width`` others survived, or None (changing nothing) if no path
+        survives. ``seen`` collects the paths found. ``resumed``: the configurations are postponed paths, and already
+        in ``seen``.
         """
         group, target = self._find(position)
-        kept: Configs = {}
-        todo = paths(self.configs) if resumed else []
-        unseen = [] if resumed else paths(self.configs)
-        for path in unseen:
-            if self._took_effect(path, target, group):
-                self._keep(path, target, group, kept)
-                _, _, debts = path
-                if group is not self.overwrites or debts & target.visible_bit:
-                    continue  # otherwise it is a hidden overwrite: also try to make it take effect visibly
-            if add(seen, *path):
-                todo.append(path)
-        later = self._extend(todo, target, group, kept, seen, width) if todo else []
+        event = _Return(target, is_overwrite=group is self.overwrites, is_change=group is self.changes, seen=seen)
+        todo = paths(self.configs) if resumed else event.keep_or_queue(paths(self.configs))
+        postponed = self._extend(todo, event, width) if todo else []
         self.spend(1)
-        if not kept:
+        if not event.survivors:
             return None
-        self.configs = kept
+        self.configs = event.survivors
         group.remove(target)
         self.free_bits.append(target.bit)
         self._enabled.clear()
-        self.peak = max(self.peak, len(kept))
-        return later
+        self.peak = max(self.peak, len(event.survivors))
+        return postponed
 
     def _find(self, position: int) -> tuple[list[InFlight], InFlight]:
         for group in (self.queries, self.overwrites, self.changes):
@@ -225,70 +285,56 @@ class Frontier:
                     return group, op
         raise AssertionError("an operation returned that was not in flight")
 
-    def _took_effect(self, path: Path, target: InFlight, group: list[InFlight]) -> bool:
-        _, done, debts = path
-        return bool(done & target.bit) if group is self.changes else not debts & target.bit
+    def _extend(self, todo: list[Path], event: _Return, width: int) -> list[Path]:
+        """Apply operations, breadth first, until the target has taken effect.
 
-    def _keep(self, path: Path, target: InFlight, group: list[InFlight], kept: Configs) -> None:
-        state, done, debts = path
-        if group is self.changes:
-            add(kept, state, done & ~target.bit, debts)
-        else:
-            add(kept, state, done, debts & ~(target.bit | target.visible_bit))
-
-    def _extend(
-        self, fresh: list[Path], target: InFlight, group: list[InFlight], kept: Configs, seen: Configs, width: int
-    ) -> list[Path]:
-        """Apply other operations until the target has taken effect.
-        Returns the paths postponed because enough succeeded."""
-        any_state, _, _ = fresh[0]
+        Stops once there are ``width`` survivors, and returns the paths that are still to be extended.
+        """
+        any_state, _, _ = todo[0]  # the result of an overwrite does not depend on it
         kinds = self.transitions.kinds
         candidates = _Candidates(
-            target,
-            hiding=sum(overwrite.bit for overwrite in self.overwrites),
+            event.target,
+            overwrite_bits=sum(overwrite.bit for overwrite in self.overwrites),
             overwrites=[(write, self.transitions.after(write.kind, any_state)) for write in self.overwrites],
             pending=[(kind, bits, kinds[kind].f in self.model.overwrites) for kind, bits in self.pending.items()],
         )
-        visible_bit = target.visible_bit if group is self.overwrites else 0
-        while fresh:
-            if len(kept) >= width:
-                return fresh
-            if len(kept) + len(seen) > self.max_configurations:
+        while todo and len(event.survivors) < width:
+            if len(event.survivors) + len(event.seen) > self.max_configurations:
                 raise Exhausted
-            following: list[Path] = []
-            for state, done, debts in fresh:
-                moves = self._in_flight_moves(state, done, debts, candidates)
-                if candidates.pending:
-                    moves += self._pending_moves(state, done, debts, candidates)
-                self.spend(len(moves) + 1)
-                for new_state, new_done, new_debts in moves:
-                    enabled = self._enabled_in(new_state)
-                    debts_left = new_debts & ~(enabled.fitting_queries | enabled.hides)
-                    path = new_state, new_done, debts_left
-                    if self.transitions.prunes_hopeless and self._is_dead_end(*path):
-                        continue
-                    # A returning overwrite must take effect visibly here: being hidden by another one does not end the
-                    # path.
-                    is_complete = debts_left & visible_bit if visible_bit else self._took_effect(path, target, group)
-                    if is_complete:
-                        self._keep(path, target, group, kept)
-                    elif add(seen, *path):
-                        following.append(path)
-            fresh = following
-        return []
+            todo = self._extend_by_one(todo, event, candidates)
+        return todo
+
+    def _extend_by_one(self, todo: list[Path], event: _Return, candidates: _Candidates) -> list[Path]:
+        """Extend each path by one operation, in every way. Keeps the complete paths, and returns the other new ones."""
+        incomplete: list[Path] = []
+        for state, done, debts in todo:
+            moves = self._in_flight_moves(state, done, debts, candidates)
+            if candidates.pending:
+                moves += self._pending_moves(state, done, debts, candidates)
+            self.spend(len(moves) + 1)
+            for new_state, new_done, new_debts in moves:
+                enabled = self._enabled_in(new_state)
+                debts_left = new_debts & ~(enabled.fitting_queries | enabled.hidden_overwrites)  # prunings 1 and 2
+                if self.transitions.prunes_hopeless and self._is_dead_end(new_state, new_done, debts_left):
+                    continue
+                if event.is_complete(new_done, debts_left):
+                    event.keep(new_state, new_done, debts_left)
+                elif add(event.seen, new_state, new_done, debts_left):
+                    incomplete.append((new_state, new_done, debts_left))
+        return incomplete
 
     def _in_flight_moves(self, state: int, done: int, debts: int, candidates: _Candidates) -> list[Path]:
         """The paths that result if one more operation in flight takes effect."""
         after = self.transitions.after
         moves: list[Path] = []
-        tried: set[int] = set()
+        tried: set[int] = set()  # symmetry: only the first operation of each kind
         for overwrite, new_state in candidates.overwrites:
             visible_bit = overwrite.visible_bit
             if debts & visible_bit or overwrite.kind in tried:
                 continue
             tried.add(overwrite.kind)
             if overwrite.kind == candidates.target.kind or self._is_useful(new_state, done, debts):
-                moves.append((new_state, done, debts & ~candidates.hiding | visible_bit))
+                moves.append((new_state, done, (debts & ~candidates.overwrite_bits) | visible_bit))
         for change in self.changes:
             if done & change.bit or change.kind in tried:
                 continue
@@ -309,39 +355,39 @@ class Frontier:
         moves: list[Path] = []
         for kind, bits, is_overwrite in candidates.pending:
             new_state = after(kind, state)
-            hidden = debts & candidates.hiding if is_overwrite else 0
+            hidden = debts & candidates.overwrite_bits if is_overwrite else 0
             has_effect = new_state != ILLEGAL and (new_state != state or hidden)
             if not has_effect or not self._is_useful(new_state, done, debts):
                 continue
             unused_bit = next((bit for bit in bits if not debts & bit), 0)
             if unused_bit:
-                moves.append((new_state, done, debts & ~hidden | unused_bit))
+                moves.append((new_state, done, (debts & ~hidden) | unused_bit))
         return moves
 
     def _is_useful(self, state: int, done: int, debts: int) -> bool:
-        """Whether any operation in flight or pending could be linearized next in this state."""
+        """Whether any operation in flight or pending could be linearized next in this state (pruning 3)."""
         enabled = self._enabled_in(state)
-        return enabled.pending_can_change or bool(enabled.fitting_queries & debts or enabled.fitting_changes & ~done)
+        return enabled.always_useful or bool(enabled.fitting_queries & debts or enabled.fitting_changes & ~done)
 
     def _enabled_in(self, state: int) -> _Enabled:
         enabled = self._enabled.get(state)
         if enabled is not None:
             return enabled
         after = self.transitions.after
-        fitting_queries = hides = fitting_changes = 0
+        fitting_queries = hidden_overwrites = fitting_changes = 0
         for query in self.queries:
             if after(query.kind, state) == state:
                 fitting_queries |= query.bit
         for overwrite in self.overwrites:
             if after(overwrite.kind, state) == state:
-                hides |= overwrite.bit
+                hidden_overwrites |= overwrite.bit
         for change in self.changes:
             if after(change.kind, state) != ILLEGAL:
                 fitting_changes |= change.bit
-        chained = (kind for kind in self.pending if self.transitions.kinds[kind].f not in self.model.overwrites)
-        revealed = self.init_unknown and any(after(query.kind, state) != ILLEGAL for query in self.queries)
-        pending_can_change = revealed or any(after(kind, state) not in (ILLEGAL, state) for kind in chained)
-        enabled = self._enabled[state] = _Enabled(fitting_queries, hides, fitting_changes, pending_can_change)
+        pending_changes = (kind for kind in self.pending if self.transitions.kinds[kind].f not in self.model.overwrites)
+        may_reveal = self.init_unknown and any(after(query.kind, state) != ILLEGAL for query in self.queries)
+        always_useful = may_reveal or any(after(kind, state) not in (ILLEGAL, state) for kind in pending_changes)
+        enabled = self._enabled[state] = _Enabled(fitting_queries, hidden_overwrites, fitting_changes, always_useful)
         return enabled
 
     def _is_dead_end(self, state: int, done: int, debts: int) -> bool:
