@@ -42,10 +42,8 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "all_is_there": "harness._compat.backends:all_is_there",
         }
     },
-    "harness.backends.maelstrom.host": {
-        "Host": {"look_after": "watch_load"},
-        "HostDelay": {"told": "quantiles"},
-    },
+    "harness.backends.maelstrom.host": {"Host": {"look_after": "watch_load"}},
+    "harness.backends.maelstrom.latency": {"HostDelay": {"told": "quantiles"}},
     "harness.backends.maelstrom.program": {
         "Program": {
             "give": "send",

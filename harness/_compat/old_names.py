@@ -60,6 +60,15 @@ NAMES: dict[str, dict[str, str]] = {
         "give_back": "export_folder",
         "take_in": "import_folder",
     },
+    "harness.backends.boxes.disk.volume": {
+        "OPEN_FILES_MAX": "harness.backends.boxes.disk.backing:OPEN_FILES_MAX",
+        "CHANGE_BYTES": "harness.backends.boxes.disk.data_log:CHANGE_BYTES",
+        "JOIN_NS": "harness.backends.boxes.disk.data_log:JOIN_NS",
+        "OLD_BYTES_MAX": "harness.backends.boxes.disk.data_log:OLD_BYTES_MAX",
+        "NAMES_MAX": "harness.backends.boxes.disk.journal:NAMES_MAX",
+        "REMOVED_BYTES_MAX": "harness.backends.boxes.disk.journal:REMOVED_BYTES_MAX",
+        "NameChange": "harness.backends.boxes.disk.inodes:NameChange",
+    },
     "harness.backends.boxes.machine": {"MOST_USERS": "MAX_USER_NAMESPACES"},
     "harness.backends.boxes.messages": {
         "Began": "ClockStarted",
@@ -102,6 +111,12 @@ NAMES: dict[str, dict[str, str]] = {
         "NOT_HERE": "NO_DEVICE_FAULTS",
     },
     "harness.backends.maelstrom.host": {
+        "BLOCKED_NS": "harness.backends.maelstrom.event_loop:BLOCKED_NS",
+        "EVENTS_AT_ONCE": "harness.backends.maelstrom.event_loop:EVENTS_AT_ONCE",
+        "DELAY_STEPS": "harness.backends.maelstrom.latency:DELAY_STEPS",
+        "DELAY_STEP_NS": "harness.backends.maelstrom.latency:DELAY_STEP_NS",
+        "MESSAGES_KEPT": "harness.backends.maelstrom.message_log:MESSAGES_KEPT",
+        "ROWS_AT_ONCE": "harness.backends.maelstrom.message_log:ROWS_AT_ONCE",
         "OwnDelay": "HostDelay",
         "PREFERRED": "NICE_BOOST",
         "READS_NS": "READ_POLL_NS",
@@ -220,7 +235,10 @@ NAMES: dict[str, dict[str, str]] = {
         "condensed": "shrink_result",
     },
     "harness.checkers.linearizability.windows": {"pending": "as_pending"},
-    "harness.checkers.linearizability.zones": {"RULE_ONE_IN": "LINKS_PER_RULER"},
+    "harness.checkers.linearizability.zones": {
+        "RULE_ONE_IN": "harness.checkers.linearizability.list_ranking:LINKS_PER_RULER",
+        "LINKS_PER_RULER": "harness.checkers.linearizability.list_ranking:LINKS_PER_RULER",
+    },
     "harness.checkers.model": {
         "LONGEST_TEXT": "MAX_TEXT_SHOWN",
         "LONGEST_LIST": "MAX_ITEMS_SHOWN",

@@ -20,10 +20,11 @@ from pathlib import Path
 
 import msgspec
 
+from harness.backends.boxes.disk.data_log import Coverage
 from harness.backends.boxes.disk.inodes import Inode
 from harness.backends.boxes.disk.ranges import written_ranges
 from harness.backends.boxes.disk.unsynced import END_OF_FILE, SECTOR_BYTES
-from harness.backends.boxes.disk.volume import Coverage, Volume
+from harness.backends.boxes.disk.volume import Volume
 from harness.backends.virtual.descriptors import Description, Result
 from harness.backends.virtual.go_monitor import monitor_misses
 from harness.backends.virtual.machine import Machine
@@ -124,7 +125,9 @@ class Disk:
 
     def adopt(self, folder: Inode, name: bytes, path: bytes) -> None:
         """Add a directory entry that the program has just created to the model.
-        ``path``: the entry as the node sees it."""
+
+        ``path``: the entry as the node sees it.
+        """
         status = os.lstat(path)
         if name in folder.entries:
             return
@@ -345,7 +348,9 @@ class Disk:
 
 class DiskFile(Description):
     """A file or folder on the node's disk.
-    ``own_fd`` is the tracer's duplicate of its descriptor, with a shared position."""
+
+    ``own_fd`` is the tracer's duplicate of its descriptor, with a shared position.
+    """
 
     def __init__(self, disk: Disk, own_fd: int, number: int) -> None:
         self.disk = disk

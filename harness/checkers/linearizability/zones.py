@@ -14,13 +14,19 @@ extended here to pending operations and compare-and-set:
 * A pending write or compare-and-set took effect if its value was read or consumed. Otherwise it is left out, which only
   removes constraints.
 
-All keys are checked in one pass over columns.
+For example, ``write 1`` returns at time 2 and a read of 1 is called at 8, so the key must hold 1 throughout the forward
+zone [2, 8]. A ``write 2`` from 4 to 5 must take effect somewhere in the backward zone [4, 5]. That is a violation.
+
+All keys are checked in one pass over columns. An operation is identified by its *position* in them, and an array named
+``…_at`` holds positions. ``f`` and ``s`` are called ``first`` and ``last``.
 Times are non-negative integers; ``a`` precedes ``b`` iff ``a.ret < b.call``.
 """
 
 import msgspec
 import numpy as np
 from numpy.typing import NDArray
+
+from harness.checkers.linearizability.list_ranking import Chains, rank_chains
 
 Ints = NDArray[np.int64]
 Flags = NDArray[np.bool_]
@@ -30,8 +36,10 @@ WRITE = 1
 CAS = 2
 
 NEVER = 1 << 62
-LINKS_PER_RULER = 64
-"""The mean distance between the rulers of ``_rank_chains``."""
+BEFORE_ALL = -1
+"""The time at which the initial values were written."""
+NO_OPERATION = -1
+"""In place of a position: the producer of an initial value, or of a value that nobody wrote."""
 
 
 class Columns(msgspec.Struct, eq=False):
@@ -113,80 +121,247 @@ def ambiguous(columns: Columns) -> Ints:
 
 def check_columns(columns: Columns) -> Zones:
     """Check all keys. The columns must not be ambiguous."""
-    kind = columns.kind
-    cluster = columns.cluster
-    call = columns.call
-    ret = columns.ret
-    clusters = len(columns.key_of)
-    producing = kind != READ
-    producer = np.full(clusters, -1, np.int64)
-    producing_at = np.flatnonzero(producing)
-    producer[cluster[producing_at]] = producing_at
-    reading_at = np.flatnonzero(~producing)
-    read_cluster = cluster[reading_at]
-
-    orphan = (producer[read_cluster] < 0) & ~columns.initial[read_cluster]
-    if orphan.any():
-        at = _earliest(reading_at[orphan], ret)
-        return Zones(_finding(columns, "phantom-read", (at,), clusters=(int(cluster[at]),)), columns)
-
-    cas_at = np.flatnonzero(kind == CAS)
-    alive = columns.initial.copy()  # cluster -> whether its key ever held the value
-    alive[read_cluster] = True
-    completed_at = producing_at[ret[producing_at] < NEVER]
-    alive[cluster[completed_at]] = True
-    _mark_consumed(columns, producer, cas_at, alive)
-    kept = alive[cluster]
-    result = Zones(None, columns, kept)
-
-    # Each producer must be called before its reads return.
-    produced_at = producer[read_cluster]
-    early = (produced_at >= 0) & (ret[reading_at] < call[produced_at])
-    if early.any():
-        at = _earliest(reading_at[early], ret)
-        write = int(producer[cluster[at]])
-        edges = ((at, write, "real time"), (write, at, "value"))
-        return Zones(_finding(columns, "read-from-future", (at, write), edges), columns, kept)
-
-    first, last = _cluster_bounds(columns, kept)
-    chain = np.arange(clusters)
-    depth = np.zeros(clusters, np.int64)
-    finding = _chains(result, producer, first, last, chain, depth, cas_at[kept[cas_at]])
+    values = _Values(columns)
+    finding = _phantom_read(values)
     if finding:
-        return Zones(finding, columns, kept)
-    result.chain = chain
-    result.depth = depth
-    result.first = first
-    result.last = last
-    result.finding = _overlap(result, alive & (chain == np.arange(clusters)), producer)
-    return result
+        return Zones(finding, columns)
+    finding = _read_from_future(values) or _bad_source(values)
+    if finding:
+        return Zones(finding, columns, values.kept)
+
+    clusters = np.arange(len(columns.key_of))
+    depth = np.zeros(len(clusters), np.int64)
+    bounds = _cluster_bounds(values, clusters)
+    if len(values.cas_at):
+        chains = rank_chains(columns.source[values.cas_at], columns.cluster[values.cas_at], len(clusters))
+        finding = _source_cycle(values, chains) or _chain_out_of_order(values, chains, bounds)
+        if finding:
+            return Zones(finding, columns, values.kept)
+        bounds.merge(chains)
+        depth = chains.depth
+    heads = np.flatnonzero(values.was_held & (bounds.chain == clusters))
+    finding = _conflicting_zones(values, bounds, heads)
+    return Zones(finding, columns, values.kept, bounds.chain, depth, bounds.first, bounds.last)
 
 
-def _mark_consumed(columns: Columns, producer: Ints, cas_at: Ints, alive: Flags) -> None:
-    """Extend ``alive`` transitively: if a compare-and-set took effect, so did the producer of its source."""
-    frontier = cas_at[alive[columns.cluster[cas_at]]]
-    last_index = np.empty(len(alive), np.int64)
-    while len(frontier):
-        sources = columns.source[frontier]
-        sources = sources[~alive[sources]]
-        # Drop duplicates without sorting.
-        last_index[sources] = np.arange(len(sources))
-        distinct = sources[last_index[sources] == np.arange(len(sources))]
-        alive[distinct] = True
-        producers = producer[distinct]
-        producers = producers[producers >= 0]
-        frontier = producers[columns.kind[producers] == CAS]
+class _Values:
+    """Who produced and who read each value, and which operations must therefore have taken effect."""
+
+    def __init__(self, columns: Columns) -> None:
+        self.columns = columns
+        producing_at = np.flatnonzero(columns.kind != READ)
+        self.producer = np.full(len(columns.key_of), NO_OPERATION, np.int64)
+        """Cluster -> the position of its producer."""
+        self.producer[columns.cluster[producing_at]] = producing_at
+        self.read_at = np.flatnonzero(columns.kind == READ)
+        self.read_cluster = columns.cluster[self.read_at]
+        completed_at = producing_at[columns.ret[producing_at] < NEVER]
+        all_cas_at = np.flatnonzero(columns.kind == CAS)
+
+        self.was_held = columns.initial.copy()
+        """Cluster -> whether its key ever held the value."""
+        self.was_held[self.read_cluster] = True
+        self.was_held[columns.cluster[completed_at]] = True
+        self._mark_consumed(all_cas_at)
+        self.kept = self.was_held[columns.cluster]
+        """Operation -> whether it takes effect."""
+        self.cas_at = all_cas_at[self.kept[all_cas_at]]
+        """The compare-and-sets that take effect."""
+
+    def _mark_consumed(self, all_cas_at: Ints) -> None:
+        """Extend ``was_held`` transitively: if a compare-and-set took effect, so did the producer of its source."""
+        columns = self.columns
+        todo = all_cas_at[self.was_held[columns.cluster[all_cas_at]]]
+        last_index = np.empty(len(self.was_held), np.int64)
+        while len(todo):
+            sources = columns.source[todo]
+            sources = sources[~self.was_held[sources]]
+            # Drop duplicates without sorting: of equal sources, only one finds its own index stored.
+            last_index[sources] = np.arange(len(sources))
+            distinct = sources[last_index[sources] == np.arange(len(sources))]
+            self.was_held[distinct] = True
+            producers = self.producer[distinct]
+            producers = producers[producers != NO_OPERATION]
+            todo = producers[columns.kind[producers] == CAS]
+
+    def never_written(self, clusters: Ints) -> Flags:
+        no_producer: Flags = self.producer[clusters] == NO_OPERATION
+        return no_producer & ~self.columns.initial[clusters]
+
+    def producer_of(self, cluster: int) -> int:
+        return int(self.producer[cluster])
 
 
-def _cluster_bounds(columns: Columns, kept: Flags) -> tuple[Ints, Ints]:
+class _Bounds(msgspec.Struct, eq=False):
+    """The zone of each chain, with fields as in ``Zones``. Until ``merge``, each cluster is a chain of its own."""
+
+    values: _Values
+    chain: Ints
+    first: Ints
+    last: Ints
+
+    def merge(self, chains: Chains) -> None:
+        starts = np.flatnonzero(chains.is_head)
+        heads = chains.linked[starts]
+        self.chain = chains.head
+        self.first[heads] = np.minimum.reduceat(self.first[chains.linked], starts)
+        self.last[heads] = np.maximum.reduceat(self.last[chains.linked], starts)
+
+    def first_to_return(self, chain: int) -> int:
+        return self._find(chain, self.values.columns.ret == self.first[chain])
+
+    def last_called(self, chain: int) -> int:
+        return self._find(chain, self.values.columns.call == self.last[chain])
+
+    def _find(self, chain: int, has_time: Flags) -> int:
+        in_chain = self.chain[self.values.columns.cluster] == chain
+        matches = np.flatnonzero(self.values.kept & in_chain & has_time)
+        return int(matches[0]) if len(matches) else NO_OPERATION
+
+
+def _cluster_bounds(values: _Values, clusters: Ints) -> _Bounds:
     """The earliest return and the latest call of each cluster, among the operations that take effect."""
-    first = np.full(len(columns.key_of), NEVER, np.int64)
-    last = np.full(len(columns.key_of), -1, np.int64)
-    first[columns.initial] = -1  # the initial value was written before everything
-    cluster = columns.cluster[kept]
-    np.minimum.at(first, cluster, columns.ret[kept])
-    np.maximum.at(last, cluster, columns.call[kept])
-    return first, last
+    columns = values.columns
+    first = np.full(len(clusters), NEVER, np.int64)
+    last = np.full(len(clusters), BEFORE_ALL, np.int64)
+    first[columns.initial] = BEFORE_ALL
+    cluster = columns.cluster[values.kept]
+    np.minimum.at(first, cluster, columns.ret[values.kept])
+    np.maximum.at(last, cluster, columns.call[values.kept])
+    return _Bounds(values, clusters, first, last)
+
+
+# -- the rules, in the order in which they are checked -----------------------------------------------------------------
+
+
+def _phantom_read(values: _Values) -> Finding | None:
+    """Each value that is read must have been written."""
+    columns = values.columns
+    phantom = values.never_written(values.read_cluster)
+    if not phantom.any():
+        return None
+    read = _earliest(values.read_at[phantom], columns.ret)
+    return _finding(columns, "phantom-read", (read,), clusters=(int(columns.cluster[read]),))
+
+
+def _read_from_future(values: _Values) -> Finding | None:
+    """Each producer must be called before its reads return."""
+    columns = values.columns
+    produced_at = values.producer[values.read_cluster]
+    too_early = (produced_at != NO_OPERATION) & (columns.ret[values.read_at] < columns.call[produced_at])
+    if not too_early.any():
+        return None
+    read = _earliest(values.read_at[too_early], columns.ret)
+    write = values.producer_of(columns.cluster[read])
+    edges = ((read, write, "real time"), (write, read, "value"))
+    return _finding(columns, "read-from-future", (read, write), edges)
+
+
+def _bad_source(values: _Values) -> Finding | None:
+    """Each compare-and-set must consume a value that was written, and that no other one consumes."""
+    columns = values.columns
+    source = columns.source[values.cas_at]
+    phantom = values.never_written(source)
+    if phantom.any():
+        cas = _earliest(values.cas_at[phantom], columns.ret)
+        return _finding(columns, "phantom-source", (cas,), clusters=(int(columns.source[cas]),))
+    consumed_twice = np.bincount(source) > 1
+    if consumed_twice.any():
+        cluster = int(np.argmax(consumed_twice))
+        one, other = values.cas_at[source == cluster][:2].tolist()
+        return _finding(columns, "consumed-twice", (one, other, values.producer_of(cluster)), clusters=(cluster,))
+    return None
+
+
+def _source_cycle(values: _Values, chains: Chains) -> Finding | None:
+    """Each compare-and-set must be a link of some chain. Otherwise it lies on a cycle, such as a -> b -> a."""
+    columns = values.columns
+    links = np.count_nonzero(~chains.is_head)
+    if links == len(values.cas_at):
+        return None
+    on_cycle = ~np.isin(columns.cluster[values.cas_at], chains.linked)
+    cas = int(values.cas_at[np.argmax(on_cycle)])
+    previous = values.producer_of(columns.source[cas])
+    return _finding(columns, "source-cycle", (cas, previous), edges=((previous, cas, "value"),))
+
+
+def _chain_out_of_order(values: _Values, chains: Chains, bounds: _Bounds) -> Finding | None:
+    """No operation may return before one of an earlier cluster in its chain is called."""
+    linked = chains.linked
+    calls = bounds.last[linked]
+    # A running maximum within each chain: the offsets lift each chain's times above those of all chains before it.
+    chain_number = np.cumsum(chains.is_head) - 1
+    offset = chain_number * (int(calls.max()) - BEFORE_ALL + 1)
+    latest_call = np.maximum.accumulate(offset + calls) - offset
+    latest_earlier_call = np.concatenate(([BEFORE_ALL], latest_call[:-1]))
+    broken = ~chains.is_head & (bounds.first[linked] < latest_earlier_call)
+    if not broken.any():
+        return None
+    index = int(np.argmax(broken))
+    late = int(linked[index])
+    predecessors = linked[index - chains.depth[late] : index]
+    early = int(predecessors[np.argmax(bounds.last[predecessors])])
+    returned = bounds.first_to_return(late)
+    called = bounds.last_called(early)
+    edges = ((returned, called, "real time"), (called, returned, "chain"))
+    operations = (returned, called, values.producer_of(late), values.producer_of(early))
+    return _finding(values.columns, "chain-order", operations, edges, clusters=(early, late))
+
+
+def _conflicting_zones(values: _Values, bounds: _Bounds, heads: Ints) -> Finding | None:
+    """Among the chains ``heads``, no forward zones may overlap, and no backward zone may lie within a forward one."""
+    if not len(heads):
+        return None
+    first, last = _on_one_axis(values.columns.key_of[heads], bounds.first[heads], bounds.last[heads])
+    forward = np.flatnonzero(first < last)
+    backward = np.flatnonzero(first >= last)
+    if not len(forward):
+        return None
+
+    # If any two zones overlap, then so do two that are neighbours in the order of their starts.
+    forward = forward[np.argsort(first[forward], kind="stable")]
+    overlaps_next = first[forward[1:]] < last[forward[:-1]]
+    if overlaps_next.any():
+        index = int(np.argmax(overlaps_next))
+        earlier = int(heads[forward[index]])
+        later = int(heads[forward[index + 1]])
+        return _mutual_precedence(values, bounds, earlier, later, "overlapping-values")
+
+    # The forward zones are disjoint, so only the last one that starts before a backward zone can contain it.
+    started_before = np.searchsorted(first[forward], last[backward], side="left")
+    candidate = forward[np.maximum(started_before - 1, 0)]
+    is_inside = (started_before > 0) & (first[backward] < last[candidate])
+    if is_inside.any():
+        index = int(np.argmax(is_inside))
+        outer = int(heads[candidate[index]])
+        inner = int(heads[backward[index]])
+        return _mutual_precedence(values, bounds, outer, inner, "stale-value")
+    return None
+
+
+def _on_one_axis(key: Ints, first: Ints, last: Ints) -> tuple[Ints, Ints]:
+    """Shift each key's times into a range of its own, so that zones of different keys never overlap."""
+    latest = max(int(last.max()), int(first[first < NEVER].max(initial=0)))
+    after_all = latest + 1  # takes the place of NEVER
+    width = after_all - BEFORE_ALL + 1
+    if (int(key.max()) + 1) * width >= NEVER:  # the nanoseconds of many keys would overflow, but their ranks do not
+        times = np.unique(np.concatenate((first, last)))
+        first = np.searchsorted(times, first)
+        last = np.searchsorted(times, last)
+        width = after_all = len(times)
+    shift = key * width
+    return shift + np.minimum(first, after_all), shift + last
+
+
+def _mutual_precedence(values: _Values, bounds: _Bounds, chain_a: int, chain_b: int, rule: str) -> Finding:
+    """The finding for two chains that must each precede the other."""
+    return_a = bounds.first_to_return(chain_a)
+    return_b = bounds.first_to_return(chain_b)
+    call_a = bounds.last_called(chain_a)
+    call_b = bounds.last_called(chain_b)
+    edges = ((return_a, call_b, "real time"), (return_b, call_a, "real time"))
+    operations = (values.producer_of(chain_a), values.producer_of(chain_b), return_a, call_b, return_b, call_a)
+    return _finding(values.columns, rule, operations, edges, clusters=(chain_a, chain_b))
 
 
 def _earliest(positions: Ints, times: Ints) -> int:
@@ -196,193 +371,6 @@ def _earliest(positions: Ints, times: Ints) -> int:
 def _finding(
     columns: Columns, rule: str, operations: tuple[int, ...], edges: Edges = (), clusters: tuple[int, ...] = ()
 ) -> Finding:
-    unique = tuple(dict.fromkeys(at for at in operations if at >= 0))
-    return Finding(rule, int(columns.key_of[columns.cluster[unique[0]]]), unique, edges, clusters)
-
-
-def _chains(
-    result: Zones, producer: Ints, first: Ints, last: Ints, chain: Ints, depth: Ints, cas_at: Ints
-) -> Finding | None:
-    """Link clusters by compare-and-set, check each chain's own order, and merge its zones into the first cluster's."""
-    columns = result.columns
-    if not len(cas_at):
-        return None
-    target = columns.cluster[cas_at]
-    source = columns.source[cas_at]
-    orphan = (producer[source] < 0) & ~columns.initial[source]
-    if orphan.any():
-        at = _earliest(cas_at[orphan], columns.ret)
-        return _finding(columns, "phantom-source", (at,), clusters=(int(columns.source[at]),))
-    consumers = np.bincount(source, minlength=len(columns.key_of))
-    if (consumers > 1).any():
-        twice = int(np.argmax(consumers > 1))
-        pair = cas_at[source == twice][:2]
-        return _finding(columns, "consumed-twice", (int(pair[0]), int(pair[1]), int(producer[twice])), (), (twice,))
-    linked, is_start = _rank_chains(source, target, chain, depth)
-    if len(linked) < len(target) + np.count_nonzero(is_start):
-        # Some cluster is not reachable from the start of any chain, so it lies on a cycle.
-        at = int(cas_at[np.argmin(_flags(linked, len(chain))[target])])
-        source_producer = int(producer[columns.source[at]])
-        return _finding(columns, "source-cycle", (at, source_producer), ((source_producer, at, "value"),))
-
-    # A running maximum of the calls within each chain. The offsets keep earlier chains from affecting later ones.
-    chain_number = np.cumsum(is_start) - 1
-    offset = chain_number * (int(last[linked].max()) + 2) + 1
-    latest = np.maximum.accumulate(offset + last[linked]) - offset
-    before = np.concatenate(([-1], latest[:-1]))
-    broken = ~is_start & (first[linked] < before)
-    if broken.any():
-        at = int(np.argmax(broken))
-        late = int(linked[at])
-        earlier = linked[:at][chain_number[:at] == chain_number[at]]
-        early = int(earlier[np.argmax(last[earlier])])
-        returned = _locate(result, late, columns.ret, first)
-        called = _locate(result, early, columns.call, last)
-        edges = ((returned, called, "real time"), (called, returned, "chain"))
-        operations = (returned, called, int(producer[late]), int(producer[early]))
-        return _finding(columns, "chain-order", operations, edges, (early, late))
-    heads = linked[is_start]
-    bounds = np.flatnonzero(is_start)
-    first[heads] = np.minimum.reduceat(first[linked], bounds)
-    last[heads] = np.maximum.reduceat(last[linked], bounds)
-    return None
-
-
-def _rank_chains(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Ints, Flags]:
-    """The clusters of all chains in order, without cycles, and a flag for each chain's start.
-    Sets ``chain`` and ``depth``.
-
-    This is linear-time list ranking with a sparse ruling set (Reid-Miller, ACM SPAA 1994). *Rulers* are the chain
-    starts and some random clusters. All walk in parallel to the next ruler, and then only the rulers are ranked, by
-    pointer doubling.
-    """
-    successor = np.full(len(chain), -1, np.int64)
-    successor[source] = target
-    starts = source[~_flags(target, len(chain))[source]]
-    is_ruler = _flags(starts, len(chain))
-    is_ruler[target[np.random.default_rng(0).random(len(target)) < 1 / LINKS_PER_RULER]] = True
-    rulers = np.flatnonzero(is_ruler)
-    reached_by = np.full(len(chain), -1, np.int64)  # cluster -> the ruler that reached it
-    reached_by[rulers] = np.arange(len(rulers))
-    depth[rulers] = 0
-    next_ruler = np.full(len(rulers), -1, np.int64)
-    steps = np.zeros(len(rulers), np.int64)
-    walking = np.arange(len(rulers))
-    at = rulers
-    for step in range(1, len(chain) + 1):
-        at = successor[at]
-        continues = at >= 0
-        met = continues & is_ruler[at]
-        next_ruler[walking[met]] = reached_by[at[met]]
-        steps[walking[met]] = step
-        continues &= ~met
-        walking = walking[continues]
-        at = at[continues]
-        if not len(at):
-            break
-        reached_by[at] = walking
-        depth[at] = step
-    root, offset = _ranked_rulers(next_ruler, steps, reached_by[starts])
-    placed = reached_by >= 0
-    placed[placed] = root[reached_by[placed]] >= 0
-    clusters = np.flatnonzero(placed)
-    ruler = reached_by[clusters]
-    depth[clusters] += offset[ruler]
-    chain[clusters] = rulers[root[ruler]]
-    # Lay the chains end to end: a cluster's position follows from the lengths of the chains before its own.
-    length = np.bincount(root[ruler], minlength=len(rulers))
-    begins = np.cumsum(length) - length
-    linked = np.empty(len(clusters), np.int64)
-    linked[begins[root[ruler]] + depth[clusters]] = clusters
-    return linked, _flags(begins[length > 0], len(clusters))
-
-
-def _flags(positions: Ints, size: int) -> Flags:
-    flags = np.zeros(size, np.bool_)
-    flags[positions] = True
-    return flags
-
-
-def _ranked_rulers(next_ruler: Ints, steps: Ints, starts: Ints) -> tuple[Ints, Ints]:
-    """Ruler -> the start of its chain (-1 in a cycle), and its distance from there."""
-    ancestor = np.arange(len(next_ruler))
-    offset = np.zeros(len(next_ruler), np.int64)
-    followed = np.flatnonzero(next_ruler >= 0)
-    ancestor[next_ruler[followed]] = followed
-    offset[next_ruler[followed]] = steps[followed]
-    for _ in range(len(next_ruler).bit_length() + 1):  # each pass doubles the distance covered
-        further = ancestor[ancestor]
-        offset += offset[ancestor]
-        if (further == ancestor).all():
-            break
-        ancestor = further
-    begins = np.zeros(len(next_ruler), np.bool_)
-    begins[starts] = True
-    return np.where(begins[ancestor], ancestor, -1), offset
-
-
-def _locate(result: Zones, chain: int, times: Ints, bounds: Ints) -> int:
-    """The operation of a cluster or chain whose time is its bound; -1 for the virtual initial write."""
-    columns = result.columns
-    assert result.kept is not None
-    owner = columns.cluster if result.chain is None else result.chain[columns.cluster]
-    matches = np.flatnonzero(result.kept & (owner == chain) & (times == bounds[chain]))
-    return int(matches[0]) if len(matches) else -1
-
-
-def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
-    """Look for overlapping forward zones, and for a backward zone within a forward one."""
-    columns = result.columns
-    assert result.first is not None and result.last is not None
-    zones = np.flatnonzero(heads)
-    if not len(zones):
-        return None
-    first = result.first[zones]
-    last = result.last[zones]
-    key = columns.key_of[zones]
-    # Put the times of all keys on one axis, key after key.
-    latest = int(last.max())
-    width = max(latest, int(first[first < NEVER].max(initial=0))) + 3
-    if (int(key.max()) + 1) * width >= NEVER:
-        first, last, width = _ranked(first, last)
-    start = key * width + 1
-    low = start + np.minimum(first, width - 2)
-    high = start + last
-    forward = first < last
-    forward_at = np.flatnonzero(forward)
-    forward_at = forward_at[np.argsort(low[forward_at], kind="stable")]
-    if len(forward_at) > 1:
-        clash = low[forward_at[1:]] < high[forward_at[:-1]]
-        if clash.any():
-            index = int(np.argmax(clash))
-            earlier = int(zones[forward_at[index]])
-            later = int(zones[forward_at[index + 1]])
-            return _mutual_precedence(result, producer, earlier, later, "overlapping-values")
-    backward_at = np.flatnonzero(~forward)
-    if len(forward_at) and len(backward_at):
-        before = np.searchsorted(low[forward_at], high[backward_at], side="left") - 1
-        possible = before >= 0
-        around = forward_at[np.maximum(before, 0)]
-        clash = possible & (low[backward_at] < high[around])
-        if clash.any():
-            index = int(np.argmax(clash))
-            outer = int(zones[around[index]])
-            inner = int(zones[backward_at[index]])
-            return _mutual_precedence(result, producer, outer, inner, "stale-value")
-    return None
-
-
-def _ranked(first: Ints, last: Ints) -> tuple[Ints, Ints, int]:
-    """Replace times by their ranks, when the nanoseconds of many keys would not fit into 62 bits."""
-    times = np.unique(np.concatenate((first, last)))
-    return np.searchsorted(times, first), np.searchsorted(times, last), len(times) + 3
-
-
-def _mutual_precedence(result: Zones, producer: Ints, chain_a: int, chain_b: int, rule: str) -> Finding:
-    """The finding for two chains that must each precede the other."""
-    assert result.first is not None and result.last is not None
-    return_a, return_b = (_locate(result, chain, result.columns.ret, result.first) for chain in (chain_a, chain_b))
-    call_a, call_b = (_locate(result, chain, result.columns.call, result.last) for chain in (chain_a, chain_b))
-    edges = ((return_a, call_b, "real time"), (return_b, call_a, "real time"))
-    operations = (int(producer[chain_a]), int(producer[chain_b]), return_a, call_b, return_b, call_a)
-    return _finding(result.columns, rule, operations, edges, (chain_a, chain_b))
+    distinct = tuple(dict.fromkeys(at for at in operations if at != NO_OPERATION))
+    key = int(columns.key_of[columns.cluster[distinct[0]]])
+    return Finding(rule, key, distinct, edges, clusters)

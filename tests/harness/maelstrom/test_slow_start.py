@@ -62,7 +62,7 @@ def test_messages_to_a_node_are_held_until_it_has_read_init() -> None:
     program: Any = SimpleNamespace(number=0, held=[], has_read=lambda: False)
     host.nodes = {0: program}
     planned: list[Any] = []
-    host._schedule = lambda time_ns, act, *arguments: planned.append(act)  # type: ignore[method-assign]
+    host._loop = SimpleNamespace(schedule=lambda time_ns, act, *arguments: planned.append(act))
     host._await_reading(program)
     program.has_read = lambda: True
     host._await_reading(program)

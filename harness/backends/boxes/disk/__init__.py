@@ -5,6 +5,10 @@
     requests.py      handles all other requests of the kernel
     protocol.py      the messages between the kernel and the server
     volume.py        files, folders and names, and which of their changes a power cut may still undo
+    journal.py       the undo log for names and modes
+    data_log.py      the undo log for the contents of files
+    backing.py       the files on the host that hold those contents
+    damage.py        applies a power cut or flips a bit
     inodes.py        the records of files and of journal entries
     ranges.py        byte ranges and holes
     failed_pages.py  what a failed sync leaves in the page cache

@@ -5,6 +5,7 @@ from __future__ import annotations
 import stat
 from collections.abc import Iterator
 from dataclasses import InitVar, dataclass, field
+from typing import NamedTuple
 
 import msgspec
 
@@ -44,8 +45,7 @@ class Inode:
     lookups: int = 0
     """Its FUSE node id and lookup count."""
     fsync_seq: int = 0
-    """The sequence number of the disk's latest name change when this inode was last modified. fsync commits names up to
-    it."""
+    """The journal's sequence number when this inode was last modified. fsync commits the journal up to it."""
     fdatasync_seq: int = 0
     """Like ``fsync_seq``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
     reserved: list[tuple[int, int]] = field(default_factory=list)
@@ -70,6 +70,17 @@ class Inode:
     def is_folder(self) -> bool:
         return stat.S_ISDIR(self.mode)
 
+    def drop_reservations_beyond(self, size: int) -> None:
+        self.reserved = [(start, min(end, size)) for start, end in self.reserved if start < size]
+
+    def walk(self) -> Iterator[Inode]:
+        """This inode and everything below it."""
+        waiting = [self]
+        while waiting:
+            inode = waiting.pop()
+            yield inode
+            waiting += inode.entries.values()
+
     def lineage(self) -> Iterator[Inode]:
         """This inode and the folders above it, without the root."""
         inode = self
@@ -85,6 +96,14 @@ class Inode:
         return b"/".join(reversed(names)).decode(errors="replace") or "."
 
 
+class Entry(NamedTuple):
+    """A directory entry. ``inode`` is None if the name does not exist."""
+
+    folder: Inode
+    name: bytes
+    inode: Inode | None
+
+
 class ModeChange(msgspec.Struct):
     inode: Inode
     mode: int
@@ -94,8 +113,7 @@ class NameChange(msgspec.Struct):
     """One entry of the journal: a name change, with the previous directory entries that undo it, or a ``chmod``."""
 
     number: int
-    before: list[tuple[Inode, bytes, Inode | None]]
-    """For each changed entry: its folder, its name, and the inode that it led to, if any."""
+    before: list[Entry]
     removed_bytes: int
     """The size of the files that have lost their last name. They are kept while the change can be undone."""
     time_ns: int

@@ -1,5 +1,8 @@
 """The server of one disk. It handles requests from the kernel and commands from the harness.
 
+FUSE calls the id of a request ``unique``. A *trigger* starts a fault at a watched event, such as a sync. The server
+reports that event and withholds its reply, so that the fault strikes at exactly that point.
+
 Rules
 * One thread handles the requests in the kernel's order.
   A request that must wait (for a trigger, or a slow sync) is answered later.
@@ -25,11 +28,11 @@ from typing import Any, NamedTuple
 
 from harness.backends.boxes.disk import control as wire
 from harness.backends.boxes.disk import protocol
+from harness.backends.boxes.disk.data_log import Coverage
 from harness.backends.boxes.disk.inodes import Inode
 from harness.backends.boxes.disk.plain_folder import export_folder, import_folder
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Operation
 from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
-from harness.backends.boxes.disk.volume import Coverage
 from nemesis.draws import stream
 from nemesis.port import Evidence
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, Sighting, SiteWatcher
@@ -50,6 +53,7 @@ class _Sync(NamedTuple):
     inode: Inode
     coverage: Coverage
     handle: int = 0
+    """The FUSE handle of the open file. A sync of the whole disk has none."""
     whole_disk: bool = False
 
 
@@ -66,8 +70,11 @@ class _Held(NamedTuple):
 
 
 def serve(fuse_fd: int, backing: Path, control: socket.socket, uid: int = 0, gid: int = 0) -> None:
-    """Answer the kernel until the control socket closes. The files in ``backing`` are imported first, and exported at
-    the end. ``uid`` and ``gid`` are their owner, in the namespace that mounted the disk."""
+    """Answer the kernel until the control socket closes.
+
+    The files in ``backing`` are imported first, and exported at the end. ``uid`` and ``gid`` are their owner, in the
+    namespace that mounted the disk.
+    """
     gc.disable()  # there are no reference cycles, and each collection would scan the whole disk
     server = Server(fuse_fd, backing, control, uid, gid)
     try:
@@ -86,7 +93,7 @@ class Server:
         self.control = control
         self.volume = import_folder(backing, uid, gid)
         self.unique = 0
-        """The id of the current request. FUSE calls a request id ``unique``."""
+        """The id of the current request."""
         self.counts = dict.fromkeys(COUNTERS, 0)
         self.watched: frozenset[str] = frozenset()
         self.held: _Held | None = None
@@ -101,7 +108,7 @@ class Server:
         self.ended = self.close_requested = False
         self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))
         self._sites = SiteWatcher()
-        self._reached: list[str] = []
+        self._reached_sites: list[str] = []
         """The watched sites (trigger patterns, see ``nemesis.sites``) that the current operation has matched."""
         self.volume.observer = self._on_file_operation
         self.requests = Requests(self.volume)
@@ -115,7 +122,7 @@ class Server:
 
     def _on_file_operation(self, operation: str, *paths: str) -> None:
         any_node = 0  # this server has one disk, and the harness knows whose it is
-        self._reached.extend(self._sites.file_operation(any_node, operation, *paths))
+        self._reached_sites.extend(self._sites.file_operation(any_node, operation, *paths))
 
     # -- the loop -----------------------------------------------------------------------------------------------------
 
@@ -198,8 +205,8 @@ class Server:
 
         If the operation matched watched sites, first hold the reply at each one until ``release_hold``.
         """
-        while self._reached:
-            site = self._reached.pop(0)
+        while self._reached_sites:
+            site = self._reached_sites.pop(0)
             if self._holds_at(site) and not error and self.held is None:
                 self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
                 return
@@ -215,19 +222,18 @@ class Server:
     def write(self, inode: Inode, body: memoryview) -> Reply:
         _, offset, size, write_flags, _, flags, _ = protocol.WRITE.unpack_from(body)
         data = body[protocol.WRITE.size : protocol.WRITE.size + size]
-        if write_flags & protocol.WRITE_FROM_MAPPING:
-            written = self.volume.write_accepted(inode, offset, data)
-        else:
-            written = self.volume.write(inode, offset, data)
+        from_mapping = write_flags & protocol.WRITE_FROM_MAPPING
+        write = self.volume.write_accepted if from_mapping else self.volume.write
+        written = write(inode, offset, data)
         self.counts["writes"] += 1
         self.counts["written_bytes"] += written
-        synced = flags & os.O_DSYNC and not self.fail_next_sync
         # For O_DSYNC the kernel also sends a sync request, and that is the one that fails or is slow.
+        synced = bool(flags & os.O_DSYNC) and not self.fail_next_sync
         reply = protocol.WRITTEN.pack(written, 0)
-        if write_flags & protocol.WRITE_FROM_MAPPING:  # holding it would keep a page locked
-            self._reached.clear()
+        if from_mapping:  # holding it would keep a page locked
+            self._reached_sites.clear()
         elif self._holds_at("appended"):
-            return self.hold("appended", self.counts["writes"], inode, reply, synced=bool(synced))
+            return self.hold("appended", self.counts["writes"], inode, reply, synced=synced)
         if synced:
             self.volume.sync(inode, data_only=True)
         return reply
@@ -238,6 +244,7 @@ class Server:
         return self._begin_sync(_Sync(self.unique, inode, coverage, handle))
 
     def sync_all(self, inode: Inode, body: memoryview) -> Reply:
+        """Sync the whole disk. The request for that is a private ioctl."""
         _, _, command = protocol.IOCTL.unpack_from(body)
         if command != protocol.SYNC_ALL:
             raise OSError(errno.ENOTTY, "unknown ioctl")
@@ -248,11 +255,11 @@ class Server:
             self.counts["syncs_slowed"] += 1
             self.slow_syncs.append(_SlowSync(time.monotonic_ns() + self.slow_sync_ns, sync))
             return None
-        return self._sync(sync)
+        return self._end_sync(sync)
 
-    def _sync(self, sync: _Sync) -> Reply:
+    def _end_sync(self, sync: _Sync) -> Reply:
         if self.volume.take_failure() or self.fail_next_sync:
-            self._fail(sync)
+            self._fail_sync(sync)
             raise OSError(errno.EIO, "writeback failed")
         self.volume.end_sync(sync.coverage)
         if not sync.inode.is_folder and self.requests.handles.take_error(sync.handle):
@@ -263,7 +270,7 @@ class Server:
             return self.hold("synced", self.counts["syncs"], sync.inode, reply)
         return reply
 
-    def _fail(self, sync: _Sync) -> None:
+    def _fail_sync(self, sync: _Sync) -> None:
         self.fail_next_sync = False
         self.counts["syncs_failed"] += 1
         for inode in sync.coverage.files:
@@ -276,7 +283,7 @@ class Server:
         _, sync = self.slow_syncs.pop(0)
         self.unique = sync.unique
         try:
-            reply = self._sync(sync)
+            reply = self._end_sync(sync)
         except OSError as error:
             self._refuse(sync.unique, error)
             return
@@ -284,6 +291,7 @@ class Server:
             self.reply(sync.unique, reply)
 
     def release(self, inode: Inode, body: memoryview) -> Reply:
+        """FUSE's RELEASE: a file was closed. If that evicts its failed pages, the kernel must drop its copies too."""
         had_failed_pages = bool(inode.failed_pages)
         self.requests.release(inode, body)
         if had_failed_pages and not inode.failed_pages:
@@ -324,7 +332,9 @@ class Server:
 
     def hold(self, kind: wire.Moment, number: int, inode: Inode, reply: bytes, synced: bool = False) -> Reply:
         """Report the event, and answer the request at ``release_hold``.
-        With ``synced``, sync the file before the answer."""
+
+        With ``synced``, sync the file before the answer.
+        """
         unique = self.unique
 
         def answer() -> None:
@@ -354,6 +364,7 @@ class Server:
             held.answer()
 
     def release_all(self) -> None:
+        """Answer the held request and all slow syncs now, without holding any of them again."""
         watched = self.watched
         self.watched = frozenset()
         self.release_hold()
@@ -362,6 +373,7 @@ class Server:
         self.watched = watched
 
     def power_off(self) -> None:
+        """Fail the waiting requests with EIO, and all new ones until ``_damage`` restores the power."""
         self.power = False
         waiting = [sync.unique for _, sync in self.slow_syncs]
         self.slow_syncs.clear()
@@ -386,7 +398,7 @@ class Server:
         names = list(self.volume.top.entries)
         self.requests.forget_all()
         evidence = change()
-        self._reached.clear()
+        self._reached_sites.clear()
         self.power = True
         forget = [protocol.invalidate_entry(ROOT_NODE, name) for name in {*names, *self.volume.top.entries}]
         self._notify_kernel([*forget, protocol.invalidate_inode(ROOT_NODE)])

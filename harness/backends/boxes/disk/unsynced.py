@@ -37,18 +37,26 @@ class Change:
         """Its sequence number among all changes of the disk."""
         self.last_name = 0
         """The last directory change that precedes this change in the journal.
-        This change survives only if that one does."""
+
+        This change survives only if that one does.
+        """
         self.offset = offset
         self.length = length
         """The number of bytes written; 0 for a change of size."""
         self.old = old
         """The previous bytes from ``offset`` on.
-        The rest of the changed range was zeros or beyond the end of the file."""
+
+        The rest of the changed range was zeros or beyond the end of the file.
+        """
         self.size = size
         """The file's size before the change."""
         self.last_write_offset = offset
         """The offset of the last write, if several appends were merged into this change."""
         self.time_ns = time_ns
+
+    @classmethod
+    def resize(cls, old_size: int, new_size: int, old: bytes, time_ns: int) -> "Change":
+        return cls(offset=new_size, length=0, old=old, size=old_size, time_ns=time_ns)
 
     @property
     def is_resize(self) -> bool:
@@ -123,8 +131,10 @@ def undo(fd: int, changes: list[Change]) -> None:
 
 
 def outside(changes: list[Change], start: int, end: int) -> list[Change]:
-    """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``. Such a sync also commits
-    truncations, and any growth of the file that is needed to hold those bytes."""
+    """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``.
+
+    Such a sync also commits truncations, and any growth of the file that is needed to hold those bytes.
+    """
     first_write = after_last_resize(changes)
     durable_size = changes[first_write - 1].offset if first_write else 0
     for write in changes[first_write:]:
@@ -178,8 +188,11 @@ def _garble(fd: int, change: Change, kept: int, draw: Draw) -> int:
 
 
 def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
-    """Keep a random version of each sector. Truncated blocks cannot reappear, so first pick a random point in the
-    changes, and scatter only the writes between the two size changes that surround that point."""
+    """Keep a random version of each sector.
+
+    Truncated blocks cannot reappear, so first pick a random point in the changes, and scatter only the writes between
+    the two size changes that surround that point.
+    """
     moment = below(draw, len(changes) + 1)
     first = after_last_resize(changes[:moment])
     end = next((index for index in range(moment, len(changes)) if changes[index].is_resize), len(changes))

@@ -8,7 +8,8 @@ from random import Random
 import numpy as np
 import pytest
 
-from harness.checkers.linearizability.zones import CAS, LINKS_PER_RULER, WRITE, Columns, _rank_chains, check_columns
+from harness.checkers.linearizability.list_ranking import LINKS_PER_RULER, rank_chains
+from harness.checkers.linearizability.zones import CAS, WRITE, Columns, check_columns
 
 
 def followed(links: dict[int, int]) -> list[list[int]]:
@@ -43,14 +44,13 @@ def test_chains_are_ranked_from_their_starts_and_cycles_are_omitted(seed: int) -
     random.shuffle(pairs)
     source, target = (np.array(column, np.int64) for column in zip(*pairs, strict=True))
     size = max(*links, *links.values()) + 1
-    chain, depth = np.arange(size), np.zeros(size, np.int64)
-    linked, fresh = _rank_chains(source, target, chain, depth)
+    chains = rank_chains(source, target, size)
     expected = followed(links)
-    parts = np.split(linked, np.flatnonzero(fresh))[1:]
+    parts = np.split(chains.linked, np.flatnonzero(chains.is_head))[1:]
     assert sorted(part.tolist() for part in parts) == expected
     for one in expected:
-        assert chain[one].tolist() == [one[0]] * len(one)
-        assert depth[one].tolist() == list(range(len(one)))
+        assert chains.head[one].tolist() == [one[0]] * len(one)
+        assert chains.depth[one].tolist() == list(range(len(one)))
 
 
 def one_chain(order: list[int], *, circle: bool = False) -> Columns:

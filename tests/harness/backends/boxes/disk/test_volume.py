@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.backends.boxes.disk import backing, data_log, journal, ranges
 from harness.backends.boxes.disk import volume as module
 from harness.backends.boxes.disk.volume import Inode, Volume
 from nemesis.draws import stream
@@ -52,7 +53,7 @@ def test_old_unsynced_writes_survive_power_loss(volume: Volume, monkeypatch: pyt
 def test_oldest_overwrites_become_durable_beyond_the_undo_limit(
     volume: Volume, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "OLD_BYTES_MAX", 20_000)
+    monkeypatch.setattr(data_log, "OLD_BYTES_MAX", 20_000)
     data = make(volume, b"data")
     volume.write(data, 0, b"." * 1000)
     volume.sync(data)
@@ -64,12 +65,12 @@ def test_oldest_overwrites_become_durable_beyond_the_undo_limit(
 
 
 def test_name_changes_become_durable_beyond_the_undo_limit(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "REMOVED_BYTES_MAX", 5000)
+    monkeypatch.setattr(journal, "REMOVED_BYTES_MAX", 5000)
     for number in range(100):
         volume.write(make(volume, b"%d" % number), 0, b"x" * 1000)
         volume.remove(volume.top, b"%d" % number)
         assert len(list(volume.store.iterdir())) <= 7
-    monkeypatch.setattr(module, "NAMES_MAX", 10)
+    monkeypatch.setattr(journal, "NAMES_MAX", 10)
     for number in range(100):
         make(volume, b"%d" % number)
     assert volume.cut_power("lost", stream(""))["lost_names"] == 10
@@ -77,7 +78,7 @@ def test_name_changes_become_durable_beyond_the_undo_limit(volume: Volume, monke
 
 
 def test_volume_holds_more_files_than_its_descriptor_limit(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "OPEN_FILES_MAX", 4)
+    monkeypatch.setattr(backing, "OPEN_FILES_MAX", 4)
     files = [make(volume, b"%d" % number) for number in range(50)]
     for part in (b"one ", b"two"):
         for file in files:
@@ -89,11 +90,11 @@ def test_volume_holds_more_files_than_its_descriptor_limit(volume: Volume, monke
 def test_the_truncation_of_a_preallocated_log_can_be_undone_whatever_its_size(volume: Volume) -> None:
     log = make(volume, b"log")
     volume.write(log, 0, b"entries")
-    volume.allocate(log, 0, 2 * module.OLD_BYTES_MAX, 0)
+    volume.allocate(log, 0, 2 * data_log.OLD_BYTES_MAX, 0)
     volume.sync(log)
     volume.resize(log, 3)
     volume.cut_power("lost", stream(""))
-    assert (log.size, volume.read(log, 0, 8)) == (2 * module.OLD_BYTES_MAX, b"entries\0")
+    assert (log.size, volume.read(log, 0, 8)) == (2 * data_log.OLD_BYTES_MAX, b"entries\0")
 
 
 @pytest.mark.parametrize(("synced", "left"), [(b"log.1", b"kept"), (b"log.2", b"kept, discarded")])
@@ -123,7 +124,7 @@ def test_sync_persists_only_changes_made_before_it_began(volume):
 @pytest.mark.parametrize("seed", range(150))
 def test_range_syncs_match_a_page_cache_model(volume, seed):
     """The reference is a cache and a disk. A sync copies pages, and commits truncations."""
-    draw, file, page = random.Random(seed), make(volume, b"file"), module.PAGE
+    draw, file, page = random.Random(seed), make(volume, b"file"), ranges.PAGE
     volume.sync(file)
     cache, disk, truncations, dirty = bytearray(), bytearray(), [], set()
 
