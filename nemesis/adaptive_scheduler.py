@@ -46,7 +46,9 @@ FALLBACK_KINDS = ("pause", "kill", "drop")
 
 class AdaptiveScheduler(ChainedScheduler):
     """``served()`` returns whether an operation is known to have succeeded during a fault.
-    It is ignored for a single node."""
+
+    It is ignored for a single node.
+    """
 
     def __init__(self, plan: Plan, backend: FaultHost, record: Record, served: Callable[[], bool]) -> None:
         super().__init__(plan, backend, record)

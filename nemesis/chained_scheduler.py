@@ -169,7 +169,9 @@ class ChainedScheduler(Scheduler):
 
     def _add(self, fault: Fault) -> None:
         """Schedule the fault that was just appended to the plan.
-        Its start, or the arming of its trigger, is in the future."""
+
+        Its start, or the arming of its trigger, is in the future.
+        """
         assert fault.from_ns is not None
         index = len(self.plan.faults) - 1
         self._open_window(index, fault, fault.from_ns)

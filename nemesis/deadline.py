@@ -1,5 +1,7 @@
-"""The time limit for a recovery. Time in which other programs kept the nodes off the processor does not count against
-it."""
+"""The time limit for a recovery.
+
+Time in which other programs kept the nodes off the processor does not count against it.
+"""
 
 from collections.abc import Callable
 
@@ -12,8 +14,10 @@ MAX_EXTENSION = 4
 
 
 class Deadline:
-    """A backend may have a method ``starved_ns``: the total time for which its nodes have been starved of the
-    processor."""
+    """A time limit that is extended by the time for which the nodes are starved of the processor.
+
+    A backend reports the total of that time through the optional method ``starved_ns``.
+    """
 
     def __init__(self, backend: FaultHost, limit_ns: int) -> None:
         self._now_ns = backend.now_ns
@@ -27,7 +31,9 @@ class Deadline:
 
     def starvation(self) -> Evidence:
         """Evidence that the wait reached its longest extension before the nodes had their full time.
-        Otherwise empty."""
+
+        Otherwise empty.
+        """
         waited_ns, starved_ns = self._so_far()
         if waited_ns < MAX_EXTENSION * self._limit_ns or waited_ns - starved_ns >= self._limit_ns:
             return {}

@@ -14,6 +14,8 @@ BEGUN_AGAIN = "begun_again"
 
 def took_effect(kind: str, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
     """Whether a fault's combined evidence shows that it took effect.
-    ``kind`` may be unknown if it comes from a stored run."""
+
+    ``kind`` may be unknown if it comes from a stored run.
+    """
     steps = KINDS[kind].steps if kind in KINDS else Steps()
     return not any(key in evidence for key in NOT_LANDED) and steps.took_effect(targets, evidence)

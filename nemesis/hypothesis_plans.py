@@ -30,8 +30,11 @@ def plans(
     longest_ns: int = 3 * SECOND,
     triggers: bool = True,
 ) -> Plan:
-    """Generate the seed, cluster, duration and faults of a plan. If ``base`` is given, it supplies the cluster and all
-    other settings. With ``triggers=False``, every fault starts at a fixed time."""
+    """Generate the seed, cluster, duration and faults of a plan.
+
+    If ``base`` is given, it supplies the cluster and all other settings. With ``triggers=False``, every fault starts at
+    a fixed time.
+    """
     origin = base or Plan()
     drawn = draw(st.sampled_from([cluster_of("collapsed", 3), cluster_of("collapsed", 5), cluster_of("classic", 3)]))
     plan = msgspec.structs.replace(
@@ -75,7 +78,9 @@ def faults(
 
 def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
     """Targets that exist in the cluster.
-    ``it=True`` adds the target ``it`` (the node that fired the fault's trigger)."""
+
+    ``it=True`` adds the target ``it`` (the node that fired the fault's trigger).
+    """
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
     left_out = {"leaders"} if it else {"leaders", "it"}

@@ -78,7 +78,9 @@ class Links:
 
     def add(self, rules: Sequence[LinkRule]) -> Evidence:
         """Activate the rules, and report how many links they cover.
-        Parameters must include defaults (``fault_params``)."""
+
+        Parameters must include defaults (``fault_params``).
+        """
         for rule in rules:
             fault = self._faults.setdefault(rule.fault, _LinkFault(rule.kind, Tally(), set()))
             link = (rule.source, rule.target)

@@ -26,8 +26,10 @@ _PAST = {
 
 
 def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
-    """``faults`` pairs each fault with the nodes that it hit, in the order in which they began. Surges and
-    verifications are left out."""
+    """``faults`` pairs each fault with the nodes that it hit, in the order in which they began.
+
+    Surges and verifications are left out.
+    """
     clauses = []
     previous = ""
     for fault, nodes in faults:

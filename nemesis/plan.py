@@ -1,5 +1,7 @@
 """Plans: reading, validating, scaling and writing them.
-Import their types from here too; ``plan_data.py`` defines them."""
+
+Import their types from here too; ``plan_data.py`` defines them.
+"""
 
 import json
 import re
@@ -221,8 +223,11 @@ def _scaled_fault(fault: Fault, factor: float) -> Fault:
 
 
 def encode_plan(plan: Plan) -> bytes:
-    """Encode a plan for ``decode_plan``. Defaults are written out, so that the plan keeps its meaning if they change.
-    Newer fields are omitted while they are unused, so that older releases can read the plan."""
+    """Encode a plan for ``decode_plan``.
+
+    Defaults are written out, so that the plan keeps its meaning if they change. Newer fields are omitted while they are
+    unused, so that older releases can read the plan.
+    """
     fields = msgspec.to_builtins(plan)
     for path in _OMITTED_IF_UNUSED:
         part, _, name = path.rpartition(".")

@@ -57,28 +57,37 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     """A name from ``torture list workloads``. Empty: the first workload whose methods the clients have."""
     settings: dict[str, str] = {}
     """The settings from ``--set NAME=VALUE``, and the values chosen for those that vary.
-    The others have their defaults."""
+
+    The others have their defaults.
+    """
     pickled: str = ""
     """The system object itself, if it was passed to the Python API and has no source file."""
     images: dict[str, str] = {}
     """The name of each container image -> its digest. The plan runs only these images."""
     directory: str = ""
     """The working directory when the plan was made.
-    The user's file is looked up there if it is not in the current one."""
+
+    The user's file is looked up there if it is not in the current one.
+    """
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The nodes of the cluster."""
 
     deployment: Deployment = "collapsed"
-    """``collapsed``: replicas r0, r1, …, which play all roles; ``classic``: proposers p0, …, acceptors a0, …, learners
-    l0, …; ``system``: nodes n1, n2, … of the program that ``system`` names; ``maelstrom``: nodes n0, n1, … of a
-    Maelstrom program."""
+    """Which nodes the cluster has.
+
+    ``collapsed``: replicas r0, r1, …, which play all roles; ``classic``: proposers p0, …, acceptors a0, …, learners l0,
+    …; ``system``: nodes n1, n2, … of the program that ``system`` names; ``maelstrom``: nodes n0, n1, … of a Maelstrom
+    program.
+    """
     nodes: int = 3
     """The number of nodes, unless the deployment is ``classic``."""
     spares: int = 0
     """Additional replicas that start outside the membership, for the fault ``members`` to add.
-    Only for ``collapsed``."""
+
+    Only for ``collapsed``.
+    """
     proposers: int = 2
     """The number of proposers in a ``classic`` deployment."""
     acceptors: int = 3
@@ -105,7 +114,9 @@ class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The interval between a leader's heartbeats."""
     election_timeout_ns: int = 100 * MILLISECOND
     """How long a node waits for a leader before it starts an election.
-    Each wait is random, between this and twice this."""
+
+    Each wait is random, between this and twice this.
+    """
     retransmit_ns: int = 40 * MILLISECOND
     """How long a node waits for a reply before it resends a message."""
     client_retry_ns: int = 60 * MILLISECOND
@@ -143,8 +154,10 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The load. Operations start on a schedule, whether or not earlier ones have ended (an open loop)."""
 
     clients: int = 8
-    """The number of clients. Each has one operation in flight. Operations queue for a free client, and are dropped and
-    counted if the queue is full.
+    """The number of clients.
+
+    Each has one operation in flight. Operations queue for a free client, and are dropped and counted if the queue is
+    full.
     """
     rate: float = 200.0
     """Operations per second, over all clients. 0: each client sends its next request as soon as it has a reply."""
@@ -153,9 +166,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     keys: int = 5
     """The number of keys of each kind; at most ten million."""
     mix: dict[str, float] = msgspec.field(default_factory=lambda: dict(DEFAULT_MIX))
-    """The relative frequency of each operation. Besides those in the default, there are ``txn`` (transactions of
-    appends and reads), ``txn-register`` (of writes and reads), ``bank``, ``counter``, ``unique-ids``, ``queue``,
-    ``fifo-queue`` and ``guarded`` (random multi-key commands).
+    """The relative frequency of each operation.
+
+    Besides those in the default, there are ``txn`` (transactions of appends and reads), ``txn-register`` (of writes and
+    reads), ``bank``, ``counter``, ``unique-ids``, ``queue``, ``fifo-queue`` and ``guarded`` (random multi-key
+    commands).
     """
     lists_apart: bool = True
     """Appends use separate keys. If false, all operations share all keys, so a list may be deleted or overwritten."""
@@ -176,9 +191,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     That way, both sides of a partition get requests.
     """
     generation: int = 1
-    """With `system`: the version of the load generator, so that a stored plan keeps its requests. From 2 on, every node
-    is probed when the load begins, clients reconnect less often to a node that keeps failing,
-    and `txn-register` also uses keys that are written only once."""
+    """With `system`: the version of the load generator, so that a stored plan keeps its requests.
+
+    From 2 on, every node is probed when the load begins, clients reconnect less often to a node that keeps failing, and
+    `txn-register` also uses keys that are written only once.
+    """
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -205,7 +222,9 @@ class Disk(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class Costs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Processing times in the simulator.
-    The defaults were measured by ``torture costs``, except for the link bandwidth."""
+
+    The defaults were measured by ``torture costs``, except for the link bandwidth.
+    """
 
     slower: float = 1.0
     """A factor on all processing times, to model a slow or busy machine."""
@@ -227,11 +246,15 @@ class Costs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Settings for generating faults during the run, paced by the system.
-    The stored plan lists those faults instead."""
+
+    The stored plan lists those faults instead.
+    """
 
     kinds: tuple[str, ...] = ()
     """Only these kinds, and each of them at least once.
-    Empty: all that the backend offers, except `corrupt` and `wipe`."""
+
+    Empty: all that the backend offers, except `corrupt` and `wipe`.
+    """
     scenarios: int = 1
     """The run is extended until this many episodes (generated fault scenarios) have finished."""
     rolling_upgrade: bool = False
@@ -246,8 +269,9 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     start_date: str = "2026-01-01"
     """What the wall clocks show when the run begins: an ISO 8601 date or time, in UTC unless it names a zone."""
     split_share: float = 0.0
-    """The share of TCP messages to a node that arrive in pieces, once the load has begun. Unless it is 0, messages that
-    are longer than a segment are split more often.
+    """The share of TCP messages to a node that arrive in pieces, once the load has begun.
+
+    Unless it is 0, messages that are longer than a segment are split more often.
     """
     socket_buffer_bytes: int = 0
     """The initial size of the nodes' TCP buffers once the load has begun.
@@ -255,25 +279,34 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     A program may set its own. 0: large buffers.
     """
     processors: int = 1
-    """How many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
-    and tokio start a worker for each processor, so their races can happen.
+    """How many processors each node sees, at most 64.
+
+    Threads still run one at a time, but runtimes such as Go and tokio start a worker for each processor, so their races
+    can happen.
     """
     memory_mb: int = 4096
     """The memory of each node. A node that uses more ends the run without a verdict."""
     disk_mb: int = 4096
     """The size of each node's disk."""
     lazy_leader: bool = False
-    """Poll for the leader less often. The system's `leader` is always called once a second, when an event has ended a
-    fault, after a verification, and up to 20 times a second while a fault waits for a new leader. Unless this is set,
-    it is also called that often before and during each fault, and while no node leads."""
+    """Poll for the leader less often.
+
+    The system's `leader` is always called once a second, when an event has ended a fault, after a verification, and up
+    to 20 times a second while a fault waits for a new leader. Unless this is set, it is also called that often before
+    and during each fault, and while no node leads.
+    """
     end_early: bool = False
-    """With `storm`, generate no more episodes once the run has a violation. With any plan, do not wait for the final
-    reads of a node that has exited."""
+    """With `storm`, generate no more episodes once the run has a violation.
+
+    With any plan, do not wait for the final reads of a node that has exited.
+    """
     lazy_threads: bool = False
     """Let the idle threads and the monitor of Go programs wake up to 10 ms late, which saves system calls."""
     java_lines: bool = False
-    """Put probes into the classes of JVM programs, for coverage and for `line:` and `function:` triggers. New plans set
-    it. A run with probes has another schedule than one without."""
+    """Put probes into the classes of JVM programs, for coverage and for `line:` and `function:` triggers.
+
+    New plans set it. A run with probes has another schedule than one without.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -284,8 +317,9 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     name: str = "torture"
     """The name of the run's directory in the store."""
     seed: int = 0
-    """Seeds the random choices during the run: delays, losses and targets. Each link, disk and fault has its own random
-    stream, so removing one fault barely affects the others.
+    """Seeds the random choices during the run: delays, losses and targets.
+
+    Each link, disk and fault has its own random stream, so removing one fault barely affects the others.
     """
     strategy: str = ""
     """The strategy that generated the plan. For information only."""
@@ -294,8 +328,10 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     settle_ns: int = 2 * SECOND
     """Within this time after the faults are healed, every client must make progress and all learners must catch up."""
     heal: Heal = "all"
-    """Which faults are healed after ``duration_ns``. With ``majority``, a minority that is down, paused or isolated
-    stays so until every client has made progress without it.
+    """Which faults are healed after ``duration_ns``.
+
+    With ``majority``, a minority that is down, paused or isolated stays so until every client has made progress without
+    it.
     """
     final_power_cut: bool = True
     """Cut the power of all nodes at the end, to check that acknowledged writes survive."""
@@ -310,8 +346,9 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     mutant: Plant | None = None
     """The planted bug, as set by ``--mutant``."""
     client_links_faulty: bool = False
-    """Apply link faults to the clients' links too. A request may then arrive twice, so "not leader" no longer proves
-    that an operation did not happen.
+    """Apply link faults to the clients' links too.
+
+    A request may then arrive twice, so "not leader" no longer proves that an operation did not happen.
     """
     costs: Costs | None = None
     """Simulator: processing times and bandwidth. Without it, processing takes no time."""
@@ -351,6 +388,7 @@ def members(cluster: Cluster) -> list[tuple[str, str]]:
 
 def playing(cluster: Cluster, role: str) -> list[str]:
     """The names of the nodes that play a role, in the order of their ids.
+
     A replica plays all roles; spares do not count as acceptors.
     """
     names = [name for name, played in members(cluster) if played in (role, "replica")]
@@ -363,8 +401,11 @@ def changes_members(plan: Plan) -> bool:
 
 
 def fault_key(plan: Plan, index: int) -> str:
-    """The key of a fault's random stream. It stays the same when other faults are removed from the plan, or when the
-    fault's own target, duration or parameters are simplified."""
+    """The key of a fault's random stream.
+
+    It stays the same when other faults are removed from the plan, or when the fault's own target, duration or
+    parameters are simplified.
+    """
     fault = plan.faults[index]
     key = _key(fault)
     duplicates = sum(_key(other) == key for other in plan.faults[:index] if other.kind == fault.kind)

@@ -54,7 +54,9 @@ class LinkRule(msgspec.Struct, frozen=True):
     """The parameters, with defaults filled in."""
     stream: str = ""
     """The part of a random stream's key that identifies the fault.
-    It is stable when other faults are removed from the plan."""
+
+    It is stable when other faults are removed from the plan.
+    """
 
 
 class MemberChange(msgspec.Struct, frozen=True):
@@ -122,5 +124,7 @@ class FaultHost(Protocol):
         """Start an operator that requests these changes, one after the other."""
 
     def end_change(self, fault: int) -> Evidence:
-        """Stop the operator. The evidence reports the outcome of its changes under the keys ``in_force`` and
-        ``given_up``."""
+        """Stop the operator.
+
+        The evidence reports the outcome of its changes under the keys ``in_force`` and ``given_up``.
+        """

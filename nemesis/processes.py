@@ -1,4 +1,5 @@
 """Faults on real processes, using psutil: kill, pause, stutter and hog.
+
 Each one is confirmed from the process's state, and can be undone.
 
 Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything
@@ -111,13 +112,17 @@ class Tree(Victim):
 
     def kill(self) -> None:
         """The kernel kills the others only once init has run.
-        Until then they could finish the step that a trigger holds."""
+
+        Until then they could finish the step that a trigger holds.
+        """
         for process in [self.process, *self.members()]:
             self._send(process, psutil.Process.kill)
 
     def signal(self, send: Callable[[psutil.Process], None]) -> None:
         """Signal all processes, and repeat for any forked meanwhile.
-        This ends, because a stopping process cannot fork."""
+
+        This ends, because a stopping process cannot fork.
+        """
         reached: set[psutil.Process] = set()
         while fresh := [process for process in self.members() if process not in reached]:
             for process in fresh:
@@ -265,7 +270,9 @@ class ProcessFaults:
 
 def _confirm(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidence:
     """Wait until ``shows`` holds for every process's state.
-    A process that times out is reported as ``confirmed: false``."""
+
+    A process that times out is reported as ``confirmed: false``.
+    """
     began = time.monotonic()
     waiting = list(victims)
     evidence: Evidence = {}

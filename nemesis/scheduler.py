@@ -46,7 +46,9 @@ class Scheduler:
         self.backend = backend
         self.errors: list[str] = []
         """Exceptions raised by the backend's methods.
-        If there are any, the run cannot pass; its verdict is ERROR or worse."""
+
+        If there are any, the run cannot pass; its verdict is ERROR or worse.
+        """
         self.healed = False
         self._record = record
         self._due = Timetable()
@@ -82,7 +84,9 @@ class Scheduler:
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         """Report a node's event (``triggers.WATCHABLE``).
-        Faults that wait for it start now, or after their ``after_ns``."""
+
+        Faults that wait for it start now, or after their ``after_ns``.
+        """
         if self.healed:
             return
         for index in self._triggers.observe(agent, role, kind, slot):
@@ -124,9 +128,11 @@ class Scheduler:
         return list(dict.fromkeys(reversed(hit)))
 
     def minority(self) -> frozenset[int]:
-        """The nodes that stay broken when only a majority is healed. The most recently affected nodes are chosen, up to
-        the failures that each role tolerates: fewer than half of the voters and half of any other role, minus damaged
-        nodes."""
+        """The nodes that stay broken when only a majority is healed.
+
+        The most recently affected nodes are chosen, up to the failures that each role tolerates: fewer than half of the
+        voters and half of any other role, minus damaged nodes.
+        """
         roles = {view.id: view.role if view.votes else "learner" for view in self.backend.agents()}
         tolerated = {
             role: (count - 1) // 2 if role in VOTING_ROLES else count // 2

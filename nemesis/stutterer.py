@@ -57,7 +57,9 @@ class Stutterer:
 
     def state(self) -> str:
         """The victim's state letter in /proc; for a tree, that of any running process.
-        Raises Finished if it is gone."""
+
+        Raises Finished if it is gone.
+        """
         fields = _stat(self.pid)
         if fields[STATE] in DEAD or fields[START_TIME] != self.start:
             raise Finished("gone")

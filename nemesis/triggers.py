@@ -83,8 +83,10 @@ These are a node's protocol steps, and the moments when it writes its log or sen
 """
 
 SIMULATOR_ONLY = frozenset({"would_forget"})
-"""Events that only the simulator and the lockstep backend report, because they require simulating a power cut. In real
-time they never happen, and the run's record notes that for each fault that waited for one."""
+"""Events that only the simulator and the lockstep backend report, because they require simulating a power cut.
+
+In real time they never happen, and the run's record notes that for each fault that waited for one.
+"""
 
 SAID = "said:"
 """``said:NAME``: a node of a black-box system printed a line that matches ``log_events[NAME]``."""
@@ -97,7 +99,9 @@ BLACK_BOX_ONLY = frozenset({"created", "renamed", "sent"})
 """Events that only the nodes of a system file report."""
 BLACK_BOX_EVENTS = frozenset({"started", "leader", "appended", "synced"}) | BLACK_BOX_ONLY
 """The events above that black-box systems report too.
-For them, ``appended`` is a write to the disk, and ``synced`` a sync."""
+
+For them, ``appended`` is a write to the disk, and ``synced`` a sync.
+"""
 
 _IN_A_LIFE = ["in", "a", "life"]
 _ORDINAL = re.compile(r"(\d+)(st|nd|rd|th)")

@@ -1,7 +1,8 @@
 """Variations of faults: the same idea with other details. Shrinking, retesting and the search all use them.
 
-A variation may change delays, lengths, and which occurrence of a site fires a trigger. It keeps the kinds, the sites and the
-order of timed faults. Which follower is hit varies too, because aliases such as ``@follower1`` are bound at random.
+A variation may change delays, lengths, and which occurrence of a site fires a trigger. It keeps the kinds, the sites
+and the order of timed faults. Which follower is hit varies too, because aliases such as ``@follower1`` are bound at
+random.
 """
 
 import random
@@ -27,7 +28,10 @@ def vary(faults: Sequence[Fault], draw: random.Random, strength: float = 1.0) ->
 
 
 def variation(plan: Plan, number: int, strength: float = 1.0) -> Plan:
-    """Return the plan with varied faults, under the seed ``plan.seed + number``. The load lasts as long as the faults need."""
+    """Return the plan with varied faults, under the seed ``plan.seed + number``.
+
+    The load lasts as long as the faults need.
+    """
     seed = plan.seed + number
     faults = vary(plan.faults, random.Random(f"{seed}/variation"), strength)
     delays_ns = [_end_ns(new) - _end_ns(old) for old, new in zip(plan.faults, faults, strict=True)]
@@ -49,7 +53,10 @@ def _end_ns(fault: Fault) -> int:
 
 
 def _at_pace(fault: Fault, pace: float) -> Fault:
-    """Stretch the fault's times from the start of its episode. Faults at the same pace keep their order and overlaps."""
+    """Stretch the fault's times from the start of its episode.
+
+    Faults at the same pace keep their order and overlaps.
+    """
     origin_ns = fault.from_ns or 0
     if fault.at_ns is not None:
         fault = replace(fault, at_ns=origin_ns + round((fault.at_ns - origin_ns) * pace))

@@ -22,7 +22,9 @@ SKIPPED = "skipped"
 
 REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
 """Matches actions that take a node out of service, so it need not serve clients.
-Actions with an undo action count too."""
+
+Actions with an undo action count too.
+"""
 MAX_TCP_BACKOFF_NS = 120 * SECOND
 
 
@@ -61,7 +63,9 @@ class Verification:
         self.running = False
         self.failed = False
         """Whether a verification has timed out.
-        If so, no further faults are injected, because they could hide the damage."""
+
+        If so, no further faults are injected, because they could hide the damage.
+        """
         self._nodes = nodes
         self._host = cast(ClientHost, nodes.backend)
         self._order = Order(number=0, nodes=[], damaged=[], hit={}, first_fault_ns=None)

@@ -93,8 +93,10 @@ class Acceptor(Grants):
             self.send(source, promise)
 
     def may_answer(self, message: AnyMessage) -> bool:
-        """Called when this acceptor has lost its disk. It neither promises nor votes, and does not count towards a
-        leader's quorum, so the others treat it as dead (Paxos Made Live, section 5.1).
+        """Called when this acceptor has lost its disk.
+
+        It neither promises nor votes, and does not count towards a leader's quorum, so the others treat it as dead
+        (Paxos Made Live, section 5.1).
         """
         return False
 
@@ -145,14 +147,19 @@ class Acceptor(Grants):
         yield Promise(message.ballot, start, True, self.floor_to_report(), tuple(votes), since)
 
     def floor_to_report(self) -> int:
-        """Slots up to this are chosen, so a promise need not report their values. For a readmitted node this covers all
-        slots before its readmission: it has no votes there, and keeps their values only until it installs a snapshot.
+        """Slots up to this are chosen, so a promise need not report their values.
+
+        For a readmitted node this covers all slots before its readmission: it has no votes there, and keeps their
+        values only until it installs a snapshot.
         """
         return max(self.floor, self.context.votes_from - 1)
 
     def is_same_promise(self, message: Prepare) -> bool:
-        """Whether the Prepare continues a paged promise for the same ballot. Pages already sent stay valid until that
-        candidate leads, even if this acceptor restarts; without this rule it would resend the first pages forever."""
+        """Whether the Prepare continues a paged promise for the same ballot.
+
+        Pages already sent stay valid until that candidate leads, even if this acceptor restarts; without this rule it
+        would resend the first pages forever.
+        """
         return message.since == message.ballot and all(
             vote[0] != message.ballot for vote in reversed(self.votes.values())
         )
@@ -216,8 +223,10 @@ class Acceptor(Grants):
         self.trace("accepted", ballot, slot, value)
 
     def keep_chosen(self, slot: int, value: Value) -> None:
-        """A late Accept from an intermediate ballot may carry a value other than the chosen one. The log then stores
-        the chosen value next to the vote; otherwise a restart would mistake the vote for the chosen value.
+        """A late Accept from an intermediate ballot may carry a value other than the chosen one.
+
+        The log then stores the chosen value next to the vote; otherwise a restart would mistake the vote for the chosen
+        value.
         """
         chosen = self.decided.get(slot)
         if chosen is not None and chosen is not value and chosen != value:
@@ -250,16 +259,19 @@ class Acceptor(Grants):
         return self.precedes(self.promised, ballot) and quiet_ns >= self.config.election_timeout_ns
 
     def is_caught_up(self, learned: int) -> bool:
-        """A lagging candidate would make all clients wait while it catches up, so it may be at most ``keep_slots``
-        behind. The most advanced replica is never refused, so some node can always lead. (Ongaro's thesis, section
-        3.6.1, requires the same for safety, which phase 1 provides here.)
+        """A candidate may be at most ``keep_slots`` behind, or all clients would wait while it catches up.
+
+        The most advanced replica is never refused, so some node can always lead. (Ongaro's thesis, section 3.6.1,
+        requires the same for safety, which phase 1 provides here.)
         """
         own = self.local.learned()
         return learned < 0 or own is None or own - learned <= max(self.config.keep_slots, self.config.window)
 
     def is_deposed(self, ballot: Ballot) -> bool:
         """Whether the leader's ballot is below the promise.
-        Its heartbeats are then refused and no longer prevent elections."""
+
+        Its heartbeats are then refused and no longer prevent elections.
+        """
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:
@@ -288,9 +300,11 @@ class Acceptor(Grants):
             self.on_stable()
 
     def on_stable(self) -> None:
-        """A majority of the learners has durable snapshots up to ``stable``, so a standalone acceptor can compact up to
-        there. A replica's log also holds its state, and is compacted after its own snapshots
-        (``Replica.checkpoint``)."""
+        """A standalone acceptor compacts its log up to ``stable``.
+
+        A majority of the learners has durable snapshots up to there. A replica's log also holds its state, and is
+        compacted after its own snapshots (``Replica.checkpoint``).
+        """
         if (
             not self.config.collapsed
             and self.config.snapshot_every
@@ -302,7 +316,9 @@ class Acceptor(Grants):
 
     def on_clock_set_back(self, by_ns: int) -> None:
         """Shift the timestamps back too.
-        Otherwise a leader last heard "in the future" would block elections even if dead."""
+
+        Otherwise a leader last heard "in the future" would block elections even if dead.
+        """
         super().on_clock_set_back(by_ns)
         self.leader_heard_ns -= by_ns
         self.promised_ns -= by_ns

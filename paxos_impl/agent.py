@@ -56,7 +56,9 @@ class Config(msgspec.Struct, frozen=True):
     """Each new leader begins a new epoch (``epochs.py``)."""
     by_decree: bool = False
     """Membership changes go through the log, and a node that lost its disk rejoins (``members.py``).
-    Co-located roles only."""
+
+    Co-located roles only.
+    """
     reads: str = "log"
     """How reads are served (``reads.py``, ``leases.py``): log, index or lease. The last two need co-located roles."""
     clock_drift: float = 0.1
@@ -99,7 +101,9 @@ class Context:
         self.incarnation = incarnation
         self.forgot = ""
         """Why this node abstains: it may have forgotten promises or votes (``marker.py``).
-        Empty if it does not abstain."""
+
+        Empty if it does not abstain.
+        """
         self.marker: Marker | None = None
         self.votes_from = 0
         """This node votes from this slot on. Earlier slots precede its readmission."""
@@ -126,8 +130,9 @@ def slots_above(slots: Collection[int], floor: int) -> list[int]:
 
 
 class LocalRoles:
-    """What a role may ask the other roles in its own process. This base class is for a role that has a process of its
-    own (classic deployment).
+    """What a role may ask the other roles in its own process.
+
+    This base class is for a role that has a process of its own (classic deployment).
 
     Only calls that need no durability are direct. Everything else is a message from the node to itself, which waits at
     the send barrier like any other.
@@ -162,7 +167,9 @@ class LocalRoles:
 
     def ask_for_missing_values(self) -> None:
         """Request missing chosen values.
-        Called when this node believes that it is not a member, and hears no leader."""
+
+        Called when this node believes that it is not a member, and hears no leader.
+        """
 
     def last_progress_ns(self) -> int:
         """When the learner of this process last received missing data, or began to request it."""
@@ -194,7 +201,9 @@ class LocalRoles:
 
     def answers_clients(self) -> bool:
         """Whether this process's learner answers clients.
-        With separate roles all learners do, and the first answer counts."""
+
+        With separate roles all learners do, and the first answer counts.
+        """
         return True
 
 
@@ -313,5 +322,7 @@ class Agent(Component):
 
     def is_stale(self, source: int, incarnation: int) -> bool:
         """Whether the message predates its sender's latest restart.
-        If so it is dropped: the sender may have forgotten it."""
+
+        If so it is dropped: the sender may have forgotten it.
+        """
         return incarnation < self.incarnations.get(source, 0)

@@ -190,7 +190,9 @@ class ClientSession:
 
     def must_try_next_server(self) -> bool:
         """If a server does not answer, the next one is asked.
-        After a refusal it is the server that the refusal named."""
+
+        After a refusal it is the server that the refusal named.
+        """
         return self._unanswered > self._refused and not self._redirected
 
     def is_definite_failure(self) -> bool:
@@ -201,6 +203,7 @@ class ClientSession:
 
     def next_in_turn(self, asked: int) -> int:
         """Try the servers in turn, ignoring redirects, because two isolated servers may redirect to each other forever.
+
         ``asked`` is the server that just failed to help.
         """
         for _ in range(2):

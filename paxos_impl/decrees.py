@@ -19,7 +19,9 @@ DECREES = frozenset({MEMBER, CHANGE, CHECKSUM, EPOCH})
 
 CHECKSUMS, EPOCHS = 1, 2
 """Pseudo client ids of checksum and epoch decrees.
-With the seq (the slot, or the leader's ballot) they make each unique."""
+
+With the seq (the slot, or the leader's ballot) they make each unique.
+"""
 
 
 def is_decree(command: Command) -> bool:

@@ -36,7 +36,9 @@ class Gate:
 
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         """A message may be sent once the log is durable up to ``offset``, where its records end.
-        An Accept need not wait."""
+
+        An Accept need not wait.
+        """
         return offset <= self.durable_offset() or type(message) is Accept
 
     def durable_offset(self) -> int:

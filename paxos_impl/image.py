@@ -22,7 +22,9 @@ MAX_KEYS = 4096
 
 class Pieces:
     """A store's entries in batches, each sized from the previous batch's bytes.
-    They grow slowly, in case an entry is huge."""
+
+    They grow slowly, in case an entry is huge.
+    """
 
     def __init__(self, entries: Mapping[str, Any]) -> None:
         self.left = len(entries)

@@ -31,7 +31,9 @@ FUNCTIONS = ("read", "write", "cas", "delete", "append", "multi")
 
 def problem_with(command: Command) -> str | None:
     """Why the command is invalid, or None.
-    Values must be strings: a mutable list would be shared by the store and the log."""
+
+    Values must be strings: a mutable list would be shared by the store and the log.
+    """
     f = command.f
     if f not in FUNCTIONS:
         return f"unknown function {reprlib.repr(f)}; this store knows {', '.join(FUNCTIONS)}"
@@ -47,8 +49,10 @@ def problem_with(command: Command) -> str | None:
 
 
 def is_readable(value: Any) -> bool:
-    """Whether a read could return this value: a string, a list of strings or a tombstone. Numbers are harmless and
-    match nothing. Deeper nesting could overflow another agent's decoder."""
+    """Whether a read could return this value: a string, a list of strings or a tombstone.
+
+    Numbers are harmless and match nothing. Deeper nesting could overflow another agent's decoder.
+    """
     if isinstance(value, dict):
         return value.keys() == {"tombstone"} and isinstance(value["tombstone"], str | None)
     if isinstance(value, list | tuple):
@@ -109,7 +113,9 @@ class KeyValueStore(MultiOps):
 
     def write(self, key: str, value: Any) -> None:
         """Replaces any value or tombstone.
-        A list is copied, so that a later append cannot change the command in the log."""
+
+        A list is copied, so that a later append cannot change the command in the log.
+        """
         self.data[key] = list(value) if isinstance(value, list) else value
 
     def compare_and_set(self, key: str, expected: Any, value: Any) -> list[Any]:
@@ -140,8 +146,11 @@ class KeyValueStore(MultiOps):
         return dict(sorted(self.data.items()))
 
     def freeze(self) -> dict[str, Any]:
-        """The current entries, for incremental reading. Writes are kept separate until ``thaw``, because copying a
-        million keys takes 80 ms. The entries are copied only if the store is already frozen."""
+        """The current entries, for incremental reading.
+
+        Writes are kept separate until ``thaw``, because copying a million keys takes 80 ms. The entries are copied only
+        if the store is already frozen.
+        """
         if isinstance(self.data, ChainMap):
             written, before = self.data.maps
             entries = {**before, **written}

@@ -44,7 +44,9 @@ class Grants(Agent):
 
     def is_leased_to_others(self, ballot: Ballot) -> bool:
         """Whether a lease forbids promising this ballot.
-        Its proposer's own lease does not: that node has stepped down."""
+
+        Its proposer's own lease does not: that node has stepped down.
+        """
         now_ns = self.context.now_ns
         _, proposer = ballot
         return any(now_ns < end_ns and node != proposer for node, end_ns in self.leased_until_ns.items())

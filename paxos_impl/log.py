@@ -134,8 +134,10 @@ class Log:
         self._unsynced: dict[str, None] = {}
         self._directory_unsynced = False
         self._cut_unsynced = False
-        """A tail was truncated, in this recovery or an interrupted one, and is not synced yet. A power cut could undo
-        that, and the old bytes would then follow the new ones."""
+        """A tail was truncated, in this recovery or an interrupted one, and is not synced yet.
+
+        A power cut could undo that, and the old bytes would then follow the new ones.
+        """
         self._covered: int | None = None
         self._started_step: str | None = None
         self._next_checkpoint = EMPTY_CHECKPOINT
@@ -159,8 +161,10 @@ class Log:
         return _START.pack(MAGIC, len(payload), zlib.crc32(body)) + body
 
     def flush(self) -> bool:
-        """Write the appended records. Returns False if there are none or a truncation is unsynced.
-        Raises StorageFault."""
+        """Write the appended records.
+
+        Returns False if there are none or a truncation is unsynced. Raises StorageFault.
+        """
         if not self.pending or not self.cut_is_durable():
             return False
         name = segment_name(self._segment)
@@ -414,8 +418,10 @@ class Log:
 
     def durable_after_recovery(self, known: int, end: int) -> int:
         """Recovered data may have been only in the page cache, so until the next sync only ``known`` counts as durable.
+
         The result is always below ``end``, so that no message is sent before that sync: a checkpoint's rename may be
-        unsynced too."""
+        unsynced too.
+        """
         return min(known, end - 1)
 
     def read_record(self, data: bytes, position: int, offset: int) -> tuple[AnyRecord, int, int] | None:

@@ -93,8 +93,10 @@ class Marker:
         return end < self.durable
 
     def record_data_loss(self, why: str) -> None:
-        """Record that this node remembers only what happens from now on. Names become durable in order of creation, so
-        the new name is durable before anything is appended to the log."""
+        """Record that this node remembers only what happens from now on.
+
+        Names become durable in order of creation, so the new name is durable before anything is appended to the log.
+        """
         self.forgot = why
         self.since, self.votes_from = self.incarnation, 0
         self._begin_file()

@@ -98,8 +98,11 @@ class Reply(Message, frozen=True, tag=2):
 
 
 class LocalRead(Message, frozen=True, tag=18):
-    """A client reads from one learner, bypassing the log. The value may be stale, but never older than slot
-    ``at_least`` (The Part-Time Parliament, section 3.3.4: learning the law, monotonic reads)."""
+    """A client reads from one learner, bypassing the log.
+
+    The value may be stale, but never older than slot ``at_least`` (The Part-Time Parliament, section 3.3.4: learning
+    the law, monotonic reads).
+    """
 
     client: int
     seq: int
@@ -109,7 +112,9 @@ class LocalRead(Message, frozen=True, tag=18):
 
 class LocalValue(Message, frozen=True, tag=19):
     """The answer: ``value`` after slot ``version``.
-    A learner that has not applied ``at_least`` refuses with ``busy``."""
+
+    A learner that has not applied ``at_least`` refuses with ``busy``.
+    """
 
     client: int
     seq: int
@@ -121,8 +126,11 @@ class LocalValue(Message, frozen=True, tag=19):
 
 
 class PreVote(Message, frozen=True, tag=3):
-    """Would you promise ``ballot``? It changes no state, so a returning node cannot depose a healthy leader.
-    ``learned``: the candidate has learned every slot up to this; -1 for a proposer without a learner."""
+    """Would you promise ``ballot``?
+
+    It changes no state, so a returning node cannot depose a healthy leader. ``learned``: the candidate has learned
+    every slot up to this; -1 for a proposer without a learner.
+    """
 
     ballot: Ballot
     learned: int = -1
@@ -135,9 +143,11 @@ class PreVoteReply(Message, frozen=True, tag=4):
 
 
 class Heartbeat(Message, frozen=True, tag=5):
-    """The leader is alive. ``commit``: every slot up to it is chosen, in this ballot or an earlier one, so a learner
-    notices when it misses even the last value. ``stable``: slots up to it are in durable snapshots of a majority of the
-    learners."""
+    """The leader is alive.
+
+    ``commit``: every slot up to it is chosen, in this ballot or an earlier one, so a learner notices when it misses
+    even the last value. ``stable``: slots up to it are in durable snapshots of a majority of the learners.
+    """
 
     ballot: Ballot
     beat: int
@@ -165,9 +175,12 @@ class HeartbeatReply(Message, frozen=True, tag=6):
 
 
 class Prepare(Message, frozen=True, tag=7):
-    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). ``told`` above
-    ``slot`` resumes an earlier promise: the proposer already has this acceptor's pages for the slots below ``told``,
-    from ballot ``since``. If those pages are still valid, the acceptor reports only the slots from ``told`` on."""
+    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot).
+
+    ``told`` above ``slot`` resumes an earlier promise: the proposer already has this acceptor's pages for the slots
+    below ``told``, from ballot ``since``. If those pages are still valid, the acceptor reports only the slots from
+    ``told`` on.
+    """
 
     ballot: Ballot
     slot: int
@@ -185,10 +198,12 @@ class PastVote(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Promise(Message, frozen=True, tag=8):
-    """Phase 1b, in pages. A page covers all slots from ``start`` to that of its last vote; the ``last`` page covers all
-    further slots too. So pages from several replies can be combined. ``floor``: slots up to it are chosen, and the
-    sender has compacted them. ``since``: the pages sent at that ballot for slots below ``Prepare.told`` are still
-    valid."""
+    """Phase 1b, in pages.
+
+    A page covers all slots from ``start`` to that of its last vote; the ``last`` page covers all further slots too. So
+    pages from several replies can be combined. ``floor``: slots up to it are chosen, and the sender has compacted them.
+    ``since``: the pages sent at that ballot for slots below ``Prepare.told`` are still valid.
+    """
 
     ballot: Ballot
     start: int
@@ -237,16 +252,19 @@ class Truncated(Message, frozen=True, tag=13):
 
 
 class Join(Message, frozen=True, tag=20):
-    """To the leader: the sender has lost its disk, and remembers everything since its incarnation ``since``. It asks to
-    be a new member (``members.py``)."""
+    """To the leader: the sender has lost its disk, and remembers everything since its incarnation ``since``.
+
+    It asks to be a new member (``members.py``).
+    """
 
     since: int
 
 
 class ChangeMembers(Message, frozen=True, tag=30):
-    """An operator asks the leader to add the node ``add`` and remove the node ``remove`` (-1: none). ``of`` identifies
-    the membership to change by its first slot, so that a late duplicate has no effect; -1 if the operator does not know
-    it yet.
+    """An operator asks the leader to add the node ``add`` and remove the node ``remove`` (-1: none).
+
+    ``of`` identifies the membership to change by its first slot, so that a late duplicate has no effect; -1 if the
+    operator does not know it yet.
     """
 
     client: int
@@ -293,7 +311,9 @@ class Learn(Message, frozen=True, tag=15):
 
 class Applied(Message, frozen=True, tag=25):
     """Sent periodically to all proposers by a separate learner with a large state.
-    ``summing``: it is computing a checksum."""
+
+    ``summing``: it is computing a checksum.
+    """
 
     slot: int
     summing: bool = False

@@ -31,7 +31,9 @@ MAX_OPERAND = 1 << 31
 """The largest operand of ``add``, so that sums always fit into a snapshot."""
 MAX_READ_CHARACTERS = 1 << 24
 """The most characters that one command may read from lists.
-Every replica encodes each result, and 64 full lists are 4 GB."""
+
+Every replica encodes each result, and 64 full lists are 4 GB.
+"""
 READ_TOO_MUCH = (
     f"it was executed, but its result has more than {MAX_READ_CHARACTERS:,} characters; read fewer keys at once"
 )

@@ -96,7 +96,9 @@ class EarlierPages:
 
 def first_unreported(pages: list[Promise], first_slot: int) -> int:
     """The first slot from ``first_slot`` on that no page covers.
-    Slots after the last reported vote may have votes by now."""
+
+    Slots after the last reported vote may have votes by now.
+    """
     slot = first_slot
     for page in sorted(pages, key=lambda one: one.start):
         if page.start <= slot and page.votes:

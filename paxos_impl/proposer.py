@@ -265,7 +265,9 @@ class Proposer(Agent):
 
     def skip_compacted(self, floors: dict[int, int]) -> None:
         """Slots that an acceptor has compacted are chosen, although it cannot report their values.
-        So none of them is free."""
+
+        So none of them is free.
+        """
         source = max(floors, key=lambda one: floors[one], default=self.node)
         floor = floors.get(source, 0)
         if floor > self.slots.commit:
@@ -273,9 +275,12 @@ class Proposer(Agent):
             self.learners.on_floor(source, floor)
 
     def is_catch_up_stalled(self) -> bool:
-        """Phase 1 skipped the slots that an acceptor had compacted, and that acceptor is now unreachable, so no later
-        slot can be applied here. Another acceptor voted for each of these values, so a new phase 1 with the remaining
-        nodes finds them (any two quorums intersect)."""
+        """Whether this leader has waited too long for the values that a peer has compacted.
+
+        Phase 1 skipped the slots that an acceptor had compacted, and that acceptor is now unreachable, so no later slot
+        can be applied here. Another acceptor voted for each of these values, so a new phase 1 with the remaining nodes
+        finds them (any two quorums intersect).
+        """
         learned = self.local.learned()
         if learned is None or learned >= self.slots.commit:
             return False
@@ -283,10 +288,12 @@ class Proposer(Agent):
         return waited_ns >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
 
     def on_truncated(self, source: int, message: Truncated) -> None:
-        """An acceptor has compacted slots in which this leader proposed. So they were chosen, perhaps with another
-        value in a higher ballot. A replica must apply these values, so it steps down, and a new phase 1 begins above
-        them. A proposer without a learner leaves them to the learners. If the slots are known to be chosen, the Accept
-        was only late."""
+        """An acceptor has compacted slots in which this leader proposed.
+
+        So they were chosen, perhaps with another value in a higher ballot. A replica must apply these values, so it
+        steps down, and a new phase 1 begins above them. A proposer without a learner leaves them to the learners. If
+        the slots are known to be chosen, the Accept was only late.
+        """
         leadership = self.leadership
         if leadership.state != LEADING or message.ballot != leadership.ballot or message.floor <= self.slots.commit:
             return
@@ -297,9 +304,11 @@ class Proposer(Agent):
             self.election.step_down(f"node {source} has cut its log up to slot {message.floor}")
 
     def leave_to_learners(self, floor: int) -> None:
-        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed. It stops proposing in
-        them, and reports no value as chosen. It does not step down: with slow acceptors the learners often know first,
-        so every later leader would step down too."""
+        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed.
+
+        It stops proposing in them, and reports no value as chosen. It does not step down: with slow acceptors the
+        learners often know first, so every later leader would step down too.
+        """
         for value in self.slots.skip_to(floor):
             self.requests.finish(value)
 
@@ -344,8 +353,11 @@ class Proposer(Agent):
             self.begin_phase_1()
 
     def resign(self, slot: int) -> None:
-        """This leader was removed, and every earlier slot is chosen. It announces its commit index once more, because
-        it may be switched off afterwards (Ongaro's thesis, section 4.2.2)."""
+        """This leader was removed, and every earlier slot is chosen.
+
+        It announces its commit index once more, because it may be switched off afterwards (Ongaro's thesis, section
+        4.2.2).
+        """
         self.send_heartbeat()
         self.election.step_down(f"it is no member from slot {slot} on")
 

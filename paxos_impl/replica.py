@@ -122,8 +122,9 @@ class Replica(Agent, LocalRoles):
             self.on_join_due()
 
     def log_change(self) -> None:
-        """A membership change is durable before it is acknowledged to the leader. Otherwise the earlier slots would be
-        open again after a restart, when their members may have been switched off.
+        """A membership change is durable before it is acknowledged to the leader.
+
+        Otherwise the earlier slots would be open again after a restart, when their members may have been switched off.
         """
         first = self.members().last_change
         if self.logged_change < first <= self.chosen_in_log() + 1:
@@ -142,9 +143,12 @@ class Replica(Agent, LocalRoles):
         self.acceptor.on_pre_vote(source, message if is_member else PreVote(message.ballot))
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:
-        """A node that does not know of its removal must not disrupt the cluster. The node that has learned more knows
-        the membership better: the candidate may also have been added without this replica knowing. A node that knows of
-        its removal campaigns only to get its last slots chosen, which perhaps no other node can do."""
+        """A node that does not know of its removal must not disrupt the cluster.
+
+        The node that has learned more knows the membership better: the candidate may also have been added without this
+        replica knowing. A node that knows of its removal campaigns only to get its last slots chosen, which perhaps no
+        other node can do.
+        """
         members = self.members()
         knows_it = members.in_force_from(learned) >= members.last_change
         if knows_it and candidate in members.at(self.learner.chosen.learned + 1):
@@ -152,8 +156,11 @@ class Replica(Agent, LocalRoles):
         return learned <= self.learner.chosen.learned and candidate not in members.latest
 
     def ask_for_missing_values(self) -> None:
-        """A non-member polls its peers for chosen values. A decree may have made it a member, and if the nodes that
-        know this were removed, no other node would campaign and inform it."""
+        """A non-member polls its peers for chosen values.
+
+        A decree may have made it a member, and if the nodes that know this were removed, no other node would campaign
+        and inform it.
+        """
         self.learner.catch_up.ask_next_peer()
 
     # -- lost memory --------------------------------------------------------------------------------------------------

@@ -41,7 +41,9 @@ SHORT_RESULT_BYTES = 256
 
 class Outcome(msgspec.Struct, array_like=True, gc=False):
     """The result of executing a command.
-    ``how``: applied, duplicate, expired or outdated; ``status`` goes to the client."""
+
+    ``how``: applied, duplicate, expired or outdated; ``status`` goes to the client.
+    """
 
     how: str
     status: str
@@ -136,7 +138,9 @@ class StateMachine(Epochs):
 
     def without_session(self, command: Command) -> Outcome:
         """The session is gone, so it is unknown whether an earlier attempt was executed.
-        This attempt is not executed."""
+
+        This attempt is not executed.
+        """
         return Outcome(EXPIRED, EXPIRED, None)
 
     def is_duplicate(self, session: Session, command: Command) -> bool:
@@ -173,7 +177,9 @@ class StateMachine(Epochs):
 
     def forget_long_results(self) -> None:
         """Drop old large results, because their clients may never return.
-        Every replica calls this after the same slots."""
+
+        Every replica calls this after the same slots.
+        """
         room = self.max_sessions * KEPT_BYTES_PER_SESSION
         for session in reversed(self.sessions.values()):
             if type(session.result) is list and (size := len(_encode(session.result))) > SHORT_RESULT_BYTES:
@@ -193,8 +199,10 @@ class StateMachine(Epochs):
         return None if command.f == "read" else self.answer_again(session, command)
 
     def digest(self) -> int:
-        """Checksum of the whole state, including the order of the sessions. It is computed from the live state, not
-        from a snapshot, so it detects a snapshot that omits something."""
+        """Checksum of the whole state, including the order of the sessions.
+
+        It is computed from the live state, not from a snapshot, so it detects a snapshot that omits something.
+        """
         state = [sorted(self.store.data.items()), self.sessions]
         return zlib.crc32(self.encode([*state, self.members.terms] if self.members.terms else state))
 

@@ -163,6 +163,8 @@ class ClusterMachine(RuleBasedStateMachine):
 
 def machine_of(plan: Plan, parts: Parts | None = None) -> type[ClusterMachine]:
     """A machine for the plan's cluster, load and timing, without its faults.
-    Pass ``parts`` to run it with a planted bug."""
+
+    Pass ``parts`` to run it with a planted bug.
+    """
     plain = msgspec.structs.replace(plan, faults=())
     return type("ClusterMachineOfPlan", (ClusterMachine,), {"plan": plain, "parts": parts})

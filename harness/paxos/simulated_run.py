@@ -14,8 +14,11 @@ from nemesis.plan import Plan
 
 
 def write_simulated_run(plan: Plan, directory: Path) -> Results:
-    """Run ``plan``, record it in the existing ``directory``, and check it. The simulator's ``rule`` and ``digest`` go
-    into env.json for replays, and violations that the checkers cannot find in the recorded rows are added as notes."""
+    """Run ``plan``, record it in the existing ``directory``, and check it.
+
+    The simulator's ``rule`` and ``digest`` go into env.json for replays, and violations that the checkers cannot find
+    in the recorded rows are added as notes.
+    """
     return _write(plan, simulate(plan, record=True), directory, world="simulated", backend="simulator")
 
 

@@ -80,8 +80,10 @@ def make_client_config(plan: Plan) -> ClientConfig:
 
 
 def make_parts(plan: Plan) -> Parts:
-    """Return the classes to run, with the plan's planted bug. A user's bug is loaded from the plan's copy. Raises
-    MutantError."""
+    """Return the classes to run, with the plan's planted bug.
+
+    A user's bug is loaded from the plan's copy. Raises MutantError.
+    """
     if plan.mutant is None:
         return CORRECT
     from paxos_impl.mutants.registry import MutantError, carry, find, plant

@@ -34,7 +34,9 @@ MAX_LIST_LENGTH = 256
 """The number of values that one generator appends to a list."""
 MAX_READ_BACK = 100_000
 """The most keys to read back, since more would not fit into the end of a run.
-Every write is still checked against the log."""
+
+Every write is still checked against the log.
+"""
 
 MIXES: dict[str, dict[str, float]] = {
     "register": {"read": 0.5, "write": 0.25, "cas": 0.25},

@@ -58,7 +58,9 @@ Family = TypeVar("Family", bound=Steps)
 
 def steps_as(kind: str, family: type[Family]) -> Family:
     """The steps of ``kind``, which must be an instance of the ``Steps`` subclass ``family``.
-    Raises NotSupported otherwise."""
+
+    Raises NotSupported otherwise.
+    """
     steps = KINDS[kind].steps if kind in KINDS else None
     if not isinstance(steps, family):
         raise NotSupported(f"this backend cannot inject the fault {kind!r}")

@@ -33,8 +33,10 @@ class DiskCondition(DiskSteps):
         return int(params[self.amount]) if self.amount else 1
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """The fault took effect only if it affected a disk call. The built-in simulator and earlier releases do not
-        count affected calls, so the default rule applies to them."""
+        """The fault took effect only if it affected a disk call.
+
+        The built-in simulator and earlier releases do not count affected calls, so the default rule applies to them.
+        """
         if AFFECTED_CALLS in evidence:
             return any(evidence[AFFECTED_CALLS].values())
         return super().took_effect(targets, evidence)

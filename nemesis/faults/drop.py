@@ -19,11 +19,13 @@ class Drop(OnMessages):
 class _Steps(OnLinks):
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
         """If a link loses every message, one of its ends counts as unavailable.
+
         The remaining nodes still have a quorum.
 
         That end is usually the peer. But a proposer can keep leading as long as it reaches acceptors, while a learner
         that it cannot reach misses the commit index. So if the peer is a proposer, the target counts as unavailable
-        instead, unless the proposer is cut off from all acceptors."""
+        instead, unless the proposer is cut off from all acceptors.
+        """
         agents = nodes.backend.agents()
         peer = next((view for view in agents if view.name == active.params["peer"]), None)
         loses_all = active.params["probability"] == 1 and not active.params["limit"]

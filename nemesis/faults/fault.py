@@ -35,7 +35,9 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """The parameters of its kind. Omitted ones have their defaults."""
     until: str | None = None
     """An event, written like a trigger, that ends the fault early, such as `failover`.
-    `duration_ns` is then the limit."""
+
+    `duration_ns` is then the limit.
+    """
     linger_ns: int = 0
     """How long it continues after the `until` event."""
     from_ns: int | None = None
@@ -44,12 +46,16 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """Skip the fault if its trigger has not fired this long after `from_ns`. 0: no limit."""
     scenario: str = ""
     """The generated episode (fault scenario) that the fault belongs to.
-    If such a fault has no effect, a run can still pass."""
+
+    If such a fault has no effect, a run can still pass.
+    """
     process: str = ""
     """Hit only this one of the system's `processes` on each target. For `kill`, `pause`, `terminate` and `upgrade`."""
     name: str = ""
     """A label by which other faults can wait for this one to begin, with the event `fault:NAME`.
-    Faults may share a name."""
+
+    Faults may share a name.
+    """
     wait_ns: int = 0
     """The trigger ignores events for this long after `from_ns`."""
 

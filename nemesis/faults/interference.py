@@ -1,5 +1,7 @@
 """Faults on one connection or one thread.
-They need a backend that schedules threads and simulates the network itself."""
+
+They need a backend that schedules threads and simulates the network itself.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
@@ -20,8 +22,10 @@ class InterferenceHost(Protocol):
     def interfere(
         self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
     ) -> Evidence:
-        """Inject the fault. The evidence has an entry for each node on which a suitable connection or thread was
-        found."""
+        """Inject the fault.
+
+        The evidence has an entry for each node on which a suitable connection or thread was found.
+        """
 
     def stop_interfering(self, fault: int) -> Evidence: ...
 

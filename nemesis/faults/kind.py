@@ -25,7 +25,9 @@ class Kind(msgspec.Struct, frozen=True):
     """For a link fault: the class that decides what happens to each message."""
     steps: Steps = Steps()
     """How the fault is injected and healed.
-    Link faults get default steps; any other kind without steps is never injected."""
+
+    Link faults get default steps; any other kind without steps is never injected.
+    """
     on_process: Steps | None = None
     """The steps to use if the fault names one process of a node. None if this kind always affects whole nodes."""
 

@@ -60,7 +60,9 @@ class Tally:
 
 class OnMessages:
     """One fault on one directed link.
-    ``apply`` takes the extra delay of each copy of a message, and returns new delays."""
+
+    ``apply`` takes the extra delay of each copy of a message, and returns new delays.
+    """
 
     effect: ClassVar[str]
     """The name of the counter for the fault's intended effect, such as ``dropped``."""
@@ -157,7 +159,9 @@ class OnLinks(Steps):
 
 def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, peer: str, clients: bool) -> list[Link]:
     """The targets' links in direction ``way`` (in, out or both).
-    ``peer`` restricts them to one node or to the clients."""
+
+    ``peer`` restricts them to one node or to the clients.
+    """
     others = [view.id for view in agents if not peer or view.name == peer]
     if clients and peer in ("", ALL_CLIENTS):
         others.append(CLIENTS)

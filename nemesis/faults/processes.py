@@ -12,9 +12,11 @@ from nemesis.port import Evidence, NotSupported
 
 @runtime_checkable
 class ProcessHost(Protocol):
-    """A backend that runs the processes of a system file. ``process``: a name from the system's ``processes``; empty
-    for the whole node. Nodes without such a process are skipped. The evidence has an entry for each node that was
-    hit."""
+    """A backend that runs the processes of a system file.
+
+    ``process``: a name from the system's ``processes``; empty for the whole node. Nodes without such a process are
+    skipped. The evidence has an entry for each node that was hit.
+    """
 
     def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
         """Send SIGTERM, and do not wait. ``upgrade``: add one to ``node.upgrades``, even on a node that is down."""
@@ -60,7 +62,9 @@ class Terminate(Crash):
 
 class OnProcess(Steps):
     """The steps of a fault on one named process.
-    As with nodes, the process recovers when the last overlapping fault ends."""
+
+    As with nodes, the process recovers when the last overlapping fault ends.
+    """
 
     pauses = False
 

@@ -122,20 +122,26 @@ class Steps:
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         """Decide from the combined evidence of ``inject`` and ``heal``.
-        By default, the fault must have hit a running node."""
+
+        By default, the fault must have hit a running node.
+        """
         if self.effect_key:
             return bool(evidence.get(self.effect_key))
         away = evidence.get("already_down")
         return bool(targets) and not (isinstance(away, list) and set(targets) <= set(away))
 
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
-        """The nodes that stay unavailable if this fault is left active under ``heal: majority``. Empty if it must
-        always be healed, because a node that is merely slow may still lead and block all progress."""
+        """The nodes that stay unavailable if this fault is left active under ``heal: majority``.
+
+        Empty if it must always be healed, because a node that is merely slow may still lead and block all progress.
+        """
         return []
 
     def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
         """A variant of an ineffective fault that almost certainly takes effect.
-        ``params`` has the defaults filled in."""
+
+        ``params`` has the defaults filled in.
+        """
         return fault
 
 

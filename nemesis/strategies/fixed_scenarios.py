@@ -28,12 +28,16 @@ QUIET_NS = 2 * SECOND
 """The quiet period after each scenario, in which the system can elect a leader and serve again."""
 EARLY_NS = 30 * SECOND
 LATER_QUIET = 4
-"""After the first ``EARLY_NS``, the quiet period is the settle time divided by this. Longer pauses let the system
-acknowledge new writes, which the next fault could then lose."""
+"""After the first ``EARLY_NS``, the quiet period is the settle time divided by this.
+
+Longer pauses let the system acknowledge new writes, which the next fault could then lose.
+"""
 WARM_UP_NS = SECOND
 LATEST_WRITE = 300
-"""A triggered power cut waits for a node's Nth write, with N at most this, because every earlier write must be reported
-too."""
+"""The latest write of a node that a triggered power cut may wait for.
+
+It is limited because every earlier write must be reported too.
+"""
 LAGGING_NODES = 3
 LAG_NS = 700 * MILLISECOND
 """How long each node lags."""
@@ -107,8 +111,11 @@ def _ms(draw: Draw, lowest_ms: int, highest_ms: int) -> int:
 
 
 def lagging_nodes(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """Delay incoming messages at one node after another, which exposes reads from stale local state. At most one of
-    these nodes is the leader. Each round of scenarios starts with this one, and it needs no quiet period."""
+    """Delay incoming messages at one node after another, which exposes reads from stale local state.
+
+    At most one of these nodes is the leader. Each round of scenarios starts with this one, and it needs no quiet
+    period.
+    """
     late: dict[str, Parameter] = {"way": "in", "delay_ns": _ms(draw, 100, 300)}
     names = [name for name, _ in sample(draw, members(plan.cluster), LAGGING_NODES)]
     return [

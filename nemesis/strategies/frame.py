@@ -45,7 +45,9 @@ VALUES_PER_PAGE = 4
 
 _SETTLE_RATE = 12.5
 """The lowest rate after the heal, in operations per second.
-Every client must send a request in time to show progress."""
+
+Every client must send a request in time to show progress.
+"""
 
 
 class Frame(msgspec.Struct, frozen=True):
@@ -66,7 +68,9 @@ class Frame(msgspec.Struct, frozen=True):
 
     def with_load(self, plan: Plan, **changes: Any) -> Plan:
         """Change the plan's workload, unless the caller has fixed it.
-        A new ``rate`` implies a matching ``settle_rate``."""
+
+        A new ``rate`` implies a matching ``settle_rate``.
+        """
         if "rate" in changes:
             changes.setdefault("settle_rate", settle_share(changes["rate"]))
         return replace(plan, workload=self.workload or replace(plan.workload, **changes))
@@ -193,8 +197,11 @@ def _limits(draw: Draw) -> Limits:
 
 
 def sufficient_limits(workload: Workload, limits: Limits) -> Limits:
-    """Raise the limits so that the cluster can serve its clients. With fewer sessions than clients, they would evict
-    each other forever. With one value per page, catching up would take a round trip per slot."""
+    """Raise the limits so that the cluster can serve its clients.
+
+    With fewer sessions than clients, they would evict each other forever. With one value per page, catching up would
+    take a round trip per slot.
+    """
     return replace(
         limits,
         max_sessions=max(limits.max_sessions, workload.clients),
@@ -210,9 +217,11 @@ def slowest_slot_ns(plan: Plan) -> int:
 
 
 def servable_load(plan: Plan) -> Workload:
-    """Reduce the clients until each can open a session and execute a command before it times out, even if all ask at
-    once and every message and sync is as slow as possible. Otherwise they would time out and reconnect forever, which
-    says nothing about the cluster."""
+    """Reduce the clients until each can open a session and execute a command before it times out.
+
+    This holds even if all ask at once, and every message and sync is as slow as possible. Otherwise they would time out
+    and reconnect forever, which says nothing about the cluster.
+    """
     at_once = plan.limits.window * plan.limits.batch_commands
     served = plan.timing.operation_timeout_ns * at_once // max(1, 2 * slowest_slot_ns(plan))
     return replace(plan.workload, clients=max(1, min(plan.workload.clients, served)))

@@ -1,5 +1,6 @@
-"""Leader failover, for performance regression checks: each fault takes out the leader until another node has taken
-over.
+"""Leader failover: each fault takes out the leader until another node has taken over.
+
+It is meant for performance regression checks.
 
 Each fault makes clients wait for one election, so a plan measures the failover time several times, with little noise.
 It finds few bugs, so it is not in the portfolio.

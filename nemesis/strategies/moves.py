@@ -27,8 +27,11 @@ KINDS_AND_WEIGHTS: dict[str, float] = {
     "clock_jump": 0.5,
     "clock_drift": 0.3,
 }
-"""The kinds of fault in random plans. ``corrupt`` is left out because a node with a damaged log stops for good, and
-``hog`` because in virtual time it equals ``stutter``."""
+"""The kinds of fault in random plans.
+
+``corrupt`` is left out because a node with a damaged log stops for good, and ``hog`` because in virtual time it equals
+``stutter``.
+"""
 
 _TARGETS: dict[str, float] = {
     "one": 3.5,
@@ -86,15 +89,20 @@ def with_random_duration(plan: Plan, draw: Draw, frame: Frame, fewest: float, mo
 
 
 def client_timing(plan: Plan, retry_ns: int, patience_ns: int) -> Timing:
-    """The plan's timing with clients that retry and time out after these times. The timeout is raised if necessary, so
-    that a client can try every server, open a session and execute a command."""
+    """The plan's timing with clients that retry and time out after these times.
+
+    The timeout is raised if necessary, so that a client can try every server, open a session and execute a command.
+    """
     least_ns = len(playing(plan.cluster, "proposer")) * retry_ns + 4 * slowest_slot_ns(plan)
     return replace(plan.timing, client_retry_ns=retry_ns, operation_timeout_ns=max(patience_ns, least_ns))
 
 
 def with_contended_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Choose a load that makes slots contended: either few commands, so that several ballots compete for one slot, or
-    many one-command slots in flight, so that a deposed leader leaves gaps in the log."""
+    """Choose a load that makes slots contended.
+
+    It has either few commands, so that several ballots compete for one slot, or many one-command slots in flight, so
+    that a deposed leader leaves gaps in the log.
+    """
     light = draw() < 0.4
     clients = choice(draw, (1, 2, 3))
     rate = choice(draw, (30.0, 60.0, 100.0))
@@ -105,9 +113,11 @@ def with_contended_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def with_few_open_slots(plan: Plan, draw: Draw, frame: Frame, snapshots: tuple[int, ...]) -> Plan:
-    """Keep a few one-command slots in flight, which is enough for a gap in the log. Messages are fast compared with the
-    election timeout, so that the strategy's chosen candidate wins. ``snapshots``: the choices for
-    ``snapshot_every``."""
+    """Keep a few one-command slots in flight, which is enough for a gap in the log.
+
+    Messages are fast compared with the election timeout, so that the strategy's chosen candidate wins. ``snapshots``:
+    the choices for ``snapshot_every``.
+    """
     plan = frame.with_load(plan, clients=choice(draw, (4, 6, 8)), rate=choice(draw, (200.0, 400.0)), settle_rate=0.1)
     every = choice(draw, snapshots)
     window = choice(draw, (2, 2, 3, 4))
@@ -133,8 +143,10 @@ def random_target(plan: Plan, draw: Draw) -> str:
 
 
 def random_length(plan: Plan, draw: Draw, kind: str, longest: float = 3.0) -> int:
-    """A fault's duration: usually below one election timeout, sometimes up to ``longest`` timeouts. A killed node may
-    restart at once. Link faults last a few heartbeats at least, so that they affect a message."""
+    """A fault's duration: usually below one election timeout, sometimes up to ``longest`` timeouts.
+
+    A killed node may restart at once. Link faults last a few heartbeats at least, so that they affect a message.
+    """
     scale = choice(draw, (0.3, 1.0, 1.0, longest))
     shortest = max(0.1 * scale, 0.3) if KINDS[kind].device == "link" else 0.1 * scale
     length = timeouts(plan, draw, shortest, max(scale, shortest))

@@ -1,5 +1,7 @@
 """Descriptive aliases for strategies.
-Plans and records store the names from earlier releases; both are accepted everywhere."""
+
+Plans and records store the names from earlier releases; both are accepted everywhere.
+"""
 
 DESCRIPTIVE = {
     "aimed": "critical-steps",

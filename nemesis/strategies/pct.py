@@ -41,7 +41,9 @@ def _is_used(source: str, target: str) -> bool:
 
 def _link_delays(plan: Plan, draw: Draw, link: tuple[str, str], rank: int, ranks: int, changes: int) -> list[Fault]:
     """The delay faults of one link.
-    The first delay follows from ``rank``; each priority change picks a new random rank."""
+
+    The first delay follows from ``rank``; each priority change picks a new random rank.
+    """
     source, target = link
     changes_ns = [stepped(int(draw() * plan.duration_ns)) for _ in range(changes)]
     moments = sorted({0, *changes_ns, plan.duration_ns})

@@ -41,8 +41,11 @@ def _broken_nodes(plan: Plan, draw: Draw) -> Fault:
 
 
 def _last_candidate(plan: Plan, draw: Draw) -> list[Fault]:
-    """Clock jumps make a node start an election, and it fails for good during or just after its phase 1. The other
-    nodes must then use a higher ballot. If they restart, they know the candidate's ballot only from their disks."""
+    """Clock jumps make a node start an election, and it fails for good during or just after its phase 1.
+
+    The other nodes must then use a higher ballot. If they restart, they know the candidate's ballot only from their
+    disks.
+    """
     candidate = choice(draw, playing(plan.cluster, "proposer"))
     target = f"agent:{candidate}"
     others = agents(name for name, _ in members(plan.cluster) if name != candidate)

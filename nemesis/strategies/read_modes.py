@@ -14,8 +14,11 @@ _RATES = (1 - CLOCK_DRIFT, 1.0, 1 + CLOCK_DRIFT)
 
 
 def with_reads(plan: Plan, way: Reads) -> Plan:
-    """Set the read mode to ``way``. With separate roles, all reads go through the log. With leases, the plan's clock
-    faults are replaced by drift at the limits that leases allow."""
+    """Set the read mode to ``way``.
+
+    With separate roles, all reads go through the log. With leases, the plan's clock faults are replaced by drift at the
+    limits that leases allow.
+    """
     if plan.cluster.deployment != "collapsed":
         return plan
     plan = replace(plan, cluster=replace(plan.cluster, reads=way))

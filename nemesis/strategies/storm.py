@@ -12,7 +12,9 @@ RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
 VIRTUAL_RATES = (30.0, 50.0, 50.0, 80.0, 150.0)
 LIGHT_RATES = (4.0, 4.0, 6.0, 10.0, 16.0)
 """Operations per second in virtual time, where operations dominate the cost.
-Light rates suit runs that add load surges."""
+
+Light rates suit runs that add load surges.
+"""
 CLIENTS = (4, 8, 8, 16)
 FEW_CLIENTS = (2, 3, 4, 8)
 """Client counts.

@@ -71,7 +71,9 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def real_time_plan(seed: int, strategy: str, frame: Frame, duration_ns: int, settle_ns: int) -> Plan:
     """A plan with timeouts for real processes.
-    Settings that the frame leaves open come from its base, and are not random."""
+
+    Settings that the frame leaves open come from its base, and are not random.
+    """
     base = frame.base
     return replace(
         base,
@@ -99,8 +101,10 @@ def _episodes(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _episode(draw: Draw, begin_ns: int, faulty_ns: int, items: list[_Item]) -> list[Fault]:
-    """Overlapping faults, ordered so that each can take effect: link faults, cluster-wide partitions, slowdowns and
-    pauses, crashes of few nodes, crashes of many."""
+    """Overlapping faults, ordered so that each can take effect.
+
+    The order is: link faults, cluster-wide partitions, slowdowns and pauses, crashes of few nodes, crashes of many.
+    """
     wide_crashes = [item for item in items if item.kind in _CRASH_KINDS and item.target in _WIDE_TARGETS]
     surplus = wide_crashes[1:]  # they would find their targets down
     items = [item._replace(target="one") if item in surplus else item for item in items]

@@ -93,7 +93,9 @@ class CatchUpClient(Component):
 
     def request_more_values(self, source: int, message: Learn) -> None:
         """Send the next request once all pages of this one have arrived.
-        A lost page is requested again after a timeout."""
+
+        A lost page is requested again after a timeout.
+        """
         self.pages_received += 1
         if self.pages_received >= self.config.pages_at_once or message.slot + len(message.values) > message.commit:
             self.ask_for_values(source)

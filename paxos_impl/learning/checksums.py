@@ -88,9 +88,11 @@ class Checksums(Component):
             self.begin_checksum()
 
     def is_needed_for(self, slot: int) -> bool:
-        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. That
-        takes two differing checksums, or just one if this member has lost its disk and so cannot take over as
-        leader."""
+        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it.
+
+        That takes two differing checksums, or just one if this member has lost its disk and so cannot take over as
+        leader.
+        """
         cannot_lead = self.context.forgot and self.node in self.checksum_voters()
         return len(set(self.reported.get(slot, {}).values())) > (0 if cannot_lead else 1)
 
@@ -126,12 +128,16 @@ class Checksums(Component):
 
     def awaits_checksums(self) -> bool:
         """Whether this or a slower learner may be computing a checksum.
-        Uses a timer, since reads may not advance the log."""
+
+        Uses a timer, since reads may not advance the log.
+        """
         return self.scans.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
 
     def last_checksum(self) -> int:
-        """The slot from which a leader counts to the next decree. It allows for slower learners: if each skipped
-        different decrees, they would have nothing to compare."""
+        """The slot from which a leader counts to the next decree.
+
+        It allows for slower learners: if each skipped different decrees, they would have nothing to compare.
+        """
         if self.scans.summing is not None:
             return self.applier.applied
         margin = TIMES_SLOWER * (self.summed_at - self.undecided) if self.undecided else 0

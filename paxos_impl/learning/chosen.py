@@ -50,8 +50,7 @@ class ChosenValues(Component):
         self.learned = slot
 
     def is_chosen_vote(self, vote: tuple[Ballot, Value], ballot: Ballot) -> bool:
-        """This node's vote is the chosen value only if it was cast in the ballot whose leader reports the slot as
-        chosen."""
+        """This node's vote is the chosen value only if the leader of its ballot reports the slot as chosen."""
         return vote[0] == ballot
 
     def on_second_value(self, slot: int, known: Value, value: Value) -> None:
@@ -80,8 +79,11 @@ class ChosenValues(Component):
         self.learned = self.floor = 0
 
     def recover_chosen(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> tuple[int, dict[int, Value]]:
-        """Read (commit index, value by slot) from the log. A slot's value is that of its ChosenRecord, or else the last
-        vote before a commit index first covered the slot. A later vote may be a late Accept for another value."""
+        """Read (commit index, value by slot) from the log.
+
+        A slot's value is that of its ChosenRecord, or else the last vote before a commit index first covered the slot.
+        A later vote may be a late Accept for another value.
+        """
         commit = checkpoint.slot
         values = {slot: value for slot, _, value in checkpoint.votes}
         chosen = dict(checkpoint.chosen)

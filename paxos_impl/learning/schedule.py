@@ -71,8 +71,11 @@ class SnapshotSchedule(Component):
         return self.snapshots.grown_bytes() >= len(self.snapshots.data)
 
     def is_large_snapshot_due(self, slot: int) -> bool:
-        """Save a large state when the log has outgrown the last snapshot. The processes take turns by slot. Checksum
-        decrees are unevenly spaced and may always miss this process's turn, so it waits for at most one round."""
+        """Save a large state when the log has outgrown the last snapshot.
+
+        The processes take turns by slot. Checksum decrees are unevenly spaced and may always miss this process's turn,
+        so it waits for at most one round.
+        """
         learners = self.config.learners
         has_turn = slot // self.slots_apart() % len(learners) == learners.index(self.node)
         return (has_turn and self.is_outgrown()) or self.turns_waited >= len(learners)

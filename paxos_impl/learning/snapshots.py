@@ -15,8 +15,11 @@ from paxos_impl.log import Checkpoint
 from paxos_impl.messages import NO_BALLOT
 
 LARGE_BYTES = 1 << 18
-"""A state that may exceed this is written in pieces. Smaller ones take a few milliseconds, and are written at the same
-slots in every process, so that their checksums can be compared."""
+"""A state that may exceed this is written in pieces.
+
+Smaller ones take a few milliseconds, and are written at the same slots in every process, so that their checksums can be
+compared.
+"""
 
 
 class Snapshots(Component):
@@ -40,7 +43,9 @@ class Snapshots(Component):
         """Slots up to this are covered by a checkpoint that survives a power cut."""
         self.installed_slot = 0
         """The slot of the last snapshot from a peer.
-        ``installed_over`` is the last slot learned before installing it."""
+
+        ``installed_over`` is the last slot learned before installing it.
+        """
         self.installed_over = 0
         self.logged_before = 0
         """``logged_bytes`` when the last snapshot was taken."""
@@ -146,13 +151,17 @@ class Snapshots(Component):
 
     def write_checkpoint(self) -> None:
         """A separate learner process writes only checkpoints.
-        After a restart it fetches later values from its peers."""
+
+        After a restart it fetches later values from its peers.
+        """
         slot = self.slot
         self.context.log.start_checkpoint(Checkpoint(slot, self.data, NO_BALLOT, 0, slot, (), (), slot, 0))
 
     def chosen_in_log(self) -> int:
-        """Every slot up to this is chosen, and the log of this process has its value. After a snapshot was installed
-        the log lacks the slots it covers, until its checkpoint is durable."""
+        """Every slot up to this is chosen, and the log of this process has its value.
+
+        After a snapshot was installed the log lacks the slots it covers, until its checkpoint is durable.
+        """
         if self.durable_slot >= self.installed_slot:
             return self.chosen.learned
         return self.installed_over

@@ -67,7 +67,9 @@ _MEASURED = {
     "deep": "E18 E23 L23 M21 N08 N09 P03 P35 P46 P48 P49 P50 P54 P56 S22 S23 S39",
 }
 """The measured difficulty of the bundled bugs; the rest are medium.
-It is kept here so that measuring changes no hash."""
+
+It is kept here so that measuring changes no hash.
+"""
 
 
 class MutantError(ValueError):

@@ -267,7 +267,9 @@ class RealFiles:
 
     def _change(self, what: str, name: str, new: str = "", *, in_the_way: str) -> None:
         """Publish a directory change, then move the file it destroys to ``.limbo``.
-        A rename hard-links it, to stay atomic."""
+
+        A rename hard-links it, to stay atomic.
+        """
         if what == "create" or self._padded in (name, new):
             self._end_padding()
         aside = ""

@@ -47,7 +47,9 @@ from paxos_impl.replica import Replica
 FRAMES_AT_ONCE = 512
 MAX_HOLD_S = 5.0
 """The supervisor can hold an agent at chosen events, like breakpoints.
-If never released, it continues after this time."""
+
+If never released, it continues after this time.
+"""
 
 EXIT_STOPPED = 0
 EXIT_CRASHED = 1

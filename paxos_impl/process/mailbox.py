@@ -106,8 +106,10 @@ class Mailbox:
         self._await_any = either.poll
 
     def send_all(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
-        """Send (target, message) pairs in as few frames as possible. What the network cannot take now is buffered, or
-        dropped if the buffer is full."""
+        """Send (target, message) pairs in as few frames as possible.
+
+        What the network cannot take now is buffered, or dropped if the buffer is full.
+        """
         if len(outbox) == 1:
             target, message = outbox[0]
             self._send((target,), (message,))

@@ -105,8 +105,10 @@ class Changes(Component):
         return self.asked_after.get((message.client, message.seq), self.followers.beat)
 
     def has_led_since_asked(self, message: ChangeMembers) -> bool:
-        """A quorum has answered a heartbeat since the operator first asked. Otherwise another leader may have changed
-        the members (Ongaro's thesis, section 6.4)."""
+        """A quorum has answered a heartbeat since the operator first asked.
+
+        Otherwise another leader may have changed the members (Ongaro's thesis, section 6.4).
+        """
         return self.followers.is_quorum_of(
             self.slots.commit + 1, self.followers.answered_after(self.beat_before(message))
         )
@@ -149,7 +151,9 @@ class Changes(Component):
 
     def would_undo(self, members: Membership) -> bool:
         """Whether this membership undoes a change whose operator still awaits the reply.
-        Two operators could loop forever."""
+
+        Two operators could loop forever.
+        """
         if self.unanswered is None:
             return False
         request, since_ns = self.unanswered
@@ -184,8 +188,10 @@ class Changes(Component):
         return node in members and self.beat_of.get(node) != NO_BEAT
 
     def knows_latest_members(self) -> bool:
-        """Every slot that this leader inherited is applied. One of them may hold a change that an earlier leader
-        proposed (the bug of Raft's single-server changes, 2015)."""
+        """Every slot that this leader inherited is applied.
+
+        One of them may hold a change that an earlier leader proposed (the bug of Raft's single-server changes, 2015).
+        """
         applied, _ = self.local.progress()
         return applied >= self.slots.last_open
 
@@ -208,8 +214,11 @@ class Changes(Component):
         return self.quorums.is_quorum_among(members, live)
 
     def has_caught_up(self, node: int) -> bool:
-        """The node has answered within the last election timeout, and has applied all inherited slots and all that was
-        chosen before that timeout began (Ongaro's thesis, section 4.2.1)."""
+        """Whether the node is reachable and at most an election timeout behind.
+
+        The node has answered within the last election timeout, and has applied all inherited slots and all that was
+        chosen before that timeout began (Ongaro's thesis, section 4.2.1).
+        """
         if node == self.node:
             return True
         since_ns = self.context.now_ns - self.config.election_timeout_ns

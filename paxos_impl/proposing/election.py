@@ -71,7 +71,9 @@ class Election(Component):
 
     def follow(self, ballot: Ballot) -> None:
         """The leader of ``ballot`` was heard.
-        Called for every Heartbeat, and with co-located roles for every Accept."""
+
+        Called for every Heartbeat, and with co-located roles for every Accept.
+        """
         leadership = self.leadership
         if ballot == leadership.leader_ballot:
             if leadership.state == FOLLOWING:
@@ -119,8 +121,10 @@ class Election(Component):
         self.step_down("phase 1 took an election timeout")
 
     def ask_for_pre_votes(self) -> None:
-        """A node raises its round only if a quorum would promise, since it may be partitioned (Ongaro's thesis, section
-        9.6)."""
+        """A node raises its round only if a quorum would promise.
+
+        It may be partitioned (Ongaro's thesis, section 9.6).
+        """
         self.leadership.state = POLLING
         self.pre_votes = set()
         self.polled = self.leadership.next_ballot()
@@ -137,8 +141,10 @@ class Election(Component):
         return -1 if learned is None else learned
 
     def on_pre_vote_reply(self, source: int, message: PreVoteReply) -> None:
-        """A granted pre-vote counts even if the acceptor has promised a higher round: phase 1 then uses a round above
-        that."""
+        """A granted pre-vote counts even if the acceptor has promised a higher round.
+
+        Phase 1 then uses a round above that.
+        """
         self.leadership.note_round(message.promised)
         if self.counts_pre_vote(message):
             self.pre_votes.add(source)
@@ -147,7 +153,9 @@ class Election(Component):
 
     def counts_pre_vote(self, message: PreVoteReply) -> bool:
         """A pre-vote counts only if it is granted for the current ballot.
-        The answer to an earlier request may be stale."""
+
+        The answer to an earlier request may be stale.
+        """
         return self.leadership.state == POLLING and message.granted and message.ballot == self.polled
 
     def has_pre_votes(self) -> bool:

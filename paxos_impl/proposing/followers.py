@@ -65,10 +65,12 @@ class Followers(Component):
         return {node for node, voted in self.slot_voted.items() if voted >= slot}
 
     def is_quorum_of(self, slot: int, nodes: Collection[int]) -> bool:
-        """Whether ``nodes`` is a quorum of the members of ``slot``, the latest slot at which another leader could have
-        started. If it is already applied, the next unapplied slot is used, because old members may never answer again.
-        A quorum of these members must also have promised, or an earlier leader may have got more values chosen by
-        them."""
+        """Whether ``nodes`` is a quorum of the members of ``slot``.
+
+        That is the latest slot at which another leader could have started. If it is already applied, the next unapplied
+        slot is used, because old members may never answer again. A quorum of these members must also have promised, or
+        an earlier leader may have got more values chosen by them.
+        """
         quorums = self.quorums
         if quorums.fixed:
             return quorums.is_quorum(nodes, quorums.fixed_size)

@@ -71,7 +71,9 @@ class Leadership(Component):
 
     def begin_as_new_member(self) -> None:
         """Start well above all rounds seen.
-        Reusing a ballot would be safe in other slots, but would confuse the trace."""
+
+        Reusing a ballot would be safe in other slots, but would confuse the trace.
+        """
         self.round += ROUNDS_APART
         self.trace("recovered_round", (self.round, self.node))
 

@@ -81,8 +81,11 @@ class LearnerWatch(Component):
         return durable[len(self.config.learners) // 2]
 
     def stable_slot_of_reachable(self) -> int:
-        """The stable slot of a majority of the reachable learners. Waiting for an absent learner would let the log grow
-        without bound; it fetches a snapshot when it returns. If all learners are silent, nothing becomes stable."""
+        """The stable slot of a majority of the reachable learners.
+
+        Waiting for an absent learner would let the log grow without bound; it fetches a snapshot when it returns. If
+        all learners are silent, nothing becomes stable.
+        """
         if not self.durable or max(self.durable.values()) <= self.stable:
             return self.stable
         window_ns = GONE_TIMEOUTS * self.config.election_timeout_ns
@@ -138,7 +141,9 @@ class LearnerWatch(Component):
 
     def needs_skipped_slot(self, learner: int, slot: int) -> bool:
         """Phase 1 skipped this slot, and no peer has supplied it for an election timeout.
-        The acceptors still have it."""
+
+        The acceptors still have it.
+        """
         request = self.missed.get(learner)
         if request is None or request.slot != slot:
             return False

@@ -31,7 +31,9 @@ class Leases(Component):
 
     def note_lease(self, source: int, beat: int) -> None:
         """Count the lease from when the heartbeat was sent.
-        The acceptor granted it later, but perhaps long before now."""
+
+        The acceptor granted it later, but perhaps long before now.
+        """
         sent_ns = self.beat_sent_ns.get(beat)
         if sent_ns is not None:
             self.leased_from_ns[source] = max(sent_ns, self.leased_from_ns.get(source, sent_ns))

@@ -78,9 +78,11 @@ class OwnDecrees(Component):
         return self.requests.take_batch()
 
     def is_checksum_due(self, slot: int) -> bool:
-        """``checksum_every`` slots have passed since the last decree. An earlier leader's decree counts only once
-        applied, since it may be lost. No decree is due while a learner is computing a checksum, or learners would skip
-        different decrees."""
+        """``checksum_every`` slots have passed since the last decree.
+
+        An earlier leader's decree counts only once applied, since it may be lost. No decree is due while a learner is
+        computing a checksum, or learners would skip different decrees.
+        """
         last = max(self.checksum_asked, self.local.last_checksum())
         return slot != self.epoch and slot > last + self.config.checksum_every and not self.learners_busy()
 

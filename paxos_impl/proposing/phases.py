@@ -27,7 +27,9 @@ from paxos_impl.proposing.slots import Proposal, Slots
 
 RECOVERY_WINDOW = 64
 """The limit on in-flight slots inherited from earlier leaders.
-They are already open, so a low limit only slows failover."""
+
+They are already open, so a low limit only slows failover.
+"""
 FLIGHT_BYTES = 1 << 18
 """No new slot is started while the values in flight have this many bytes."""
 REPEATED_BYTES = 1 << 16
@@ -90,8 +92,10 @@ class Phases(Component):
         return max([self.slots.commit, *reported])
 
     def slots_to_close(self, reported: dict[int, list[PastVote]], top: int) -> Iterable[int]:
-        """Every slot up to ``top`` that is not known to be chosen gets a value, even if nobody reported it: a gap would
-        block the log forever (Paxos Made Simple, section 3)."""
+        """Every slot up to ``top`` that is not known to be chosen gets a value, even if nobody reported it.
+
+        A gap would block the log forever (Paxos Made Simple, section 3).
+        """
         return range(self.slots.commit + 1, top + 1)
 
     def value_to_propose(self, slot: int, votes: list[PastVote]) -> Value:
@@ -119,9 +123,11 @@ class Phases(Component):
             self.propose(slots.take_next(), self.next_batch())
 
     def may_begin(self, slot: int) -> bool:
-        """No slot is begun further than ``window`` from the first one that is not known to be chosen (Paxos Made
-        Simple, section 3: a leader may be alpha commands ahead). This limits how many slots can wait behind a slow
-        one."""
+        """No slot is begun further than ``window`` from the first one that is not known to be chosen.
+
+        A leader may be alpha commands ahead (Paxos Made Simple, section 3). This limits how many slots can wait behind
+        a slow one.
+        """
         return self.quorums.is_ready_for(slot) and slot <= self.slots.commit + self.config.window
 
     def has_room(self) -> bool:
@@ -166,14 +172,18 @@ class Phases(Component):
 
     def learn_chosen(self, slot: int, value: Value) -> None:
         """The learner in this process takes the value at once.
-        Without one, the value is kept for learners that miss it."""
+
+        Without one, the value is kept for learners that miss it.
+        """
         self.learners.deliver(slot, self.leadership.ballot, value)
 
     # -- retransmission -----------------------------------------------------------------------------------------------
 
     def retransmit(self) -> None:
-        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Large
-        values are more often delayed than lost, and resending all of them would delay them further."""
+        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer.
+
+        Large values are more often delayed than lost, and resending all of them would delay them further.
+        """
         before_ns = self.context.now_ns - self.config.retransmit_ns
         room = REPEATED_BYTES
         for slot, proposal in self.slots.proposals.items():

@@ -59,8 +59,10 @@ class Quorums(Component):
         return tuple(dict.fromkeys(node for members in self.memberships_from(open_from) for node in members))
 
     def may_campaign(self) -> bool:
-        """A node campaigns only while it is a member of some open slot. A removed node may be needed until then
-        (Ongaro's thesis, section 4.2.2)."""
+        """A node campaigns only while it is a member of some open slot.
+
+        A removed node may be needed until then (Ongaro's thesis, section 4.2.2).
+        """
         return self.fixed or self.node in self.electors()
 
     def could_elect(self, nodes: set[int]) -> bool:
@@ -99,8 +101,11 @@ class Quorums(Component):
     # -- phase 2 ------------------------------------------------------------------------------------------------------
 
     def is_ready_for(self, slot: int) -> bool:
-        """A slot may begin only within ``window`` of the applied slot, or an unknown decree could change its members
-        (Paxos Made Simple, section 3). This leader must be among them, and a quorum of them must have promised."""
+        """A slot may begin only within ``window`` of the applied slot.
+
+        Otherwise an unknown decree could change its members (Paxos Made Simple, section 3). This leader must be among
+        them, and a quorum of them must have promised.
+        """
         if self.fixed:
             return True
         applied, _ = self.local.progress()

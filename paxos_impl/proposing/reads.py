@@ -56,8 +56,10 @@ class Reads(Component):
     """Client -> its waiting read, in order of arrival."""
 
     def skips_log(self, command: Command) -> bool:
-        """Only a plain read skips the log, and only if its client has nothing else in progress: it must see what that
-        client wrote before (The Part-Time Parliament, section 3.3.4)."""
+        """Only a plain read skips the log, and only if its client has nothing else in progress.
+
+        It must see what that client wrote before (The Part-Time Parliament, section 3.3.4).
+        """
         if self.config.reads == IN_LOG or command.f != "read":
             return False
         waiting = self.waiting.get(command.client)
@@ -77,8 +79,11 @@ class Reads(Component):
         )
 
     def read_index(self) -> int:
-        """A read must see everything chosen before it arrived: what is known here, and what phase 1 found that earlier
-        leaders may have chosen (Ongaro's thesis, section 6.4, steps 1 and 2)."""
+        """A read must see everything chosen before it arrived.
+
+        That is what is known here, and what phase 1 found that earlier leaders may have chosen (Ongaro's thesis,
+        section 6.4, steps 1 and 2).
+        """
         return max(self.slots.commit, self.slots.last_open, *self.slots.chosen_above)
 
     def note_beat(self, source: int, beat: int) -> None:
@@ -88,8 +93,10 @@ class Reads(Component):
             self.leases.note_lease(source, beat)
 
     def has_led_since(self, read: WaitingRead) -> bool:
-        """A lease holds, or a quorum has followed this ballot since the read arrived. Either way, no other leader had
-        chosen anything by then (Ongaro's thesis, section 6.4, step 3)."""
+        """A lease holds, or a quorum has followed this ballot since the read arrived.
+
+        Either way, no other leader had chosen anything by then (Ongaro's thesis, section 6.4, step 3).
+        """
         followers = self.followers
         return self.leases.holds_lease(read.index + 1) or followers.is_quorum_of(
             read.index + 1, followers.answered_after(read.beat) | followers.voted_from(read.slot)

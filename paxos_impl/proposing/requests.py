@@ -64,8 +64,10 @@ class Requests(Component):
         return problem
 
     def is_in_progress(self, command: Command) -> bool:
-        """A retry of a queued or in-flight command is ignored, and so is a late copy of an earlier one. (Otherwise
-        copies of two commands of one client, arriving in turn, would each look new and fill the queue.)"""
+        """A retry of a queued or in-flight command is ignored, and so is a late copy of an earlier one.
+
+        (Otherwise copies of two commands of one client, arriving in turn, would each look new and fill the queue.)
+        """
         return command.seq <= self.in_progress.get(command.client, -1)
 
     def reply(self, command: Command, status: str, result: Any = None) -> None:

@@ -7,7 +7,9 @@ from paxos_impl.log import MAGIC
 
 def newest_record(durable: Mapping[str, bytes]) -> tuple[str, int, int] | None:
     """Return (file, start, end), or None if the log has no record.
-    ``durable`` maps file names to their synced bytes."""
+
+    ``durable`` maps file names to their synced bytes.
+    """
     for name in sorted((name for name in durable if name.startswith("log-")), reverse=True):
         start = durable[name].rfind(MAGIC)
         if start >= 0:

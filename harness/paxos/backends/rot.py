@@ -22,7 +22,9 @@ NOTHING: Evidence = {"nothing": "this agent has no such entry"}
 
 def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
     """Corrupt a stored value (``part`` "entry") or a session's cached result ("session").
-    Trace and return what was changed."""
+
+    Trace and return what was changed.
+    """
     learner = learner_of(node.agent)
     evidence = NOTHING if learner is None else _damage(learner, part, seed)
     if "after" in evidence:
@@ -59,7 +61,9 @@ def changed_anywhere(value: Any, draw: Random) -> Any:
 
 def changed(value: Any) -> Any:
     """A new value of the same type that no client has written.
-    The old object is not mutated, because it may be shared."""
+
+    The old object is not mutated, because it may be shared.
+    """
     if isinstance(value, str):
         return value[:-1] + ("?" if value.endswith("!") else "!")
     if isinstance(value, dict):

@@ -52,7 +52,9 @@ def disagreements(slot: Ints, value: Ints) -> Ints:
 
 def columns(case: Case) -> tuple[Ints, Ints, list[tuple[Learner, AgentEvent]]]:
     """The slot, value id and source of every ``chosen`` and ``applied`` row, in order of time.
-    Equal values get equal ids."""
+
+    Equal values get equal ids.
+    """
     import numpy as np
 
     rows = [

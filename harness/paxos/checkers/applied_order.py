@@ -47,7 +47,9 @@ def check(case: Case) -> CheckResult:
 
 def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent, str, str]]:
     """Yield (row, rule, description) per violation of one incarnation.
-    Slots replayed in recovery may precede ``started``."""
+
+    Slots replayed in recovery may precede ``started``.
+    """
     position: int | None = None
     for row in rows:
         if row.kind == "started":

@@ -108,7 +108,9 @@ def lost_majority(case: Case) -> list[str]:
 
 def killed_by_others(case: Case, since_ns: int = 0) -> list[str]:
     """Agents killed neither by the plan nor by their own code, for example by the out-of-memory killer.
-    A negative exit code means that a signal ended the process."""
+
+    A negative exit code means that a signal ended the process.
+    """
     return [
         f"{event.targets[0]} was {event.evidence['meaning']}, not by the harness"
         for event in case.faults

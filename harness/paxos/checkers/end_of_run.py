@@ -29,7 +29,9 @@ CHECKS = SIMULATED
 
 class Ledger:
     """Collects what the final checks need.
-    ``handlers`` see every event, and ``first`` only the first event of each slot."""
+
+    ``handlers`` see every event, and ``first`` only the first event of each slot.
+    """
 
     def __init__(self, names: Mapping[int, str], learners: frozenset[int]) -> None:
         self.names = names

@@ -113,7 +113,9 @@ def check(case: Case) -> CheckResult:
 
 def _gap(case: Case) -> Iterable[Violation]:
     """Report a slot that is in no log although a later slot is decided.
-    If the record is complete, it was never decided."""
+
+    If the record is complete, it was never decided.
+    """
     if case.holes:
         slot = case.holes[0]
         highest = max(case.log)
@@ -227,9 +229,11 @@ def _unexcused(case: Case, calls: list[Call], excusable: set[CallId], deadline: 
 
 
 def _excusable(case: Case, timeouts: list[Operation], healed: int) -> set[CallId]:
-    """Operations whose session had expired, perhaps displaced by sessions that other clients abandoned. In the
-    simulator, also those abandoned while the leadership was settling, since their client may send no further
-    request."""
+    """Operations whose session had expired, perhaps displaced by sessions that other clients abandoned.
+
+    In the simulator, also those abandoned while the leadership was settling, since their client may send no further
+    request.
+    """
     rows = [row for row in case.operations if row.type == "info" and row.error == EXPIRED]
     if case.deterministic:
         settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, case.plan.settle_ns // 2)
@@ -291,8 +295,11 @@ def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[s
 
 
 def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
-    """Logs that keep growing although snapshots allow compaction. The check leaves slack for snapshots that are not
-    durable yet, and for slots that acceptors in separate processes keep for lagging learners."""
+    """Logs that keep growing although snapshots allow compaction.
+
+    The check leaves slack for snapshots that are not durable yet, and for slots that acceptors in separate processes
+    keep for lagging learners.
+    """
     limits = case.plan.limits
     roster = case.roster
     if not limits.snapshot_every or not case.positions_before_cut:

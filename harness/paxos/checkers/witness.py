@@ -61,8 +61,11 @@ def _missing(case: Case) -> Iterable[Violation]:
 
 
 def _replay(case: Case) -> Iterable[Violation]:
-    """Check each execution's answer, and its real-time order. For the order, it is enough to compare it with
-    ``latest``: of the calls before it in the log, the one that began last."""
+    """Check each execution's answer, and its real-time order.
+
+    For the order, it is enough to compare it with ``latest``: of the calls before it in the log, the one that began
+    last.
+    """
     latest: Call | None = None
     latest_slot = 0
     for execution, outcome in zip(case.executions, case.replay.outcomes, strict=True):

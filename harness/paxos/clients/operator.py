@@ -1,5 +1,7 @@
 """Operators are ordinary clients that request membership changes over the same network.
-Each membership fault has one."""
+
+Each membership fault has one.
+"""
 
 from collections.abc import Sequence
 

@@ -117,8 +117,11 @@ class ClientProcess:
             self.operators.outbox.clear()
 
     def progress(self) -> dict[str, Any]:
-        """Return the operation counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` (clients with a
-        success since the ``mark`` command), and ``order`` (the serial number of the last command)."""
+        """Return the clients' counters.
+
+        They are the operation counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` (clients with a
+        success since the ``mark`` command), and ``order`` (the serial number of the last command).
+        """
         return {
             "order": self.last_command,
             **self.counts,

@@ -61,7 +61,9 @@ def tasks_for(
     ids: Iterable[str] | None, strategies: Sequence[str], budget: int, bases: int | None, equivalent_budget: int
 ) -> list[Task]:
     """List all trials, with every bug's first trial before any second one.
-    If ``ids`` is None, all bugs are included."""
+
+    If ``ids`` is None, all bugs are included.
+    """
     known = all_mutants()
     names = list(ids) if ids is not None else [*known, *(pair.ids for pair in PAIRS)]
     counts = {name: PORTFOLIO_TRIALS if name == "portfolio" else OTHER_TRIALS for name in strategies}
@@ -110,7 +112,9 @@ def run_matrix(
 
 def round_levels(budget: int) -> list[int]:
     """The cumulative schedules per trial after each round.
-    The last level is the budget, at least 3 times the previous one."""
+
+    The last level is the budget, at least 3 times the previous one.
+    """
     levels = []
     level = FIRST_ROUND
     while 3 * level <= budget:
@@ -165,7 +169,9 @@ def _in_processes(
     tasks: Sequence[Task], jobs: int, make: Callable[[int], Executor], add: Callable[[Task, Trial], None]
 ) -> list[Task]:
     """Run the tasks, and return those that were running when a worker died.
-    A task's exception is raised after the rest end."""
+
+    A task's exception is raised after the rest end.
+    """
     lost = []
     raised: Exception | None = None
     pool: Pool[Task] = Pool(partial(make, jobs))

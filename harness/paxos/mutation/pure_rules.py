@@ -1,4 +1,5 @@
 """Finds protocol methods without side effects.
+
 These can be called again to see whether a planted bug changed their result.
 
 Purity is decided conservatively from the source: a method, and all that it calls, may only read, compare and return.

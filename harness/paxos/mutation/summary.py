@@ -1,6 +1,8 @@
-"""The result of mutation testing: a row for each planted bug and strategy, the undetected bugs, and the false alarms. A
-*schedule* is one simulated run. A *trial* runs schedules until one *kills* (detects) the bug, or its budget is used
-up."""
+"""The result of mutation testing: a row for each planted bug and strategy, the undetected bugs, and the false alarms.
+
+A *schedule* is one simulated run. A *trial* runs schedules until one *kills* (detects) the bug, or its budget is used
+up.
+"""
 
 import math
 from collections import Counter, defaultdict
@@ -21,8 +23,10 @@ class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
     trials: int
     killed: int
     schedules_mean: float
-    """Total schedules divided by kills: an estimate of the mean schedules per kill that also counts trials without a
-    kill."""
+    """An estimate of the mean schedules per kill.
+
+    It is the total of schedules divided by the kills, so it also counts trials without a kill.
+    """
     schedules_median: float | None
     """This and the following quantiles are None if the trial at that rank did not find the bug."""
     schedules_p95: float | None
@@ -57,8 +61,7 @@ class MatrixResult(msgspec.Struct, frozen=True):
     unfinished: tuple[str, ...] = ()
     """One line for each trial that an interrupt left between two rounds."""
     unsteady: tuple[str, ...] = ()
-    """One line for each trial that does not count because its planted bug behaved differently in two runs of one
-    plan."""
+    """One line for each trial that does not count because its bug behaved differently in two runs of a plan."""
 
     @property
     def exit_code(self) -> int:

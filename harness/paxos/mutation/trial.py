@@ -221,8 +221,10 @@ def is_equivalent(mutants: Sequence[Mutant]) -> bool:
 
 
 def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
-    """Like ``run_trial``, but with each run in its own process. If that process dies, this counts as a kill, unless it
-    also dies on the unmodified code, which raises HarnessFault."""
+    """Like ``run_trial``, but with each run in its own process.
+
+    If that process dies, this counts as a kill, unless it also dies on the unmodified code, which raises HarnessFault.
+    """
     parts: list[Trial] = []
     for skip in range(task.skip, task.skip + task.budget):
         seed = task.base * SEEDS_PER_TRIAL + skip

@@ -133,7 +133,9 @@ class AcceptorMemory(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """An agent that lost its disk lost its snapshots too.
-        That is harmless: it fetches one before it reports any state."""
+
+        That is harmless: it fetches one before it reports any state.
+        """
         self.snapshots.pop(agent, None)
 
     def on_recovered(

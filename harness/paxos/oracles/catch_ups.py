@@ -30,7 +30,9 @@ Request = tuple[int, int]
 
 MAX_IN_A_ROW = 6
 """This many requests in a row to one peer for one slot are a violation.
-Fewer are allowed, as replies may be in flight."""
+
+Fewer are allowed, as replies may be in flight.
+"""
 
 
 @dataclass
@@ -61,7 +63,9 @@ class CatchUps(BaseOracle):
         self.in_a_row: dict[int, _Streak] = {}
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
         """For each learner, request counts by (peer, page).
-        They are reset when a page arrives or it asks for values."""
+
+        They are reset when a page arrives or it asks for values.
+        """
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.unanswered.pop(agent, None)
@@ -69,8 +73,10 @@ class CatchUps(BaseOracle):
         self._raise_floor(agent, recovered_commit(extra) or 0)
 
     def on_new_role(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """Reset the count when the agent starts or stops leading: a leader first asks the peer that compacted the
-        slots."""
+        """Reset the count when the agent starts or stops leading.
+
+        A leader first asks the peer that compacted the slots.
+        """
         self.in_a_row.pop(agent, None)
 
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

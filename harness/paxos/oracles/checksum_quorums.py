@@ -41,8 +41,11 @@ class _LearnerView(msgspec.Struct):
     latest: int = 0
     """The highest slot with a checksum. The learner may have dropped the checksums of earlier slots."""
     agree: int = 0
-    """A bitmask of the learner and the agents that have sent a matching checksum for ``latest`` since it computed its
-    own. It is 0 while the learner has none of its own to compare with."""
+    """A bitmask of the agents that agree on the checksum for ``latest``.
+
+    These are the learner, and the agents that have sent a matching checksum since it computed its own. It is 0 while
+    the learner has none of its own to compare with.
+    """
     doubts: bool = False
     confirmed: _Confirmation | None = None
     """When a majority confirmed the state, so that the learner should trust it again."""
@@ -64,8 +67,7 @@ class Comparisons(BaseOracle):
         self.sees_messages = False
 
     def _majorities(self, slot: int, agents: int) -> list[bool]:
-        """For each membership that a learner at ``slot`` may be using: whether the bitmask ``agents`` is a majority of
-        it."""
+        """Whether the bitmask ``agents`` is a majority, for each membership that a learner at ``slot`` may use."""
         # The learner has applied the changes up to ``slot``, and these are in force ``window`` slots later.
         oldest = self.electorate.at(slot + self.electorate.window)
         colocated = oldest.bits & self.learners.bits

@@ -1,5 +1,6 @@
-"""Confirmations: an acceptor confirms a leader (answers its heartbeat) only if it knows of no later leader. Reads and
-check-quorum rely on that.
+"""Confirmations: an acceptor confirms a leader (answers its heartbeat) only if it knows of no later leader.
+
+Reads and check-quorum rely on that.
 
 Rules
 * leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot

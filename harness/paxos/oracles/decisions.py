@@ -57,7 +57,9 @@ class Progress:
         """The last slot that this incarnation has applied, or installed from a snapshot; 0 if none."""
         self.open: set[int] | None = None
         """If the agent is leader, the slots in which it has proposed but has not yet learned a chosen value.
-        ``OpenSlots`` adds them, and ``Decisions`` removes them."""
+
+        ``OpenSlots`` adds them, and ``Decisions`` removes them.
+        """
 
     def has(self, slot: int) -> bool:
         """Whether the learner knows that the slot is chosen."""

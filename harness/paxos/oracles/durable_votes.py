@@ -95,7 +95,9 @@ class DurableVotes(BaseOracle):
 
     def learned(self, agent: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any) -> None:
         """Check that a quorum's votes are durable.
-        Called when a slot is first learned, and again while it is ``unchecked``."""
+
+        Called when a slot is first learned, and again while it is ``unchecked``.
+        """
         if not self.sees_syncs:
             return
         if ballot is None or ballot < _FIRST_BALLOT:

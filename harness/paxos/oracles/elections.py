@@ -32,7 +32,9 @@ from harness.record.rows import Ballot
 
 IDLE_TIMEOUTS = 10
 """The most election timeouts that a node without a leader may wait before it campaigns.
-The largest backoff is below eight."""
+
+The largest backoff is below eight.
+"""
 _UP_TO_DATE = 1 << 62
 """The position of a candidate whose progress is unknown, so that it never counts as lagging."""
 

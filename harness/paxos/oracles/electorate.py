@@ -69,9 +69,10 @@ class Electorate:
         return self.terms[0]
 
     def left_without_quorum(self, slot: int, lost: Collection[int]) -> list[int]:
-        """Find the first membership from ``slot`` on that has no quorum without the ``lost`` agents, and return its
-        lost members, or []. A later membership does not help, because it takes over only after all earlier slots are
-        chosen."""
+        """The ``lost`` members of the first membership from ``slot`` on that has no quorum without them, or [].
+
+        A later membership does not help, because it takes over only after all earlier slots are chosen.
+        """
         for term in (self.at(slot), *(later for later in self.terms if later.first > slot)):
             missed = [agent for agent in term.agents if agent in lost]
             if len(term.agents) - len(missed) < term.quorum:

@@ -1,4 +1,5 @@
 """Epochs: each new leader starts an epoch.
+
 A command that is bound to (guarded by) an epoch is executed in it or not at all.
 
 Rules (Paxos Made Live 5.3)

@@ -35,7 +35,9 @@ from paxos_impl.decrees import CHANGE
 
 LAG_TIMEOUTS = 4
 """A new member must have applied what others had applied this many election timeouts ago.
-The nodes' own limit is one."""
+
+The nodes' own limit is one.
+"""
 
 
 class _Change(NamedTuple):
@@ -64,13 +66,17 @@ class MemberChanges(BaseOracle):
         self.fault_free: dict[int, bool] = {}
         """Leader -> whether its clock and disk were free of faults at its last heartbeat."""
         self.heard: dict[int, list[int]] = {}
-        """Leader -> the agents that its last heartbeat listed as heard. A node that was reachable when a change was
-        proposed is in this list or the next."""
+        """Leader -> the agents that its last heartbeat listed as heard.
+
+        A node that was reachable when a change was proposed is in this list or the next.
+        """
         self.pending: dict[int, _Change] = {}
         """Leader -> the change that it has proposed, to be checked at its next heartbeat."""
         self.proposed: set[tuple[int, Any]] = set()
-        """(slot, decree) pairs. These are checked only once: a later leader must re-propose an inherited decree in any
-        case."""
+        """(slot, decree) pairs.
+
+        These are checked only once: a later leader must re-propose an inherited decree in any case.
+        """
         self.removed_since_ns: dict[tuple[int, Ballot], int] = {}
         """(leader, ballot) -> the time of its first heartbeat after its last slot as a member."""
         self.last_decree: dict[int, _Change] = {}
@@ -80,8 +86,7 @@ class MemberChanges(BaseOracle):
         self.last_slot: dict[Ballot, int] = {}
         """Ballot -> the last slot in which its leader proposed."""
         self.idle_since_ns: dict[tuple[Ballot, int], int] = {}
-        """(ballot, commit index) -> when the leader was first seen proposing nothing while a change was not yet in
-        force."""
+        """(ballot, commit index) -> when the leader was first seen proposing nothing before a change was in force."""
         self.reached: dict[int, int] = {}
         """Agent -> the highest slot that its state has ever covered."""
         self.before_restart: dict[int, tuple[int, int]] = {}
@@ -89,7 +94,9 @@ class MemberChanges(BaseOracle):
 
     def decreed(self, agent: int, time_ns: int, slot: int, command: Any, carried_out: bool, rightly: bool) -> None:
         """Called when a decree is first applied.
-        ``carried_out``: the agent executed it; ``rightly``: it should have."""
+
+        ``carried_out``: the agent executed it; ``rightly``: it should have.
+        """
         if carried_out == rightly:
             return
         what = "carries out" if carried_out else "does not carry out"

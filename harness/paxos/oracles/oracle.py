@@ -70,7 +70,9 @@ class Sink:
         **details: Any,
     ) -> None:
         """Add a violation whose sentence is the agent's name followed by ``what``.
-        ``other``: a second agent involved."""
+
+        ``other``: a second agent involved.
+        """
         agents = (agent,) if other is None else (agent, other)
         self.add(rule, f"{self.name(agent)} {what}", time_ns, agents, slot, values, **details)
 

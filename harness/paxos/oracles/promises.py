@@ -77,7 +77,9 @@ class Promises(BaseOracle):
 
     def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
         """Treat a vote as a promise.
-        ``Votes`` calls this unless the vote's ballot is the acceptor's current promise."""
+
+        ``Votes`` calls this unless the vote's ballot is the acceptor's current promise.
+        """
         self._notice_restart(agent, inc, time_ns, ballot, "votes at")
         held = self.promise.get(agent, NO_BALLOT)
         if ballot < held:
@@ -131,8 +133,10 @@ class Promises(BaseOracle):
         self.led.append(ballot)
 
     def _is_quorum(self, ballot: Ballot, promised: int) -> bool:
-        """Whether these promises are a quorum in the first slot of phase 1. Later slots are checked by
-        members/not-promised."""
+        """Whether these promises are a quorum in the first slot of phase 1.
+
+        Later slots are checked by members/not-promised.
+        """
         return self.electorate.is_quorum(self.ballots.first_slot.get(ballot, 0), promised)
 
     def _notice_restart(self, agent: int, inc: int, time_ns: int, ballot: Ballot, action: str) -> None:

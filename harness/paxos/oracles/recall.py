@@ -21,8 +21,7 @@ RECOVERY_KINDS = frozenset({"started", "recovered", "recovered_round", "restored
 
 
 class Recall:
-    """Compares the first steps after a restart with the messages that the agent has sent and the values that are
-    chosen."""
+    """Compares the first steps after a restart with the agent's earlier messages and with the chosen values."""
 
     def __init__(self, ballots: Ballots, decisions: Decisions, memory: AcceptorMemory) -> None:
         self.ballots = ballots
@@ -30,8 +29,10 @@ class Recall:
         self.memory = memory
 
     def would_forget(self, agent: int, steps: Iterable[Step]) -> bool:
-        """Whether a power cut now would make the agent forget something. ``steps`` are the ``RECOVERY_KINDS`` steps of
-        a trial recovery from the disk that the power cut would leave."""
+        """Whether a power cut now would make the agent forget something.
+
+        ``steps`` are the ``RECOVERY_KINDS`` steps of a trial recovery from the disk that the power cut would leave.
+        """
         return any(self._is_wrong(agent, *step) for step in steps)
 
     def _is_wrong(self, agent: int, kind: str, ballot: Any, slot: int, value: Any, extra: Any) -> bool:

@@ -25,8 +25,10 @@ from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 RESEND_INTERVALS = 3
-"""An Accept is repeated within this many intervals: two, plus one for messages in flight. A leader that resends to one
-acceptor at a time may take one more interval per acceptor."""
+"""An Accept is repeated within this many intervals: two, plus one for messages in flight.
+
+A leader that resends to one acceptor at a time may take one more interval per acceptor.
+"""
 
 
 class _OpenSlot(msgspec.Struct):
@@ -47,8 +49,11 @@ class Retransmissions(BaseOracle):
         blocked_ns: int,
         wanted: set[str],
     ) -> None:
-        """``retransmit_ns``: 0 disables the check. ``blocked_ns``: the longest wait for an ordinary sync; 0 if syncs do
-        not block. ``wanted``: the kinds of event to report."""
+        """``retransmit_ns``: 0 disables the check.
+
+        ``blocked_ns``: the longest wait for an ordinary sync; 0 if syncs do not block. ``wanted``: the kinds of event
+        to report.
+        """
         super().__init__(sink, step_down=self.on_end, started=self.on_end)
         self.counted = counted
         self.votes = counted.votes

@@ -187,8 +187,11 @@ class Votes(BaseOracle):
                 tally.held &= ~(1 << agent)
 
     def _check_chosen_value_survives(self, agent: int, slot: int, kept: Ballot, time_ns: int) -> None:
-        """The acceptor has lost its votes above ``kept``. A quorum must still know the slot as chosen, or hold a vote
-        of the ballot that first chose the value or of a later one."""
+        """The acceptor has lost its votes above ``kept``.
+
+        A quorum must still know the slot as chosen, or hold a vote of the ballot that first chose the value or of a
+        later one.
+        """
         if slot not in self.chosen:
             return
         tallies = self.slots[slot]

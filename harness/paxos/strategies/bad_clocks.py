@@ -17,7 +17,9 @@ from nemesis.triggers import ordinal
 
 _LOST = (12.0, 32.0)
 """Length of a run with lost elections, in election timeouts.
-Each candidate loses two or three, with growing backoff."""
+
+Each candidate loses two or three, with growing backoff.
+"""
 _SET_BACK = (8.0, 16.0)
 """Length of a run in which clocks are set back at the end, in election timeouts."""
 
@@ -62,7 +64,9 @@ def _lost_elections(plan: Plan, draw: Draw) -> Faults:
 
 def _clocks_set_back(plan: Plan, draw: Draw) -> Faults:
     """Most clocks jump ahead by more than the settle time.
-    The leader fails, and they jump back before the next election."""
+
+    The leader fails, and they jump back before the next election.
+    """
     names = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
     offset_ns = stepped(int(timeout_ns(plan) * 5 * 20 ** draw()))  # 5 to 100 timeouts, log-uniform

@@ -63,8 +63,10 @@ def _crash(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> Fau
 
 
 def _two_crashes(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> Faults:
-    """Kill the node with unsynced records, let it restart from the page cache, and then cut its power. Whatever it sent
-    in between must have been durable."""
+    """Kill the node with unsynced records, let it restart from the page cache, and then cut its power.
+
+    Whatever it sent in between must have been durable.
+    """
     trigger = _moment(draw, agent, ("appended", "appended", "accepted", "promised", "prepare", "snapshot", "installed"))
     again_ns = SHORTEST_NS + timeouts(plan, draw, 0.06, 1.2)
     first = choice(draw, ("kill", "kill", "power"))

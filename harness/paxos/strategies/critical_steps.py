@@ -90,7 +90,9 @@ def new_leader(plan: Plan, draw: Draw) -> list[Fault]:
 
 def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
     """While a minority is down or paused, so that every vote counts, one more voter loses power.
-    Then the minority returns."""
+
+    Then the minority returns.
+    """
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.5)
     away_ns = timeouts(plan, draw, 3.0, 8.0)
     kind = choice(draw, ("kill", "pause", "power"))
@@ -104,8 +106,11 @@ def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def handover(plan: Plan, draw: Draw) -> list[Fault]:
-    """A leader is isolated with votes that no other node has. Its successor crashes with its own votes in flight, just
-    before the first leader returns. The third leader must choose between different values in one slot."""
+    """A leader is isolated with votes that no other node has.
+
+    Its successor crashes with its own votes in flight, just before the first leader returns. The third leader must
+    choose between different values in one slot.
+    """
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
     away_ns = timeouts(plan, draw, 1.5, 3.5)
     fall_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.0, 0.3))
@@ -134,8 +139,11 @@ def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def corrupt_log(plan: Plan, draw: Draw) -> list[Fault]:
-    """Old records of an acceptor are corrupted while it is down, and it must refuse to start. A power cut first removes
-    the newest lines of its marker file (``paxos_impl/marker.py``), so only the log itself can reveal the damage."""
+    """Old records of an acceptor are corrupted while it is down, and it must refuse to start.
+
+    A power cut first removes the newest lines of its marker file (``paxos_impl/marker.py``), so only the log itself can
+    reveal the damage.
+    """
     at_ns = spread(draw, plan.duration_ns, 0.2, 0.9)
     length_ns = random_length(plan, draw, "kill")
     target = choice(stream(f"{plan.seed}/rotten disk"), playing(plan.cluster, "acceptor"))

@@ -88,8 +88,10 @@ def _faults_during_rejoin(plan: Plan, draw: Draw) -> Faults:
 
 
 def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
-    """A bare quorum chooses values while a minority is partitioned. When the minority returns, the only member of that
-    quorum that is still up has lost its disk."""
+    """A bare quorum chooses values while a minority is partitioned.
+
+    When the minority returns, the only member of that quorum that is still up has lost its disk.
+    """
     voters = playing(plan.cluster, "acceptor")
     shuffled = sample(draw, voters, len(voters))
     quorum = len(voters) // 2 + 1

@@ -21,8 +21,10 @@ def bare_quorum(plan: Plan, draw: Draw, candidate: str, without: Sequence[str]) 
 def force_election(
     plan: Plan, draw: Draw, candidate: str, quorum: Sequence[str], trigger: str, after_ns: int
 ) -> list[Fault]:
-    """Make exactly this quorum elect the candidate: advance their clocks until they would grant a pre-vote, and the
-    candidate's clock until it campaigns."""
+    """Make exactly this quorum elect the candidate.
+
+    Advance their clocks until they would grant a pre-vote, and the candidate's clock until it campaigns.
+    """
     voters = [name for name in quorum if name != candidate]
     faults = []
     for names, offset_ns in ((voters, timeout_ns(plan)), ([candidate], 5 * timeout_ns(plan))):
@@ -57,7 +59,9 @@ def jump_past_timeout(plan: Plan, draw: Draw) -> Params:
 
 def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -> list[Fault]:
     """Make the leader step down and win the next election, so that replies to its old ballot arrive during its new one.
-    One clock jump makes it step down, and a second ends its backoff. Starts at ``at_ns``, or at the trigger."""
+
+    One clock jump makes it step down, and a second ends its backoff. Starts at ``at_ns``, or at the trigger.
+    """
     steps_down_ns = hops(plan, draw, 0.0, 3.0)
     again_ns = hops(plan, draw, 4.0, 7.0)
     probability = choice(draw, (0.3, 0.6, 0.9))

@@ -69,7 +69,9 @@ def _timing(draw: Draw) -> Timing:
 
 def _limits(limits: Limits, draw: Draw) -> Limits:
     """Each limit is extreme in about half of the plans.
-    A short queue needs fast decisions, or some clients would starve."""
+
+    A short queue needs fast decisions, or some clients would starve.
+    """
     limits = replace(
         limits,
         window=choice(draw, (limits.window, limits.window, 2, 64)),

@@ -27,7 +27,9 @@ _MIXES = (
 
 def draws_heavy(seed: int, frame: Frame) -> bool:
     """Whether the portfolio uses this strategy for the seed.
-    It never does if the caller fixed the load or the limits."""
+
+    It never does if the caller fixed the load or the limits.
+    """
     return frame.workload is None and frame.limits is None and stream(f"{seed}/is heavy")() < SHARE
 
 

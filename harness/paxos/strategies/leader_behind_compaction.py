@@ -134,7 +134,9 @@ def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Fault
 
 def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
     """The next leader is partitioned while the others choose and compact values.
-    Then the informed node helps elect it."""
+
+    Then the informed node helps elect it.
+    """
     absent = leader if plan.cluster.deployment == "collapsed" else choice(draw, _others(plan, draw))
     trigger = f"{nth(draw, 4, 12)} agent {absent} accepted"
     others = sorted(_others(plan, draw, leader, absent), key=lambda name: name != informed)

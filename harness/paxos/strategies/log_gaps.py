@@ -61,7 +61,9 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _leave_gap(plan: Plan, draw: Draw, leader: str, slot: int) -> tuple[list[Fault], list[str]]:
     """The leader's value in ``slot`` reaches no other node, and its next values reach only a few.
-    Returns the faults and those nodes."""
+
+    Returns the faults and those nodes.
+    """
     target = f"agent:{leader}"
     voters = playing(plan.cluster, "acceptor")
     accept, next_accept = (f"agent {leader} sent_accept slot {number}" for number in (slot, slot + 1))

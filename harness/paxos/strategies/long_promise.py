@@ -64,8 +64,10 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _compaction_between_pages(
     plan: Plan, draw: Draw, leader: str, candidate: str, quorum: list[str], trigger: str
 ) -> Faults:
-    """A candidate that never heard the leader campaigns while its quorum writes its first snapshots to slow disks, so
-    its later requests concern compacted slots."""
+    """A candidate that never heard the leader campaigns while its quorum writes its first snapshots to slow disks.
+
+    Its later requests therefore concern compacted slots.
+    """
     others = agents(voter for voter in quorum if voter != candidate)
     yield campaign_first(plan, leader)
     yield drop_all(f"agent:{candidate}", 0, plan.duration_ns, "in", peer=leader)

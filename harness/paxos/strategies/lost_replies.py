@@ -57,7 +57,9 @@ def _short_client_timeouts(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 def _evicted_sessions(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Allow only one session per client.
-    Each request arrives again after its client has gone, and most get no reply."""
+
+    Each request arrives again after its client has gone, and most get no reply.
+    """
     timing = client_timing(plan, 15 * MILLISECOND, choice(draw, (100, 150, 300)) * MILLISECOND)
     plan = frame.with_load(plan, clients=choice(draw, (1, 1, 2)), rate=30.0)
     plan = frame.with_limits(frame.with_timing(plan, **asdict(timing)), max_sessions=1)
@@ -73,8 +75,10 @@ def _evicted_sessions(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _leaderless(plan: Plan, draw: Draw) -> Faults:
-    """There is no leader until clients time out: the old one is down, and disks are too slow for an election. A client
-    that every server refused reports a definite failure, and then copies of its request arrive."""
+    """There is no leader until clients time out: the old one is down, and disks are too slow for an election.
+
+    A client that every server refused reports a definite failure, and then copies of its request arrive.
+    """
     for at_ns in random_times(plan, draw, first=(0.5, 2.0), gap=(3.0, 6.0)):
         slow_ns = timeouts(plan, draw, 0.8, 1.5)
         yield inject("slow_sync", "all", at_ns, timeouts(plan, draw, 1.5, 3.0), delay_ns=slow_ns)

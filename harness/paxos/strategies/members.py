@@ -163,7 +163,9 @@ def _alone_with_spares(plan: Plan, draw: Draw) -> Faults:
 
 def _undo_at_stale_leader(plan: Plan, draw: Draw) -> Faults:
     """A leader is paused through a change while its clock hardly moves.
-    Then an operator asks it to undo that change."""
+
+    Then an operator asks it to undo that change.
+    """
     spare = f"agent:{_first_spare(plan)}"
     at_ns = timeouts(plan, draw, 1.0, 2.0)
     away_ns = timeouts(plan, draw, 5.0, 8.0)

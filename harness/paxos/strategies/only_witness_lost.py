@@ -1,5 +1,6 @@
-"""Only witness lost: one node (the *informed* one) has learned more than all others, passes on part of it, and fails
-permanently.
+"""Only witness lost: the node that has learned the most passes on part of it, and fails permanently.
+
+It is called the *informed* node.
 
 The others must recover the compacted values from its snapshot or from their own votes. So the informed node is muted
 just after it learns or compacts a value, while another node is partitioned. Later it helps elect a new leader, and at

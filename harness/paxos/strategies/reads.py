@@ -100,8 +100,11 @@ def _replaced_leader(plan: Plan, draw: Draw, at_ns: int) -> Faults:
 
 
 def _isolated_with_leases(plan: Plan, draw: Draw, at_ns: int) -> Faults:
-    """The leader is isolated while it holds leases. Either the replies that granted them were delayed, or a node that
-    has long been cut off from it campaigns just after the granting acceptors restart."""
+    """The leader is isolated while it holds leases.
+
+    Either the replies that granted them were delayed, or a node that has long been cut off from it campaigns just after
+    the granting acceptors restart.
+    """
     voters = playing(plan.cluster, "acceptor")
     candidate = choice(draw, voters)
     if draw() < _GRANTORS_RESTART and len(voters) > 2:

@@ -27,7 +27,9 @@ def inject(
     kind: str, target: str, start: int | str, duration_ns: int = 0, *, after_ns: int = 0, **params: Parameter
 ) -> Fault:
     """A fault that begins at ``start``, which is a time or a trigger.
-    The duration may be ``UNTIL_THE_END``."""
+
+    The duration may be ``UNTIL_THE_END``.
+    """
     at_ns, trigger = (None, start) if isinstance(start, str) else (start, None)
     return Fault(kind, target, at_ns, trigger, after_ns, duration_ns, params)
 

@@ -22,14 +22,18 @@ _VALUES = ((1000, 100), (100, 1000), (30, 4000), (5, 8000))
 _RATES = (60.0, 120.0, 120.0, 400.0)
 _LISTS_SHARE = 0.1
 """The largest share of a processor's or link's time for reading lists.
-Lists grow, so their reads need a bound of their own."""
+
+Lists grow, so their reads need a bound of their own.
+"""
 _BUSY_SHARE = 0.5
 """The largest share of a processor's or link's time for the whole load."""
 _MESSAGES = 10
 """The messages that a leader of five nodes sends and receives per operation."""
 _SETTLE_TIMEOUTS = 20
 """The shortest settle time, in election timeouts.
-Requests are rare then, so leadership must be stable in the first half."""
+
+Requests are rare then, so leadership must be stable in the first half.
+"""
 _LARGE = 0.5
 """The share of this strategy's own plans that are large."""
 _LARGE_VALUES = ((10_000, 400), (1000, 4000), (200, 16_000))
@@ -51,7 +55,9 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def draws_sizes(seed: int, frame: Frame) -> bool:
     """Whether the portfolio's plan of this seed has costs.
-    It never does if the caller fixed the workload or the limits."""
+
+    It never does if the caller fixed the workload or the limits.
+    """
     return frame.workload is None and frame.limits is None and stream(f"{seed}/sized")() < SHARE
 
 

@@ -39,7 +39,9 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _absence(plan: Plan, draw: Draw, victim: str, at_ns: int, away_ns: int) -> list[Fault]:
     """The node is down, or hears only some messages.
-    If it was the leader, it is left with votes that no other node has."""
+
+    If it was the leader, it is left with votes that no other node has.
+    """
     kind = choice(draw, ("partition", "partition", "drop", "delay", "kill", "pause", "power"))
     params: dict[str, Params] = {
         "partition": {"shape": choice(draw, ("isolate", "one_way")), "direction": "deaf"},

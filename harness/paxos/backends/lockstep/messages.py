@@ -12,8 +12,11 @@ from paxos_impl.messages import AnyMessage, Ballot, Value
 
 
 class Request(msgspec.Struct, array_like=True):
-    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop. At a watched event: go_on (resume), rot
-    (corrupt the in-memory state) or look (report whether that corruption is still present)."""
+    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop.
+
+    At a watched event: go_on (resume), rot (corrupt the in-memory state) or look (report whether that corruption is
+    still present).
+    """
 
     what: str
     now_ns: int
@@ -23,7 +26,9 @@ class Request(msgspec.Struct, array_like=True):
     batch: Sequence[tuple[tuple[int, int], AnyMessage]] = ()
     rot: Any = None
     """For ``rot``: (the part of the state to corrupt, a seed).
-    For ``look``: the description of the earlier corruption."""
+
+    For ``look``: the description of the earlier corruption.
+    """
 
 
 class Traced(msgspec.Struct, array_like=True, tag="t"):
@@ -49,7 +54,9 @@ Effect = Traced | FileChange
 
 class Answer(msgspec.Struct, array_like=True):
     """The effects since the last answer.
-    If ``done`` is false, the agent is paused at the last effect, a watched event."""
+
+    If ``done`` is false, the agent is paused at the last effect, a watched event.
+    """
 
     effects: list[Effect]
     done: bool

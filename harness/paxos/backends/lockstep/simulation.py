@@ -162,7 +162,9 @@ class RemoteNode:
 
     def _request(self, request: Request) -> None:
         """Send a request and apply its effects as they are reported.
-        A fault trigger may kill the agent partway through."""
+
+        A fault trigger may kill the agent partway through.
+        """
         process = self.process
         answer = process.ask(request)
         while True:
@@ -248,7 +250,9 @@ class LockstepProcess(SimulatedProcess):
 
     def _memory_request(self, what: str, rot: Any) -> list[Effect]:
         """Ask the process to corrupt its memory, or to check an earlier corruption.
-        Safe mid-request; touches no files."""
+
+        Safe mid-request; touches no files.
+        """
         answer = self.ask(Request(what, _TIME_UNUSED, rot=rot))
         node: Any = self.node
         node.apply_effects(answer)

@@ -39,7 +39,9 @@ def run_agent(
     founded: bool = False,
 ) -> int:
     """Run the agent and return its exit code.
-    With ``founded``, an empty disk means data loss rather than a new node."""
+
+    With ``founded``, an empty disk means data loss rather than a new node.
+    """
     # Collect only young objects. State and log have no cycles, and scanning them is slow.
     gc.set_threshold(5000, _NEVER, _NEVER)
     name = agent_specs(plan)[agent].name

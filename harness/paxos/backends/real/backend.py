@@ -68,7 +68,9 @@ class _Member(Member):
 
 class ProcessesBackend(RealTimeBackend[_Member]):
     """Implements ``contract.Backend``.
-    ``plan`` is scaled to real time, and ``data`` is where the agents keep their logs."""
+
+    ``plan`` is scaled to real time, and ``data`` is where the agents keep their logs.
+    """
 
     switch_log = "switchboard.log"
 
@@ -260,7 +262,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Make agents wait for ``release_hold`` at exactly these kinds of event.
-        ``would_forget`` is not available on this backend."""
+
+        ``would_forget`` is not available on this backend.
+        """
         bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - SIMULATOR_ONLY)
         for panel in self._panels:
             panel.words[Word.WATCHED] = bits
@@ -270,7 +274,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def applied(self) -> dict[str, int]:
         """Return each learner's applied slot (0 if it is down).
-        Omits learners that cannot start on a corrupted disk."""
+
+        Omits learners that cannot start on a corrupted disk.
+        """
         return {
             member.name: self._panels[member.id].words[Word.APPLIED] if member.up else 0
             for member in self._nodes
@@ -429,7 +435,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:
         """Shift the clock, and set its rate to the product of the active drifts.
-        An ended drift leaves its offset behind."""
+
+        An ended drift leaves its offset behind.
+        """
         rate = math.prod((one for _, one in self._clocks[agent].values()), start=1.0)
         panel = self._panels[agent]
         panel.set_clock(jump_ns=jump_ns, rate=rate)

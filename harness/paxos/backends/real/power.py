@@ -89,7 +89,9 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
 
 def _make_markers_durable(directory: Path, panel: Panel) -> None:
     """An agent never syncs the marker file with which it detects lost data (``paxos_impl/marker.py``).
-    But corruption at rest happens long after the OS has flushed that file."""
+
+    But corruption at rest happens long after the OS has flushed that file.
+    """
     record = read_disk_record(panel)
     for path in _files(directory):
         if is_marker(path.name):

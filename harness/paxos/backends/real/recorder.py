@@ -1,5 +1,7 @@
 """Writes all of an agent's decided values, and a size-limited trace of its other events.
-Rows are buffered until ``flush``."""
+
+Rows are buffered until ``flush``.
+"""
 
 from pathlib import Path
 from typing import Any

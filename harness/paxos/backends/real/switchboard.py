@@ -1,4 +1,5 @@
 """The switchboard: the message proxy of the ``processes`` backend.
+
 It is one non-blocking thread, and no fault kills it.
 
 Rules
@@ -117,7 +118,9 @@ class Switchboard:
 
     def _read(self, endpoint: Endpoint) -> None:
         """Read one frame, or a batch if the last poll also found data here.
-        An empty read costs more than another poll."""
+
+        An empty read costs more than another poll.
+        """
         receive = endpoint.queue.receive
         unpack = HEAD.unpack_from
         by_link = self.links.by_link
@@ -172,7 +175,9 @@ class Switchboard:
 
     def _send_waiting(self, endpoint: Endpoint) -> bool:
         """Send as much as the socket takes, and return whether that was everything.
-        A partly sent frame is never dropped."""
+
+        A partly sent frame is never dropped.
+        """
         waiting = endpoint.waiting
         packets = endpoint.packets
         try:

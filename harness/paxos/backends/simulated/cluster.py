@@ -438,7 +438,9 @@ class SimulatedCluster:
 
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
         """Return one incarnation's trace callback.
-        Each event goes to the checks, digest, record and triggers, in order."""
+
+        Each event goes to the checks, digest, record and triggers, in order.
+        """
         observer = self.observer
         loop = self.loop
         agent = process.id

@@ -26,7 +26,9 @@ UNSYNCED_MODES = ("lost", "torn", "garbled", "scattered", "kept")
 
 SYNCS_TO_SETTLE = 3
 """Synced bytes count as settled after this many further syncs of their file.
-The later records prove that they were durable."""
+
+The later records prove that they were durable.
+"""
 
 
 class _File:
@@ -220,7 +222,9 @@ class SimulatedDisk:
 
     def corrupt(self, draw: Callable[[], float], newest: bool = False) -> dict[str, int | str]:
         """Flip one bit of settled data, or of the newest synced record, never of the marker.
-        Returns {} if there is none."""
+
+        Returns {} if there is none.
+        """
         if newest:
             return self._corrupt_newest(draw)
         names = [name for name, file in sorted(self.files.items()) if file.settled > 0 and not is_marker(name)]
@@ -258,7 +262,9 @@ def _surviving(unsynced: int, mode: str, draw: Callable[[], float]) -> int:
 
 def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], float]) -> int:
     """Flip a bit in the surviving unsynced tail, or write noise that may extend it.
-    Returns the number of bytes changed."""
+
+    Returns the number of bytes changed.
+    """
     if kept and draw() < 0.5:
         file.data[start + int(draw() * kept)] ^= 1 << int(draw() * 8)
         return 1
@@ -270,7 +276,9 @@ def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], fl
 
 def _scatter(file: _File, draw: Callable[[], float]) -> int:
     """Keep random unsynced writes or sectors, and perhaps undo an earlier truncation.
-    Returns the unsynced bytes kept."""
+
+    Returns the unsynced bytes kept.
+    """
     by_sectors = draw() < 0.35
     truncation_lost = draw() < 0.5
     share = draw()

@@ -6,8 +6,11 @@ from heapq import heappop, heappush
 from typing import Any
 
 Act = Callable[[Any, Any, Any], None]
-"""An event's callback. It always takes three arguments and ignores those that it does not need, so that scheduling an
-event creates neither a closure nor an argument tuple."""
+"""An event's callback.
+
+It always takes three arguments and ignores those that it does not need, so that scheduling an event creates neither a
+closure nor an argument tuple.
+"""
 
 
 class EventLoop:

@@ -37,7 +37,9 @@ class SimulatedNetwork:
         """The number of messages sent so far, whether delivered or lost."""
         self.on_message: Callable[[int, int, AnyMessage, Sequence[int]], None] | None = None
         """If messages are recorded: called with (source, target, message, arrival times).
-        A lost message has no times."""
+
+        A lost message has no times.
+        """
         self._latency_ns = plan.network.latency_ns
         self._jitter_ns = float(plan.network.jitter_ns)  # it is only multiplied by floats
         self._seed = plan.seed

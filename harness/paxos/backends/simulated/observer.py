@@ -175,7 +175,9 @@ class Observer:
 
     def record_message(self, source: int, target: int, message: AnyMessage, arrivals: Sequence[int]) -> None:
         """Record one row per delivered copy of a message, or one row if it is lost.
-        Client messages are only in the history."""
+
+        Client messages are only in the history.
+        """
         if self.recording is None or max(source, target) >= FIRST_CLIENT_ADDRESS:
             return
         rows = self.recording.events.setdefault(NETWORK, [])

@@ -70,7 +70,9 @@ class SimulatedProcess:
         """Events that arrived while the agent was paused."""
         self.in_a_step = False
         """True while a trigger fires in the middle of a step.
-        Further steps of this agent wait until that step has ended."""
+
+        Further steps of this agent wait until that step has ended.
+        """
         self.blocked = False
         """True while the agent waits for a blocking sync, or its processor is busy."""
 
@@ -79,7 +81,9 @@ class SimulatedProcess:
         """When the agent last handled a message from each sender, keyed by address."""
         self.led_by: tuple[Ballot, int] = (NO_BALLOT, LONG_AGO_NS)
         """(ballot, time) of the latest message from a leader.
-        Messages from a leader's earlier incarnations do not count."""
+
+        Messages from a leader's earlier incarnations do not count.
+        """
         self.led_ns = LONG_AGO_NS
         """When the agent last heard from any leader."""
         self.commit_source: int | None = None
@@ -87,7 +91,9 @@ class SimulatedProcess:
         self.commit_source_changes = 0
         self.last_sent: AnyMessage | None = None
         """The last ``Heartbeat`` or ``Vote`` that the agent sent.
-        It is kept so that a broadcast is reported only once."""
+
+        It is kept so that a broadcast is reported only once.
+        """
         self.held_until_ns = 0
         """Messages sent before this time may be stale, because of a pause, a slow disk or a clock change."""
 

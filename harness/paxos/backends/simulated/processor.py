@@ -37,7 +37,9 @@ class Processor:
         self.free_ns = 0
         self.sync_waits = False
         """True while a finished sync waits for the core.
-        It goes before new work, or a busy agent would never handle it."""
+
+        It goes before new work, or a busy agent would never handle it.
+        """
         self._owed_ns = 0.0
         """Processing time that has been incurred but not yet added to ``free_ns``."""
         self._node: Node | None = None
@@ -62,7 +64,9 @@ class Processor:
 
     def send(self, size: int, now_ns: int) -> int:
         """Charge for a message, and return when it leaves.
-        ``size`` is 0 if it was already encoded for another target."""
+
+        ``size`` is 0 if it was already encoded for another target.
+        """
         return self._take(self.costs.message_ns + self.costs.coding_ns_per_kb * size / KB, now_ns)
 
     def work(self, node: Node, now_ns: int) -> None:

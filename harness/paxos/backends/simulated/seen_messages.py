@@ -1,4 +1,5 @@
 """Reports to the oracles (invariant checks) which messages an agent sends and receives.
+
 This does not affect the run's digest.
 
 Messages that state something the agent must not forget (promises, votes,
@@ -89,10 +90,12 @@ class SeenMessages:
         judges: bool,
         records: bool,
     ) -> None:
-        """``handlers``: the oracles' handlers by event kind. ``observed`` returns a handler that also records the
-        event. ``found`` reports an overlong page. ``wanted``: the high-volume kinds that an oracle needs now.
-        ``judges`` enables the oracles, and ``records`` the recording; without ``judges``, only the kinds that are
-        recorded are reported."""
+        """``handlers``: the oracles' handlers by event kind.
+
+        ``observed`` returns a handler that also records the event. ``found`` reports an overlong page. ``wanted``: the
+        high-volume kinds that an oracle needs now. ``judges`` enables the oracles, and ``records`` the recording;
+        without ``judges``, only the kinds that are recorded are reported.
+        """
         self.loop = loop
         self.processes = processes
         self.page_bytes = plan.limits.page_bytes
@@ -209,7 +212,9 @@ class SeenMessages:
 
     def _report_accepts_if_wanted(self) -> None:
         """Start reporting Accepts once a check needs them.
-        They are the most frequent message, so they are off by default."""
+
+        They are the most frequent message, so they are off by default.
+        """
         if "told_accept" in self._wanted:
             self.on_send[Accept] = self._report_accept
 
@@ -274,7 +279,9 @@ class SeenMessages:
 
     def _is_current_incarnation(self, sender: Sender) -> bool:
         """Whether the sender has not restarted since sending.
-        If it has, the receiver may rightly ignore the message."""
+
+        If it has, the receiver may rightly ignore the message.
+        """
         source, incarnation = sender
         return incarnation == self.processes[source].incarnation
 

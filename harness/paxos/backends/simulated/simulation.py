@@ -1,4 +1,5 @@
 """The simulator: a whole cluster, its clients and its nemesis in one process and virtual time.
+
 Equal plans give identical runs.
 
 A run has these phases: (1) load and faults for ``duration_ns``; (2) the faults are healed and delayed messages arrive;

@@ -32,7 +32,9 @@ class SizedNetwork(SimulatedNetwork):
         self._ns_per_byte = SECOND_NS / costs.link_bytes_per_second if costs.link_bytes_per_second else 0.0
         self._processors = processors
         """The simulated processor of each agent, keyed by address.
-        Clients have none, so their encoding takes no time."""
+
+        Clients have none, so their encoding takes no time.
+        """
         self._free_ns: dict[tuple[int, int], int] = {}
         """(source, target) -> when everything sent so far has left that link."""
         self._encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder(enc_hook=lambda _: None).encode
