@@ -23,6 +23,7 @@ from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, PromiseRecord, V
 from paxos_impl.messages import (
     NO_BALLOT,
     NO_BEAT,
+    UNKNOWN_SLOT,
     Accept,
     Accepted,
     AnyMessage,
@@ -42,6 +43,8 @@ from paxos_impl.messages import (
 )
 
 NEVER_NS = -(1 << 62)
+_VOTE_OVERHEAD_BYTES = 32
+"""The estimated size of a ``PastVote`` without its value."""
 PAGES_AT_ONCE = 4
 """The minimum number of promise pages sent per Prepare. Sending all at once would delay heartbeats."""
 
@@ -58,6 +61,7 @@ class Acceptor(Grants):
         super().__init__(context)
         self.promised: Ballot = NO_BALLOT
         self.votes: dict[int, tuple[Ballot, Value]] = {}
+        """Slot -> the last vote in it."""
         self.voted: Ballot = NO_BALLOT
         """The highest ballot in which a vote may have been cast."""
         self.decided: dict[int, Value] = {}
@@ -65,6 +69,7 @@ class Acceptor(Grants):
         self.floor = 0
         """The compaction point: slots up to this are chosen, and this acceptor has deleted their values."""
         self.stable = 0
+        """A majority of the learners has durable snapshots up to this slot, as a leader has reported."""
         self.leader_heard_ns = self.promised_ns = NEVER_NS
         self.vote_listeners = () if self.config.collapsed else self.config.learners
         self.handlers = {
@@ -87,13 +92,13 @@ class Acceptor(Grants):
                 return  # the candidate will resend its Prepare
             self.promised_ns = self.context.now_ns
             self.make_promise(message.ballot)
-        elif message.told > message.slot:
+        elif message.told > message.slot:  # the candidate asks for further pages
             self.leader_heard_ns = self.context.now_ns  # phase 1 is progressing, so refuse other candidates
         for promise in islice(self.promise_pages(message), promise_pages_at_once(self.config)):
             self.send(source, promise)
 
     def may_answer(self, message: AnyMessage) -> bool:
-        """Called when this acceptor has lost its disk.
+        """An acceptor that has lost its disk answers nothing; this is called only for such a one.
 
         It neither promises nor votes, and does not count towards a leader's quorum, so the others treat it as dead
         (Paxos Made Live, section 5.1).
@@ -119,32 +124,43 @@ class Acceptor(Grants):
         content = []
         for at in sorted({*slots_above(self.votes, slot - 1), *slots_above(self.decided, slot - 1)}):
             if at in self.decided:
-                content.append(PastVote(at, NO_BALLOT, self.decided[at], True))
+                content.append(PastVote(at, NO_BALLOT, self.decided[at], chosen=True))
             else:
                 ballot, value = self.votes[at]
-                content.append(PastVote(at, ballot, value, False))
+                content.append(PastVote(at, ballot, value, chosen=False))
         return content
 
     def promise_pages(self, message: Prepare) -> Iterator[Promise]:
         """The whole content of the promise, in pages that say which slots they cover."""
+        first_slot = message.slot
+        since = NO_BALLOT
+        has_earlier_pages = message.told > message.slot
+        if has_earlier_pages and (self.holds_since(message.since) or self.is_same_promise(message)):
+            first_slot = message.told  # those pages are still valid, so continue after them
+            since = message.since
         votes: list[PastVote] = []
         size = 0
-        start = message.slot
-        since = NO_BALLOT
-        if message.told > start and (self.holds_since(message.since) or self.is_same_promise(message)):
-            start, since = message.told, message.since
-        first = start
-        for vote in self.promise_content(first):
-            if vote.slot < first:
+        page_start = first_slot
+        for vote in self.promise_content(first_slot):
+            if vote.slot < first_slot:
                 continue  # unrequested votes could fill every page of the answer
             votes.append(vote)
-            size += 32 + value_bytes(vote.value)
+            size += _VOTE_OVERHEAD_BYTES + value_bytes(vote.value)
             if size >= self.config.page_bytes:
-                yield Promise(message.ballot, start, False, self.floor_to_report(), tuple(votes), since)
+                yield Promise(
+                    message.ballot,
+                    page_start,
+                    last=False,
+                    floor=self.floor_to_report(),
+                    votes=tuple(votes),
+                    since=since,
+                )
                 votes = []
                 size = 0
-                start = vote.slot + 1
-        yield Promise(message.ballot, start, True, self.floor_to_report(), tuple(votes), since)
+                page_start = vote.slot + 1
+        yield Promise(
+            message.ballot, page_start, last=True, floor=self.floor_to_report(), votes=tuple(votes), since=since
+        )
 
     def floor_to_report(self) -> int:
         """Slots up to this are chosen, so a promise need not report their values.
@@ -160,9 +176,9 @@ class Acceptor(Grants):
         Pages already sent stay valid until that candidate leads, even if this acceptor restarts; without this rule it
         would resend the first pages forever.
         """
-        return message.since == message.ballot and all(
-            vote[0] != message.ballot for vote in reversed(self.votes.values())
-        )
+        if message.since != message.ballot:
+            return False
+        return all(ballot != message.ballot for ballot, _ in reversed(self.votes.values()))
 
     def holds_since(self, ballot: Ballot) -> bool:
         """Whether a promise made for ``ballot`` is still accurate.
@@ -212,8 +228,10 @@ class Acceptor(Grants):
 
     def has_voted(self, ballot: Ballot, slot: int, value: Value) -> bool:
         """Whether this exact vote is already logged. A repeated Accept is then answered without logging it again."""
-        vote = self.votes.get(slot)
-        return vote is not None and vote[0] == ballot and vote[1] == value
+        if slot not in self.votes:
+            return False
+        voted_ballot, voted_value = self.votes[slot]
+        return voted_ballot == ballot and voted_value == value
 
     def cast_vote(self, ballot: Ballot, slot: int, value: Value) -> None:
         """The vote replaces any earlier one in its slot, and is logged (PTP section 2.3, prevVote)."""
@@ -265,7 +283,9 @@ class Acceptor(Grants):
         requires the same for safety, which phase 1 provides here.)
         """
         own = self.local.learned()
-        return learned < 0 or own is None or own - learned <= max(self.config.keep_slots, self.config.window)
+        if learned <= UNKNOWN_SLOT or own is None:  # one of the two nodes has no learner
+            return True
+        return own - learned <= max(self.config.keep_slots, self.config.window)
 
     def is_deposed(self, ballot: Ballot) -> bool:
         """Whether the leader's ballot is below the promise.
@@ -312,7 +332,7 @@ class Acceptor(Grants):
             and not self.context.log.checkpointing
         ):
             self.cut(self.stable)
-            self.context.log.start_checkpoint(self.checkpoint(0, b"", 0, ()))
+            self.context.log.start_checkpoint(self.checkpoint(0, b"", 0, ()))  # only the promise and the votes
 
     def on_clock_set_back(self, by_ns: int) -> None:
         """Shift the timestamps back too.
@@ -336,7 +356,17 @@ class Acceptor(Grants):
     def checkpoint(self, slot: int, state: bytes, round_: int, chosen: tuple[tuple[int, Value], ...]) -> Checkpoint:
         """The checkpoint replaces the log, so it contains the promise and the votes that still matter."""
         votes = tuple((at, *self.votes[at]) for at in slots_above(self.votes, slot))
-        return Checkpoint(slot, state, self.promised, round_, self.floor, votes, chosen, self.chosen_in_log(), 0)
+        return Checkpoint(
+            slot=slot,
+            state=state,
+            promised=self.promised,
+            round=round_,
+            floor=self.floor,
+            votes=votes,
+            chosen=chosen,
+            commit=self.chosen_in_log(),
+            offset=0,  # the log sets it
+        )
 
     # -- recovery -----------------------------------------------------------------------------------------------------
 
@@ -374,5 +404,5 @@ class Acceptor(Grants):
 
     def trace_recovered(self) -> None:
         """Trace the recovered promise and votes."""
-        votes = [(slot, vote[0]) for slot, vote in sorted(self.votes.items())]
+        votes = [(slot, ballot) for slot, (ballot, _) in sorted(self.votes.items())]
         self.trace("recovered", self.promised, self.floor, None, votes)

@@ -42,14 +42,19 @@ class Config(msgspec.Struct, frozen=True):
     election_timeout_ns: int = 100_000_000
     retransmit_ns: int = 40_000_000
     window: int = 16
+    """How many slots a leader may be ahead of its commit index."""
     batch_commands: int = 64
     batch_bytes: int = 65_536
     queue_commands: int = 4096
     snapshot_every: int = 500
+    """Slots between two snapshots; 0 disables them."""
     keep_slots: int = 100
+    """How many slots before a snapshot survive compaction, for peers that lag a little."""
     max_sessions: int = 4096
     page_bytes: int = 65_536
+    """Promises, chosen values and snapshots are sent in pages of about this size."""
     rounds_kept: int = 256
+    """A separate proposer compacts its log when it holds more rounds than this."""
     checksum_every: int = 0
     """Slots between two log entries that make replicas compare state checksums (``checksums.py``); 0 disables them."""
     epochs: bool = False
@@ -278,7 +283,7 @@ class Agent(Component):
         now_ns = self.context.now_ns
         timers = self.context.timers
         for name in sorted([name for name, at_ns in timers.items() if at_ns <= now_ns]):
-            if timers.get(name, now_ns + 1) <= now_ns:
+            if name in timers and timers[name] <= now_ns:  # an earlier handler may have cleared or moved it
                 del timers[name]
                 self.context.timer_handlers[name]()
 

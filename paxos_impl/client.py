@@ -24,6 +24,7 @@ from paxos_impl.messages import (
     EXPIRED,
     MALFORMED,
     NEW_EPOCH,
+    NO_NODE,
     NOT_LEADER,
     OK,
     AnyMessage,
@@ -38,6 +39,10 @@ OUTDATED = "a new epoch has begun"
 """The error of an operation that was bound to an old epoch."""
 LOCAL_READ = "local-read"
 """A client-side operation: read the state of any learner, but never an older state than this client has seen."""
+_OPEN_SEQ = 0
+"""The seq of the command that opens a session. Operations are numbered from 1."""
+_QUICK_REDIRECTS = 2
+"""How many refusals are followed without a pause. After more, servers may be redirecting to each other."""
 
 OutcomeType = Literal["ok", "fail", "info"]
 
@@ -72,10 +77,14 @@ class ClientSession:
         self.client = client
         self.config = config
         self.session = 0
+        """The id of the open session; 0 if there is none."""
         self.seq = 0
         self.outbox: list[tuple[int, AnyMessage]] = []
         self.deadline_ns: int | None = None
-        self.server = self._turn = config.servers[int(draw() * len(config.servers))]
+        self.server = config.servers[int(draw() * len(config.servers))]
+        """The server to ask next."""
+        self._turn = self.server
+        """The position in the rotation through all servers. Redirects do not move it."""
         self.version = 0
         """The highest applied slot at which a local read was answered. The next read must not be older."""
         self.epoch: int | None = None
@@ -86,6 +95,7 @@ class ClientSession:
         """The operation must be bound to an epoch that is not known yet, so it has not been sent."""
         self._give_up_ns = 0
         self._unanswered = 0
+        """The attempts at the current request. None has a final answer, but ``_refused`` of them were refused."""
         self._refused = 0
         self._redirected = False
         """A refusal has named the next server, which has not been asked yet."""
@@ -101,8 +111,7 @@ class ClientSession:
         self._operation = Command(self.client, self.seq, self.session, f, key, value, expected)
         self._needs_epoch = expected is not None and needs_epoch(self._operation)
         self._give_up_ns = now_ns + self.config.timeout_ns
-        self._unanswered = self._refused = 0
-        self._attempt(now_ns)
+        self._first_attempt(now_ns)
         return self.seq
 
     def next_seq(self) -> int:
@@ -116,22 +125,20 @@ class ClientSession:
         operation = self._operation
         if operation is None or reply.client != self.client:
             return None
-        if reply.seq == 0 and self.session == 0 and reply.status == OK:
+        if reply.seq == _OPEN_SEQ and not self.session and reply.status == OK:
             self.session = reply.result
             self._operation = msgspec.structs.replace(operation, session=self.session)
-            self.server = source if source in self.config.servers else self.server
-            self._unanswered = self._refused = 0
-            self._attempt(now_ns)
+            self._prefer(source)
+            self._first_attempt(now_ns)
             return None
         if not self.answers(reply, operation):
             return None
         if reply.status == OK:
-            self.server = source if source in self.config.servers else self.server
+            self._prefer(source)
             if reply.seq != EPOCH_QUERY_SEQ:
                 return self._finish("ok", reply.result, source, None)
             self.epoch = reply.result
-            self._unanswered = self._refused = 0
-            self._attempt(now_ns)
+            self._first_attempt(now_ns)
             return None
         if reply.status == NEW_EPOCH:
             self.epoch = reply.result
@@ -142,21 +149,35 @@ class ClientSession:
         if reply.status == MALFORMED:
             return self._finish("fail", None, source, reply.result)
         if reply.status in (NOT_LEADER, BUSY):
-            self._refused += 1
-            hinted = reply.leader in self.config.servers and reply.status == NOT_LEADER
-            if operation.f != LOCAL_READ:
-                self.server = reply.leader if hinted else self.next_in_turn(source)
-            self._redirected = True
-            if self._unanswered > self._refused:
-                return None
-            self.deadline_ns = now_ns + (0 if hinted and self._refused < 3 else self.config.pause_ns)
+            self._on_refusal(now_ns, source, reply, operation)
         return None
+
+    def _prefer(self, source: int) -> None:
+        """Keep asking the agent that has answered, unless it is a separate learner, which takes no requests."""
+        if source in self.config.servers:
+            self.server = source
+
+    def _on_refusal(self, now_ns: int, source: int, reply: Reply, operation: Command) -> None:
+        """Choose the next server, and when to ask it."""
+        self._refused += 1
+        names_leader = reply.leader in self.config.servers and reply.status == NOT_LEADER
+        if operation.f != LOCAL_READ:
+            self.server = reply.leader if names_leader else self.next_in_turn(source)
+        self._redirected = True
+        if self._unanswered > self._refused:
+            return  # another attempt may still succeed, so the retry keeps its time
+        if names_leader and self._refused <= _QUICK_REDIRECTS:
+            self.deadline_ns = now_ns
+        else:
+            self.deadline_ns = now_ns + self.config.pause_ns
 
     def answers(self, reply: Reply, operation: Command) -> bool:
         """Whether the reply is for the current operation (or the opening of the session), not an earlier one."""
         if self._needs_epoch and self.session:
             return reply.seq == EPOCH_QUERY_SEQ
-        return reply.seq == (operation.seq if self.session or operation.f == LOCAL_READ else 0)
+        if self.session or operation.f == LOCAL_READ:
+            return reply.seq == operation.seq
+        return reply.seq == _OPEN_SEQ
 
     def on_local_value(self, source: int, message: LocalValue) -> Finished | None:
         """Handle the reply to a local read. Returns None if it is stale."""
@@ -177,8 +198,8 @@ class ClientSession:
             return None
         if now_ns >= self._give_up_ns:
             if self.is_definite_failure():
-                return self._finish("fail", None, -1, "no leader took it")
-            return self._finish("info", None, -1, "timeout")
+                return self._finish("fail", None, NO_NODE, "no leader took it")
+            return self._finish("info", None, NO_NODE, "timeout")
         if self.must_try_next_server():
             self.server = self.next_in_turn(self.server)
         self._attempt(now_ns)
@@ -206,10 +227,9 @@ class ClientSession:
 
         ``asked`` is the server that just failed to help.
         """
-        for _ in range(2):
+        self._turn = self.next_server(self._turn)
+        if self._turn == asked:
             self._turn = self.next_server(self._turn)
-            if self._turn != asked:
-                break
         return self._turn
 
     def next_server(self, server: int) -> int:
@@ -221,13 +241,18 @@ class ClientSession:
 
     # -- attempts -----------------------------------------------------------------------------------------------------
 
+    def _first_attempt(self, now_ns: int) -> None:
+        self._unanswered = self._refused = 0
+        self._attempt(now_ns)
+
     def _attempt(self, now_ns: int) -> None:
+        """Send the next request that the operation needs: for a session, for the epoch, or the operation itself."""
         assert self._operation is not None
         if self._operation.f == LOCAL_READ:
             self._ask_reader(self._operation, now_ns)
             return
         if self.session == 0:
-            command = Command(self.client, 0, 0, "open", "")
+            command = Command(self.client, _OPEN_SEQ, session=0, f="open", key="")
         elif self._operation.expected is None:
             command = self._operation  # without a guard it is bound to no epoch
         else:

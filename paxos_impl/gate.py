@@ -24,6 +24,7 @@ class Gate:
         self.outbox: list[tuple[int, AnyMessage]] = []
         self.loopback: deque[AnyMessage] = deque()
         self.held: deque[tuple[int, int, AnyMessage]] = deque()
+        """(log offset that must be durable first, target, message), in order of offset."""
 
     def send(self, target: int, message: AnyMessage) -> None:
         log = self.log
@@ -50,15 +51,20 @@ class Gate:
 
         They come from a state that may be damaged.
         """
-        self.outbox = [one for one in self.outbox if one[0] < FIRST_CLIENT_ADDRESS]
-        self.held = deque(one for one in self.held if one[1] < FIRST_CLIENT_ADDRESS)
+        self.outbox = [(target, message) for target, message in self.outbox if target < FIRST_CLIENT_ADDRESS]
+        self.held = deque(
+            (offset, target, message) for offset, target, message in self.held if target < FIRST_CLIENT_ADDRESS
+        )
 
     def release_durable(self) -> None:
         """A sync has finished: release the messages that waited for it."""
         durable = self.durable_offset()
         held = self.held
-        while held and held[0][0] <= durable:
-            _, target, message = held.popleft()
+        while held:
+            offset, target, message = held[0]
+            if offset > durable:
+                break
+            held.popleft()
             self._release(target, message)
 
     def _release(self, target: int, message: AnyMessage) -> None:

@@ -13,11 +13,16 @@ from io import BytesIO
 from itertools import islice
 from typing import Any
 
+from paxos_impl.msgpack_headers import array_header, map_header, without_map_header
 from paxos_impl.sessions import StateMachine
 
 PIECE_BYTES = 262_144
 MAX_KEYS = 4096
 """The limit for keys encoded in one call."""
+_BATCH_BYTES = PIECE_BYTES // 4
+"""A piece consists of several batches, so that it overshoots its size only a little."""
+_MAX_GROWTH = 4
+"""A batch has at most this many times the keys of the one before."""
 
 
 class Pieces:
@@ -29,16 +34,17 @@ class Pieces:
     def __init__(self, entries: Mapping[str, Any]) -> None:
         self.left = len(entries)
         self._entries = iter(entries.items())
-        self._keys = 1
+        self._batch_keys = 1
 
     def take(self) -> list[tuple[str, Any]]:
-        taken = list(islice(self._entries, self._keys))
+        taken = list(islice(self._entries, self._batch_keys))
         self.left -= len(taken)
         return taken
 
     def note(self, size_bytes: int) -> None:
         """Adapt the batch size to the encoded size of the last batch."""
-        self._keys = max(1, min(MAX_KEYS, 4 * self._keys, PIECE_BYTES // 4 * self._keys // size_bytes))
+        keys_that_fit = _BATCH_BYTES * self._batch_keys // size_bytes
+        self._batch_keys = max(1, min(keys_that_fit, _MAX_GROWTH * self._batch_keys, MAX_KEYS))
 
 
 class ImageInPieces:
@@ -53,10 +59,11 @@ class ImageInPieces:
         self._pieces = Pieces(self.entries)
         self._sessions = machine.encode(machine.sessions)
         self._members = machine.encode(machine.members.terms) if machine.members.terms else b""
-        fields = b"\x95" if self._members else b"\x94"
+        # The fields of ``StateImage``: slot, outcomes, entries, sessions, and the members if they have ever changed.
+        fields = 5 if self._members else 4
         self._content = BytesIO(bytes(room_bytes))
-        self._content.write(fields + machine.encode(slot) + machine.encode(outcomes))
-        self._content.write(b"\xdf" + len(self.entries).to_bytes(4, "big"))
+        self._content.write(array_header(fields) + machine.encode(slot) + machine.encode(outcomes))
+        self._content.write(map_header(len(self.entries)))
 
     @property
     def content(self) -> bytes:
@@ -70,11 +77,12 @@ class ImageInPieces:
         """Encode one more piece; returns whether it was the last one."""
         if not self._pieces.left:
             self._content.write(self._sessions + self._members)
-            self._content.truncate()
+            self._content.truncate()  # drop the unused room
             return True
         end = self._content.tell() + PIECE_BYTES
         while self._pieces.left and self._content.tell() < end:
             batch = dict(self._pieces.take())
-            without_header = memoryview(self._encode(batch))[1 if len(batch) < 16 else 3 :]
-            self._pieces.note(self._content.write(without_header))
+            encoded = without_map_header(self._encode(batch), len(batch))
+            self._content.write(encoded)
+            self._pieces.note(len(encoded))
         return False

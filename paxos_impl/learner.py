@@ -124,11 +124,14 @@ class Learner(Agent):
         self.catch_up.raise_commit(source, commit)
         if commit <= chosen.learned:
             return
-        furthest = chosen.learned + SCAN_SLOTS
-        for slot in range(chosen.learned + 1, (commit if commit < furthest else furthest) + 1):
+        last_slot = chosen.learned + SCAN_SLOTS
+        if commit < last_slot:
+            last_slot = commit
+        for slot in range(chosen.learned + 1, last_slot + 1):
             vote = chosen.votes.get(slot)
             if vote is not None and chosen.is_chosen_vote(vote, ballot):
-                self.learn(slot, ballot, vote[1])
+                _, value = vote
+                self.learn(slot, ballot, value)
         if chosen.learned < self.catch_up.known_commit:
             self.catch_up.ask_soon()
 

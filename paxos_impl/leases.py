@@ -35,7 +35,8 @@ class Grants(Agent):
     def grant_lease(self, ballot: Ballot) -> None:
         """Called before a heartbeat of this ballot's leader is answered."""
         if self.config.reads == BY_LEASE:
-            self.leased_until_ns[ballot[1]] = self.lease_end_ns()
+            _, leader = ballot
+            self.leased_until_ns[leader] = self.lease_end_ns()
             self.trace("leased", ballot)
 
     def lease_end_ns(self) -> int:

@@ -32,12 +32,18 @@ import msgspec
 
 from paxos_impl.files import Files
 from paxos_impl.messages import NO_BALLOT, Ballot, Value, wire_bytes
+from paxos_impl.msgpack_headers import array_header, bytes_header
 
 MAGIC = b"PxL\x01"
 _MAGIC_PATTERN = re.compile(re.escape(MAGIC))
 _HEAD = struct.Struct("<4sIIQQ")
-_START, _BODY = struct.Struct("<4sII"), struct.Struct("<QQ")
-"""The two parts of a record's head. The checksum covers the second part and the content."""
+"""A record's head: ``_START``, then ``_OFFSETS``."""
+_START = struct.Struct("<4sII")
+"""Magic, length of the payload, and the checksum of offsets and payload."""
+_OFFSETS = struct.Struct("<QQ")
+"""The record's own offset, and the offset that was durable when it was appended."""
+_NO_OFFSETS = _OFFSETS.pack(0, 0)
+"""A checkpoint is alone in its file, and says nothing about what is durable."""
 HEAD_BYTES = _HEAD.size
 LARGE_BYTES = 1 << 18
 """Longer checkpoints are written in pieces."""
@@ -101,7 +107,9 @@ class Checkpoint(Record, frozen=True, tag=5):
 
 
 CHECKPOINT_TAG = 5
-EMPTY_CHECKPOINT = Checkpoint(0, b"", NO_BALLOT, 0, 0, (), (), 0, 0)
+EMPTY_CHECKPOINT = Checkpoint(
+    slot=0, state=b"", promised=NO_BALLOT, round=0, floor=0, votes=(), chosen=(), commit=0, offset=0
+)
 
 AnyRecord = RoundRecord | PromiseRecord | VoteRecord | ChosenRecord | CommitRecord | Checkpoint
 _encode = msgspec.msgpack.Encoder().encode
@@ -128,10 +136,13 @@ class Log:
         self.durable = 0
         self.checkpoint = EMPTY_CHECKPOINT
         self.checkpoint_steps: list[str] = []
+        """The steps that remain of the checkpoint being written; see ``checkpoint_order``."""
         self._segment = 0
+        """The number of the segment to which records are appended."""
         self.pending: list[bytes] = []
         """Records that were not handed to the operating system yet."""
         self._unsynced: dict[str, None] = {}
+        """The files that the next sync must cover, as an ordered set."""
         self._directory_unsynced = False
         self._cut_unsynced = False
         """A tail was truncated, in this recovery or an interrupted one, and is not synced yet.
@@ -139,7 +150,9 @@ class Log:
         A power cut could undo that, and the old bytes would then follow the new ones.
         """
         self._covered: int | None = None
+        """The offset that the running sync makes durable; None if no sync is running."""
         self._started_step: str | None = None
+        """The checkpoint step that the running sync completes."""
         self._next_checkpoint = EMPTY_CHECKPOINT
         self._pieces: Iterator[bytes] | None = None
         """The unwritten remainder of a large checkpoint."""
@@ -150,14 +163,15 @@ class Log:
 
     def append(self, record: AnyRecord) -> None:
         """Add a record. It reaches the operating system with the next ``flush``."""
-        data = self.frame(record, self.end, self.durable if self.durable > 0 else 0)
+        durable = self.durable if self.durable > 0 else 0  # an empty log begins at -1: see ``durable_after_recovery``
+        data = self.frame(record, self.end, durable)
         self.pending.append(data)
         self.end += len(data)
 
     def frame(self, record: AnyRecord, offset: int, durable: int) -> bytes:
         """The bytes of a record in the file. ``durable`` tells a later recovery what must not be missing."""
         payload = _encode(record)
-        body = _BODY.pack(offset, durable) + payload
+        body = _OFFSETS.pack(offset, durable) + payload
         return _START.pack(MAGIC, len(payload), zlib.crc32(body)) + body
 
     def flush(self) -> bool:
@@ -305,6 +319,7 @@ class Log:
         return True
 
     def _begin_checkpoint_step(self) -> None:
+        """Let the sync that is beginning cover the next piece of the checkpoint, or else its next step."""
         if self._pieces is not None:
             self._started_step = None
             try:
@@ -313,7 +328,7 @@ class Log:
             except OSError as error:
                 self._give_up_checkpoint(error)
                 return
-            del self.checkpoint_steps[0]
+            del self.checkpoint_steps[0]  # "sync_pieces" is done
         self._started_step = self.checkpoint_steps[0] if self.checkpoint_steps else None
         if self._started_step == "sync_content":
             self.files.sync(self._temporary)
@@ -326,13 +341,13 @@ class Log:
         return self._run_checkpoint_steps()
 
     def _run_checkpoint_steps(self) -> int | None:
-        """Do the steps that need no sync. The others wait for the next sync."""
+        """Do the steps up to the next one that needs a sync. Returns the checkpoint's slot if none remains."""
         while self.checkpoint_steps and not self.checkpoint_steps[0].startswith("sync"):
             step = self.checkpoint_steps.pop(0)
             if step == "rename":
                 self.files.rename(self._temporary, checkpoint_name(self._segment))
                 self.checkpoint = self._next_checkpoint
-            else:
+            else:  # "cut"
                 self.remove_before(self._segment)
         return None if self.checkpoint_steps else self._next_checkpoint.slot
 
@@ -359,11 +374,10 @@ class Log:
         first = 0
         if checkpoints:
             self.checkpoint = self.read_checkpoint(checkpoints[-1])
-            first = int(checkpoints[-1].partition("-")[2])
+            first = _number_of(checkpoints[-1])
             self.remove_before(first)
         segments = sorted(name for name in self.files.names() if name.startswith("log-"))
-        records = self._recover_segments(segments, first)
-        self._segment = int(segments[-1].partition("-")[2]) if segments else first
+        records, self._segment = self._recover_segments(segments, first)
         if not segments:
             self.files.create(segment_name(first))
         for name in self.files.names():
@@ -374,19 +388,25 @@ class Log:
 
     def read_checkpoint(self, name: str) -> Checkpoint:
         """A checkpoint was synced before it got its name, so damage in it is never a torn tail."""
-        data = self.files.read(name)
-        found = self.read_record(data, 0, 0)
-        if found is None or not isinstance(found[0], Checkpoint):
-            raise LogCorrupted(
-                f"{name} is damaged; restore this agent's disk from another replica before restarting it"
-            )
-        return found[0]
+        found = self.read_record(self.files.read(name), 0, 0)
+        if found is not None:
+            record, _, _ = found
+            if isinstance(record, Checkpoint):
+                return record
+        raise LogCorrupted(f"{name} is damaged; restore this agent's disk from another replica before restarting it")
 
-    def _recover_segments(self, segments: list[str], first: int) -> list[AnyRecord]:
+    def _recover_segments(self, segments: list[str], first: int) -> tuple[list[AnyRecord], int]:
+        """Read the segments, which are numbered from ``first``, up to a bad record. Sets ``end`` and ``durable``.
+
+        Returns the records, and the number of the segment in which the log continues. A *position* counts within one
+        file, and an *offset* over all segments.
+        """
         records: list[AnyRecord] = []
-        base = self.checkpoint.offset
-        known = base
-        for number, name in enumerate(segments, first):
+        segment_offset = self.checkpoint.offset
+        known_durable = segment_offset
+        number = first
+        for index, name in enumerate(segments):
+            number = first + index
             if name != segment_name(number):
                 raise LogCorrupted(
                     f"{segment_name(number)} is missing although {name} exists; restore this agent's disk"
@@ -394,27 +414,30 @@ class Log:
             data = self.files.read(name)
             position = 0
             while position < len(data):
-                found = self.read_record(data, position, base + position)
+                found = self.read_record(data, position, segment_offset + position)
                 if found is None:
-                    bad = base + position
-                    known = max(known, self._known_durable(segments[number - first :], base, position))
-                    self.on_bad_record(name, position, bad, known)
-                    self.cut_tail(segments[number - first :], position)
-                    del segments[number - first + 1 :]
-                    self.end = bad
-                    self.durable = self.durable_after_recovery(known, bad)
-                    return records
+                    self._end_at_bad_record(segments[index:], segment_offset, position, known_durable)
+                    return records, number
                 record, durable, size = found
-                if durable > known:
-                    known = durable
+                if durable > known_durable:
+                    known_durable = durable
                 records.append(record)
                 position += size
-            base += position
-        self.end = base
-        self.durable = self.durable_after_recovery(known, base)
-        if known > base:
-            self.on_bad_record(segments[-1] if segments else segment_name(first), 0, base, known)
-        return records
+            segment_offset += position
+        self.end = segment_offset
+        self.durable = self.durable_after_recovery(known_durable, self.end)
+        if known_durable > self.end:  # whole records are missing
+            self.on_bad_record(segment_name(number), 0, self.end, known_durable)
+        return records, number
+
+    def _end_at_bad_record(self, names: list[str], segment_offset: int, position: int, known_durable: int) -> None:
+        """Truncate the log at ``position`` of the first of these segments. Raises LogCorrupted if that was durable."""
+        bad_offset = segment_offset + position
+        known_durable = max(known_durable, self._known_durable(names, segment_offset, position))
+        self.on_bad_record(names[0], position, bad_offset, known_durable)
+        self.cut_tail(names, position)
+        self.end = bad_offset
+        self.durable = self.durable_after_recovery(known_durable, bad_offset)
 
     def durable_after_recovery(self, known: int, end: int) -> int:
         """Recovered data may have been only in the page cache, so until the next sync only ``known`` counts as durable.
@@ -428,11 +451,11 @@ class Log:
         """(record, offset known to be durable, size in bytes) at ``position``, or None if there is no good record."""
         if position + HEAD_BYTES > len(data):
             return None
-        magic, length, crc, written, durable = _HEAD.unpack_from(data, position)
+        magic, length, crc, own_offset, durable = _HEAD.unpack_from(data, position)
         payload = data[position + HEAD_BYTES : position + HEAD_BYTES + length]
-        if magic != MAGIC or written != offset or len(payload) < length:
+        if magic != MAGIC or own_offset != offset or len(payload) < length:
             return None
-        if not self.is_intact(payload, crc, written, durable):
+        if not self.is_intact(payload, crc, own_offset, durable):
             return None
         try:
             return _decode(payload), durable, HEAD_BYTES + length
@@ -441,7 +464,7 @@ class Log:
 
     def is_intact(self, payload: bytes, crc: int, offset: int, durable: int) -> bool:
         """The checksum covers payload and offsets (Paxos Made Live, section 5.1)."""
-        return zlib.crc32(payload, zlib.crc32(_BODY.pack(offset, durable))) == crc
+        return zlib.crc32(payload, zlib.crc32(_OFFSETS.pack(offset, durable))) == crc
 
     def on_bad_record(self, name: str, position: int, bad: int, known: int) -> None:
         """Below the offset known to be durable this is corruption. Above it the record was never synced."""
@@ -451,7 +474,7 @@ class Log:
                 "restore this agent's disk from another replica before restarting it"
             )
 
-    def _known_durable(self, names: list[str], base: int, position: int) -> int:
+    def _known_durable(self, names: list[str], segment_offset: int, position: int) -> int:
         """The largest durable offset stated by intact records after a bad one.
 
         These records are found by their magic number.
@@ -462,11 +485,12 @@ class Log:
             for match in _MAGIC_PATTERN.finditer(data, position):
                 record_start = match.start()
                 if record_start + HEAD_BYTES <= len(data):
-                    written = _HEAD.unpack_from(data, record_start)[3]
-                    found = self.read_record(data, record_start, written)
-                    if found is not None and written >= base:
-                        known = max(known, found[1])
-            position = 0
+                    own_offset, _ = _OFFSETS.unpack_from(data, record_start + _START.size)
+                    found = self.read_record(data, record_start, own_offset)
+                    if found is not None and own_offset >= segment_offset:
+                        _, durable, _ = found
+                        known = max(known, durable)
+            position = 0  # later segments are searched whole
         return known
 
     def cut_tail(self, names: list[str], position: int) -> None:
@@ -485,33 +509,29 @@ def is_large(checkpoint: Checkpoint) -> bool:
 
 def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
     """``Log.frame(checkpoint, 0, 0)`` in pieces. Yields empty pieces first, while it computes the checksum."""
-    crc, length = zlib.crc32(_BODY.pack(0, 0)), 0
+    crc = zlib.crc32(_NO_OFFSETS)
+    length = 0
     for piece in _joined(_encoded_parts(checkpoint), 4 * PIECE_BYTES):
         crc = zlib.crc32(piece, crc)
         length = length + len(piece)
         yield b""
-    yield _START.pack(MAGIC, length, crc) + _BODY.pack(0, 0)
+    yield _START.pack(MAGIC, length, crc) + _NO_OFFSETS
     yield from _joined(_encoded_parts(checkpoint), PIECE_BYTES)
 
 
 def _encoded_parts(checkpoint: Checkpoint) -> Iterator[bytes]:
     """Encode a checkpoint field by field: the state in slices, and each vote separately."""
     fields = (CHECKPOINT_TAG, *msgspec.structs.astuple(checkpoint))
-    yield _array_head(len(fields))
+    yield array_header(len(fields))
     for field in fields:
         if isinstance(field, bytes):
-            yield b"\xc6" + len(field).to_bytes(4, "big")
+            yield bytes_header(len(field))
             yield from (field[start : start + PIECE_BYTES] for start in range(0, len(field), PIECE_BYTES))
         elif isinstance(field, tuple):
-            yield _array_head(len(field))
+            yield array_header(len(field))
             yield from map(_encode, field)
         else:
             yield _encode(field)
-
-
-def _array_head(count: int) -> bytes:
-    """The msgpack header of a sequence with this many items."""
-    return _encode([None] * count).removesuffix(_encode(None) * count)
 
 
 def _joined(parts: Iterator[bytes], size: int) -> Iterator[bytes]:
@@ -532,3 +552,8 @@ def segment_name(number: int) -> str:
 
 def checkpoint_name(number: int) -> str:
     return f"checkpoint-{number:08d}"
+
+
+def _number_of(name: str) -> int:
+    _, _, number = name.partition("-")
+    return int(number)

@@ -16,14 +16,14 @@ from collections.abc import Collection, Mapping
 from typing import NamedTuple, Self
 
 from paxos_impl.decrees import CHANGE, MEMBER
-from paxos_impl.messages import Command
+from paxos_impl.messages import NO_NODE, Command
 
 Membership = Mapping[int, int]
 """Node -> the incarnation with which it was admitted; 0 for a member since the cluster was created."""
 
 
 class Change(NamedTuple):
-    """The effect of a decree on the membership; -1 means no node."""
+    """The effect of a decree on the membership. ``add`` or ``remove`` may be ``NO_NODE``."""
 
     add: int
     since: int
@@ -34,13 +34,25 @@ class Change(NamedTuple):
 
     def decree(self, client: int, seq: int) -> Command:
         """The command for the log: ``+3 -2`` puts node 3 in the place of node 2."""
-        words = [f"+{self.add}"] * (self.add >= 0) + [f"-{self.remove}"] * (self.remove >= 0)
-        return Command(client, seq, 0, CHANGE, " ".join(words), str(self.since), str(self.of))
+        words = []
+        if self.add != NO_NODE:
+            words.append(f"+{self.add}")
+        if self.remove != NO_NODE:
+            words.append(f"-{self.remove}")
+        return Command(
+            client, seq, session=0, f=CHANGE, key=" ".join(words), value=str(self.since), expected=str(self.of)
+        )
 
     @classmethod
     def read(cls, decree: Command) -> Self:
-        nodes = {word[0]: int(word[1:]) for word in decree.key.split()}
-        return cls(nodes.get("+", -1), int(decree.value), nodes.get("-", -1), int(decree.expected))
+        """The inverse of ``decree``."""
+        by_sign = {word[0]: int(word[1:]) for word in decree.key.split()}
+        return cls(
+            add=by_sign.get("+", NO_NODE),
+            since=int(decree.value),
+            remove=by_sign.get("-", NO_NODE),
+            of=int(decree.expected),
+        )
 
 
 class Members:
@@ -65,12 +77,18 @@ class Members:
 
     @property
     def latest(self) -> Membership:
-        return self.terms[-1][1] if self.terms else self.founders
+        if not self.terms:
+            return self.founders
+        _, members = self.terms[-1]
+        return members
 
     @property
     def last_change(self) -> int:
         """The first slot of the latest membership; 0 for the founders."""
-        return self.terms[-1][0] if self.terms else 0
+        if not self.terms:
+            return 0
+        first_slot, _ = self.terms[-1]
+        return first_slot
 
     def first_slot_of(self, node: int, since: int) -> int | None:
         """The first slot in which the node votes as the member admitted with incarnation ``since``.
@@ -109,7 +127,7 @@ class Members:
     def after(self, change: Change) -> dict[int, int]:
         """The members after the change. A replacement is one step, so no slot has a member too few or too many."""
         members = {node: since for node, since in self.latest.items() if node != change.remove}
-        if change.add >= 0:
+        if change.add != NO_NODE:
             members.setdefault(change.add, change.since)
         return members
 
@@ -122,6 +140,7 @@ class Members:
 
     def _begin(self, slot: int, members: dict[int, int]) -> None:
         """Make these the latest members by a decree in ``slot``, and drop memberships that have ended."""
-        ended = [place for place, (first, _) in enumerate(self.terms) if first <= slot]
-        del self.terms[: ended[-1] if ended else 0]
+        begun = [index for index, (first, _) in enumerate(self.terms) if first <= slot]
+        in_force = max(begun, default=0)
+        del self.terms[:in_force]
         self.terms.append((self.in_force_from(slot), members))

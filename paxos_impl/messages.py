@@ -18,6 +18,11 @@ import msgspec
 Ballot = tuple[int, int]
 NO_BALLOT: Ballot = (-1, -1)
 
+NO_NODE = -1
+"""In place of an agent's address: none, or not known."""
+UNKNOWN_SLOT = -1
+"""In place of a slot that the sender does not know."""
+
 FIRST_CLIENT_ADDRESS = 1000
 CLIENT_SERIAL_BITS = 32
 LAST_ADDRESS = 0xFFFF_FFFF
@@ -36,10 +41,12 @@ def is_client(client: int) -> bool:
 
 def client_name(client: int) -> str:
     """Format a client id as in the reports: ``3``, or ``3b`` for the second client process."""
-    place = client_address(client) - FIRST_CLIENT_ADDRESS
-    if not 0 <= place < 26:
+    process = client_address(client) - FIRST_CLIENT_ADDRESS
+    if not 0 <= process < 26:  # no letter for it
         return str(client)
-    return f"{client & ((1 << CLIENT_SERIAL_BITS) - 1)}{chr(ord('a') + place) if place else ''}"
+    serial = client & ((1 << CLIENT_SERIAL_BITS) - 1)
+    letter = chr(ord("a") + process) if process else ""
+    return f"{serial}{letter}"
 
 
 class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -94,7 +101,7 @@ class Reply(Message, frozen=True, tag=2):
     seq: int
     status: str
     result: Any = None
-    leader: int = -1
+    leader: int = NO_NODE
 
 
 class LocalRead(Message, frozen=True, tag=18):
@@ -126,14 +133,14 @@ class LocalValue(Message, frozen=True, tag=19):
 
 
 class PreVote(Message, frozen=True, tag=3):
-    """Would you promise ``ballot``?
+    """Asks whether the acceptor would promise ``ballot``.
 
     It changes no state, so a returning node cannot depose a healthy leader. ``learned``: the candidate has learned
-    every slot up to this; -1 for a proposer without a learner.
+    every slot up to this; ``UNKNOWN_SLOT`` for a proposer without a learner.
     """
 
     ballot: Ballot
-    learned: int = -1
+    learned: int = UNKNOWN_SLOT
 
 
 class PreVoteReply(Message, frozen=True, tag=4):
@@ -261,17 +268,17 @@ class Join(Message, frozen=True, tag=20):
 
 
 class ChangeMembers(Message, frozen=True, tag=30):
-    """An operator asks the leader to add the node ``add`` and remove the node ``remove`` (-1: none).
+    """An operator asks the leader to add a node, to remove one, or both.
 
-    ``of`` identifies the membership to change by its first slot, so that a late duplicate has no effect; -1 if the
-    operator does not know it yet.
+    ``of`` identifies the membership to change by its first slot, so that a late duplicate has no effect. The operator
+    learns it from the first reply.
     """
 
     client: int
     seq: int
-    add: int = -1
-    remove: int = -1
-    of: int = -1
+    add: int = NO_NODE
+    remove: int = NO_NODE
+    of: int = UNKNOWN_SLOT
 
 
 class MembersReply(Message, frozen=True, tag=31):
@@ -284,9 +291,9 @@ class MembersReply(Message, frozen=True, tag=31):
     client: int
     seq: int
     status: str
-    of: int = -1
+    of: int = UNKNOWN_SLOT
     why: str = ""
-    leader: int = -1
+    leader: int = NO_NODE
 
 
 # -- catch-up -----------------------------------------------------------------------------------------------------
@@ -383,6 +390,10 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True, gc=False):
     message: AnyMessage
 
 
+_COMMAND_OVERHEAD_BYTES = 48
+"""The estimated size of a command without its key and values."""
+
+
 def value_bytes(value: Value) -> int:
     """A cheap lower estimate of a value's size on the wire, for limits."""
     return command_bytes(value[0]) if len(value) == 1 else sum(map(command_bytes, value))
@@ -390,12 +401,12 @@ def value_bytes(value: Value) -> int:
 
 def command_bytes(command: Command) -> int:
     key, value = command.key, command.value
-    if command.expected is None and type(key) is str and key.isascii():
+    if command.expected is None and type(key) is str and key.isascii():  # the usual case, without calls
         if value is None:
-            return 48 + len(key)
+            return _COMMAND_OVERHEAD_BYTES + len(key)
         if type(value) is str and value.isascii():
-            return 48 + len(key) + len(value)
-    return 48 + _text_bytes(key) + _text_bytes(value) + _text_bytes(command.expected)
+            return _COMMAND_OVERHEAD_BYTES + len(key) + len(value)
+    return _COMMAND_OVERHEAD_BYTES + _text_bytes(key) + _text_bytes(value) + _text_bytes(command.expected)
 
 
 def wire_bytes(value: Value) -> int:

@@ -47,7 +47,8 @@ class MultiOps:
     def multi(self, guard: list[Any], lists: list[Any]) -> list[Any]:
         """Execute one of the two lists. The guard is evaluated once, before anything is changed."""
         held = self.guard_holds(guard)
-        return [held, self.execute_all(lists[0] if held else lists[1])]
+        then_list, else_list = lists
+        return [held, self.execute_all(then_list if held else else_list)]
 
     def guard_holds(self, guard: list[Any]) -> bool:
         """All tests hold. An empty guard always does."""
@@ -59,7 +60,9 @@ class MultiOps:
             return bool(number(found) >= operand)
         if test == "epoch":
             return True  # otherwise the command was refused earlier
-        return bool((found == operand) == (test == "is"))
+        if test == "is":
+            return bool(found == operand)
+        return bool(found != operand)
 
     def execute_all(self, operations: list[Any]) -> list[Any]:
         """Operations run in order, and each sees the effects of the earlier ones."""

@@ -125,8 +125,10 @@ class Node:
             self._free_some()
 
     def _free_some(self) -> None:
+        """Free some compacted values: few enough to delay no heartbeat, but more if the backlog is long."""
         discarded = self.context.discarded
-        del discarded[-max(FREED_AT_ONCE, len(discarded) // 256) :]
+        count = max(FREED_AT_ONCE, len(discarded) // 256)
+        del discarded[-count:]
 
     def settle(self) -> None:
         """Handle this node's messages to itself, and hand the log to the operating system."""

@@ -10,12 +10,12 @@ from collections.abc import Sequence
 
 import msgspec
 
-from paxos_impl.messages import BUSY, MALFORMED, OK, ChangeMembers, MembersReply
+from paxos_impl.messages import BUSY, MALFORMED, NO_NODE, OK, UNKNOWN_SLOT, ChangeMembers, MembersReply
 
 
 class ChangeRequest(msgspec.Struct, eq=False):
-    add: int = -1
-    remove: int = -1
+    add: int = NO_NODE
+    remove: int = NO_NODE
     status: str = ""
     """``ok``: in force; ``malformed``: rejected; otherwise still pending."""
     why: str = ""
@@ -44,7 +44,7 @@ class Operator:
         self.seq = 0
         self._server = 0
         """The index in ``servers`` of the agent being asked."""
-        self._members_since = -1
+        self._members_since = UNKNOWN_SLOT
         """The first slot of the latest known membership."""
         self._answered = False
 

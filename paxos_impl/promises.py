@@ -27,10 +27,13 @@ class PromiseBook:
         self.pages: dict[int, dict[int, int]] = {}
         """Sender -> first slot of a page -> first slot after it."""
         self.last_page: dict[int, int] = {}
+        """Sender -> the first slot of its last page, once that has arrived."""
         self.completed: set[int] = set()
         """Senders whose promise is complete: a cache for ``complete``."""
         self.votes: dict[int, list[PastVote]] = {}
+        """Slot -> the votes that all senders have reported for it."""
         self.floors: dict[int, int] = {}
+        """Sender -> the slot up to which it has compacted its log."""
 
     def add(self, source: int, message: Promise) -> None:
         """Add a page of an acceptor's promise. The same page again adds nothing."""

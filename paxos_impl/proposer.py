@@ -190,6 +190,7 @@ class Proposer(Agent):
             leadership.compact_log()
 
     def pump(self) -> None:
+        """Propose as much as the window allows."""
         self.phases.fill_window()
         if self.config.by_decree and not self.slots.inherited and not self.requests.queue:
             self.fill_to_new_members()
@@ -235,6 +236,7 @@ class Proposer(Agent):
             self.set_timer("heartbeat", self.config.heartbeat_ns)
 
     def begin_beat(self) -> None:
+        """Number the next heartbeat, and note when it is sent."""
         self.followers.beat += 1
         if self.leases.enabled:
             self.leases.note_heartbeat_sent(self.followers.beat)
@@ -313,6 +315,7 @@ class Proposer(Agent):
             self.requests.finish(value)
 
     def count_stable(self, stable: int) -> None:
+        """Raise the stable slot (``learner_watch.py``). A proposer without a learner stops proposing up to there."""
         self.learners.raise_stable(stable)
         stable = self.learners.stable
         if self.leadership.state == LEADING and stable > self.slots.commit and self.local.learned() is None:
@@ -343,7 +346,7 @@ class Proposer(Agent):
         Others may lead among those members.
         """
         slots = self.slots
-        slot = slots.inherited[0][0] if slots.inherited else slots.next_slot
+        slot = slots.next_to_propose()
         members = self.local.members().at(slot)
         if not self.quorums.leads_among(members):
             if slots.commit >= slot - 1:

@@ -19,7 +19,9 @@ from paxos_impl.learner import Learner
 from paxos_impl.log import AnyRecord, Checkpoint, CommitRecord
 from paxos_impl.members import Members
 from paxos_impl.messages import (
+    NO_BALLOT,
     NO_BEAT,
+    NO_NODE,
     Accept,
     Ballot,
     Command,
@@ -45,6 +47,7 @@ class Replica(Agent, LocalRoles):
         self.learner = learner
         self.pending_commits: dict[tuple[int, Ballot], int] = {}
         """(leader, ballot) -> the commit index in its last Accept, until ``rest`` passes it to the learner."""
+        # Connect the roles. The acceptor and the learner each read a dictionary that only the other one changes.
         context.local = self
         learner.chosen.votes = acceptor.votes
         acceptor.decided = learner.chosen.decided
@@ -139,8 +142,9 @@ class Replica(Agent, LocalRoles):
         if self.knows_as_removed(source, message.learned):
             self.send(source, PreVoteReply(message.ballot, False, self.acceptor.promised))
             return
-        is_member = self.node in self.members().latest
-        self.acceptor.on_pre_vote(source, message if is_member else PreVote(message.ballot))
+        if self.node not in self.members().latest:
+            message = PreVote(message.ballot)  # without its position, the candidate counts as caught up
+        self.acceptor.on_pre_vote(source, message)
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:
         """A node that does not know of its removal must not disrupt the cluster.
@@ -150,8 +154,8 @@ class Replica(Agent, LocalRoles):
         other node can do.
         """
         members = self.members()
-        knows_it = members.in_force_from(learned) >= members.last_change
-        if knows_it and candidate in members.at(self.learner.chosen.learned + 1):
+        knows_last_change = members.in_force_from(learned) >= members.last_change
+        if knows_last_change and candidate in members.at(self.learner.chosen.learned + 1):
             return False
         return learned <= self.learner.chosen.learned and candidate not in members.latest
 
@@ -171,10 +175,11 @@ class Replica(Agent, LocalRoles):
         is_member = self.node in members.latest
         if marker is None or (is_member and not self.context.forgot):
             return
-        if self.proposer.leadership.leader >= 0 and not (
-            is_member and members.first_slot_of(self.node, marker.since) is not None
-        ):
-            self.send(self.proposer.leadership.leader, Join(marker.since))
+        leader = self.proposer.leadership.leader
+        if leader != NO_NODE:
+            is_readmitted = is_member and members.first_slot_of(self.node, marker.since) is not None
+            if not is_readmitted:
+                self.send(leader, Join(marker.since))
         self.set_timer("join", self.config.election_timeout_ns)
 
     def rejoin(self) -> None:
@@ -215,7 +220,8 @@ class Replica(Agent, LocalRoles):
         decided = learner.chosen.decided
         chosen = []
         for at in slots_above(decided, slot):
-            vote_holds_value = at <= commit and at in votes and votes[at][1] is decided[at]
+            _, voted = votes.get(at, (NO_BALLOT, None))
+            vote_holds_value = at <= commit and voted is decided[at]
             if not vote_holds_value:
                 chosen.append((at, decided[at]))
         return self.acceptor.checkpoint(slot, learner.snapshots.data, self.proposer.leadership.round, tuple(chosen))
@@ -277,7 +283,8 @@ class Replica(Agent, LocalRoles):
 
     def promised_other_node(self) -> bool:
         recent = self.context.now_ns - self.acceptor.promised_ns < self.config.election_timeout_ns
-        return recent and self.acceptor.promised[1] != self.node
+        _, candidate = self.acceptor.promised
+        return recent and candidate != self.node
 
     def last_progress_ns(self) -> int:
         return self.learner.catch_up.progress_ns

@@ -31,6 +31,7 @@ DUPLICATE = "duplicate"
 OUTDATED = "outdated"
 
 PLACES_IN_VALUE = 1 << 16
+"""More than the commands in one slot, so that slot and place combine into a unique session id."""
 FORGOTTEN = "forgotten"
 """A placeholder for a result that is not kept. It is unambiguous, because no mutating command returns a string."""
 
@@ -159,7 +160,7 @@ class StateMachine(Epochs):
         """The result is stored in the state together with its effect, so that every replica answers a retry alike."""
         session.seq = command.seq
         session.result = None if result is None else self.result_to_keep(command, result)
-        self.sessions[command.client] = self.sessions.pop(command.client)
+        self.sessions[command.client] = self.sessions.pop(command.client)  # now the most recently used
 
     def result_to_keep(self, command: Command, result: Any) -> Any:
         """Sessions are part of every snapshot, and a client may stay idle forever.
@@ -170,7 +171,7 @@ class StateMachine(Epochs):
         if command.f == "read":
             return None
         if command.f == "cas":
-            seen = result[1]
+            _, seen = result
             if isinstance(seen, list) and length_of(seen) > MAX_TEXT_BYTES:
                 return FORGOTTEN
         return result

@@ -20,7 +20,8 @@ class Tally:
 
     def add(self, source: int, ballot: Ballot, slot: int, value: Value) -> Value | None:
         """Count one vote. Returns the value if a quorum has voted for it now."""
-        chosen, voters = self.slots.setdefault(slot, {}).setdefault(self.counted_under(ballot, value), (value, set()))
+        by_ballot = self.slots.setdefault(slot, {})
+        chosen, voters = by_ballot.setdefault(self.counted_under(ballot, value), (value, set()))
         voters.add(source)
         return chosen if self.is_quorum(voters) else None
 

@@ -26,6 +26,7 @@ class Applier(Component):
         """A checksum over the results of all commands so far. Equal logs give equal checksums."""
 
     def execute(self, slot: int, value: Value, answers_clients: bool) -> None:
+        """Execute the slot's commands in order. The trace lists those that had no effect, each with the reason."""
         skipped = []
         outcomes = []
         for place, command in enumerate(value):

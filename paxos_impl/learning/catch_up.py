@@ -8,7 +8,7 @@ Rules (Paxos Made Live, section 4.2)
 from paxos_impl.agent import Component, Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
-from paxos_impl.messages import CatchUp, Learn
+from paxos_impl.messages import NO_NODE, CatchUp, Learn
 
 
 class CatchUpClient(Component):
@@ -18,7 +18,7 @@ class CatchUpClient(Component):
         self.fetcher = fetcher
         self.known_commit = 0
         """The highest commit index that any node has reported. ``commit_source`` is that node."""
-        self.commit_source = -1
+        self.commit_source = NO_NODE
         self.asked = 0
         """The number of requests made in the current rotation through the peers. It selects the next peer."""
         self.learned_when_asked = 0
@@ -75,7 +75,7 @@ class CatchUpClient(Component):
         peers = [peer for peer in self.config.learners if peer != self.node]
         if self.commit_source in peers:
             peers.remove(self.commit_source)
-        if self.commit_source not in (-1, self.node):
+        if self.commit_source not in (NO_NODE, self.node):
             peers.insert(0, self.commit_source)
         return peers[(self.asked - 1) % len(peers)] if peers else self.node
 
@@ -88,6 +88,7 @@ class CatchUpClient(Component):
         self.set_timer("catch_up", self.config.retransmit_ns)
 
     def count_if_out_of_order(self, message: Learn) -> None:
+        """A page after a gap brings no progress yet, but it is one of the pages that the request waits for."""
         if message.slot > self.chosen.learned + 1 and message.slot not in self.chosen.decided:
             self.pages_received += 1
 

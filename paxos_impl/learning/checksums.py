@@ -30,6 +30,7 @@ from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.scans import PIECES_PAUSE_NS, Scans
 from paxos_impl.messages import StateChecksum
+from paxos_impl.state_sum import StateSum
 
 TIMES_SLOWER = 3
 """A leader waits for a majority's checksums this many times as long as its own checksum took."""
@@ -50,6 +51,7 @@ class Checksums(Component):
     def __post_init__(self) -> None:
         super().__post_init__()
         self.decree_slot = 0
+        """The slot of the last checksum decree that was applied."""
         self.summed_at = 0
         """The applied slot when the last checksum was finished."""
         self.sum_began_ns = 0
@@ -67,7 +69,7 @@ class Checksums(Component):
         """The slot at which checksums differ without a majority; 0 if there is none."""
         self.on_timer("checksum", self.on_piece_of_sum_due)
         self.on_timer("compare", self.on_comparison_due)
-        self.on_timer("slower_sums", lambda: None)
+        self.on_timer("slower_sums", lambda: None)  # ``awaits_checksums`` only asks whether it is still set
 
     def is_sound(self) -> bool:
         """The state is neither damaged nor in doubt."""
@@ -94,7 +96,9 @@ class Checksums(Component):
         leader.
         """
         cannot_lead = self.context.forgot and self.node in self.checksum_voters()
-        return len(set(self.reported.get(slot, {}).values())) > (0 if cannot_lead else 1)
+        distinct_checksums = set(self.reported.get(slot, {}).values())
+        needed = 1 if cannot_lead else 2
+        return len(distinct_checksums) >= needed
 
     def may_be_confirmed(self, slot: int) -> bool:
         """A checksum of the state after this slot is about to be computed."""
@@ -110,12 +114,20 @@ class Checksums(Component):
         summing = self.scans.summing
         if summing is None:
             return  # the state was replaced
-        if not summing.step():
-            self.set_timer("checksum", PIECES_PAUSE_NS * max(1, summing.piece_bytes // PIECE_BYTES))
-            return
-        self.scans.summing, self.summed_at = None, self.applier.applied
-        if self.context.now_ns > self.sum_began_ns:
-            self.set_timer("slower_sums", TIMES_SLOWER * (self.context.now_ns - self.sum_began_ns))
+        is_complete = summing.step()
+        if is_complete:
+            self._publish_checksum(summing)
+        else:
+            pauses = max(1, summing.piece_bytes // PIECE_BYTES)  # an oversized piece earns a longer pause
+            self.set_timer("checksum", pauses * PIECES_PAUSE_NS)
+
+    def _publish_checksum(self, summing: StateSum) -> None:
+        """Send the finished checksum to the other learners, and compare it with those that they have sent."""
+        self.scans.summing = None
+        self.summed_at = self.applier.applied
+        took_ns = self.context.now_ns - self.sum_began_ns
+        if took_ns > 0:
+            self.set_timer("slower_sums", TIMES_SLOWER * took_ns)
         self.scans.thaw_if_done()
         self.trace("checksum", None, summing.slot, None, summing.total)
         self.undecided = summing.slot
@@ -140,8 +152,8 @@ class Checksums(Component):
         """
         if self.scans.summing is not None:
             return self.applier.applied
-        margin = TIMES_SLOWER * (self.summed_at - self.undecided) if self.undecided else 0
-        return max(self.decree_slot, self.summed_at + margin)
+        slots_while_summing = self.summed_at - self.undecided if self.undecided else 0
+        return max(self.decree_slot, self.summed_at + TIMES_SLOWER * slots_while_summing)
 
     # -- comparing ----------------------------------------------------------------------------------------------------
 
@@ -170,7 +182,8 @@ class Checksums(Component):
     def compare(self, slot: int) -> None:
         """Compare this learner's checksum with the others' for the same slot."""
         reported = self.reported.get(slot, {})
-        if self.node not in reported or slot <= (self.confirmed[-1] if self.confirmed else 0):
+        last_confirmed = self.confirmed[-1] if self.confirmed else 0
+        if self.node not in reported or slot <= last_confirmed:
             return
         agreed = self.agreed_by_majority(reported)
         if agreed is None:
@@ -221,7 +234,7 @@ class Checksums(Component):
 
     def on_confirmed(self, slot: int) -> None:
         """A majority has confirmed the state after this slot."""
-        self.confirmed = [*self.confirmed[1 - SLOTS_KEPT :], slot]
+        self.confirmed = [*self.confirmed, slot][-SLOTS_KEPT:]
         if self.doubted and slot >= self.doubted:
             self.doubted = 0
             self.trace("state_trusted", None, slot)

@@ -51,7 +51,8 @@ class ChosenValues(Component):
 
     def is_chosen_vote(self, vote: tuple[Ballot, Value], ballot: Ballot) -> bool:
         """This node's vote is the chosen value only if the leader of its ballot reports the slot as chosen."""
-        return vote[0] == ballot
+        voted_ballot, _ = vote
+        return voted_ballot == ballot
 
     def on_second_value(self, slot: int, known: Value, value: Value) -> None:
         """At most one value is chosen in a slot (PMS section 2.1). An agent that sees a second value stops."""
@@ -61,9 +62,11 @@ class ChosenValues(Component):
         """Log the chosen value if the log has another value for this slot, or none. Separate learners keep no log."""
         if not self.config.collapsed or self.recovering:
             return
-        vote = self.votes.get(slot)
-        if vote is None or (vote[1] is not value and vote[1] != value):
-            self.context.log.append(ChosenRecord(slot, value))
+        if slot in self.votes:
+            _, voted = self.votes[slot]
+            if voted is value or voted == value:
+                return
+        self.context.log.append(ChosenRecord(slot, value))
 
     def cut(self, floor: int) -> None:
         """Delete chosen values of slots up to ``floor``: a snapshot covers them."""
@@ -84,27 +87,25 @@ class ChosenValues(Component):
         A slot's value is that of its ChosenRecord, or else the last vote before a commit index first covered the slot.
         A later vote may be a late Accept for another value.
         """
-        commit = checkpoint.slot
-        values = {slot: value for slot, _, value in checkpoint.votes}
+        voted = {slot: value for slot, _, value in checkpoint.votes}
         chosen = dict(checkpoint.chosen)
 
-        def confirm(known: int) -> int:
-            for slot in range(commit + 1, known + 1):
-                if slot not in chosen and slot in values:
-                    chosen[slot] = values[slot]
-            return max(commit, known)
+        def choose_votes(after: int, up_to: int) -> None:
+            for slot in range(after + 1, up_to + 1):
+                if slot not in chosen and slot in voted:
+                    chosen[slot] = voted[slot]
 
-        commit = confirm(checkpoint.commit)
+        choose_votes(after=checkpoint.slot, up_to=checkpoint.commit)
+        commit = max(checkpoint.slot, checkpoint.commit)
         for record in records:
+            if isinstance(record, (VoteRecord, CommitRecord)) and record.commit > commit:
+                choose_votes(after=commit, up_to=record.commit)
+                commit = record.commit
             if isinstance(record, VoteRecord):
-                if record.commit > commit:
-                    commit = confirm(record.commit)
-                values[record.slot] = record.value
+                voted[record.slot] = record.value
             elif isinstance(record, ChosenRecord):
                 chosen[record.slot] = record.value
-            elif isinstance(record, CommitRecord):
-                commit = confirm(record.commit)
-        return commit, values | chosen
+        return commit, voted | chosen
 
 
 def _brief(value: Value) -> str:

@@ -5,17 +5,18 @@ Rules (Paxos Made Live, section 5.5)
 * An older snapshot is never installed over newer state.
 """
 
-from itertools import filterfalse, islice
+from itertools import islice
 
 from paxos_impl.agent import Component, Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.snapshots import LARGE_BYTES
-from paxos_impl.messages import FetchPage, SnapshotPage
+from paxos_impl.messages import NO_NODE, FetchPage, SnapshotPage
 
 PAGES_IN_FLIGHT = 8
 """How many snapshot pages may be requested and not yet received."""
 FETCH_TRIES = 3
 """How often a stalled transfer is retried before the next peer is asked."""
+_NO_TRANSFER = (NO_NODE, 0)
 
 
 class SnapshotFetcher(Component):
@@ -23,7 +24,7 @@ class SnapshotFetcher(Component):
         super().__init__(context)
         self.chosen = chosen
         self.pages: dict[int, bytes] = {}
-        self.pages_of = (-1, 0)
+        self.pages_of = _NO_TRANSFER
         """(peer, slot) of the snapshot being fetched."""
         self.page_count = 0
         self.whole_up_to = 0
@@ -39,7 +40,9 @@ class SnapshotFetcher(Component):
         if not self.may_install(message.slot):
             return False
         if not self.same_snapshot(source, message.slot):
-            if self.is_fetching() and (source != self.pages_of[0] or message.slot < self.pages_of[1]):
+            current_peer, current_slot = self.pages_of
+            supersedes_current = source == current_peer and message.slot >= current_slot
+            if self.is_fetching() and not supersedes_current:
                 return False
             self.pages_of = (source, message.slot)
             self.pages = {}
@@ -61,14 +64,16 @@ class SnapshotFetcher(Component):
 
     def retry(self) -> bool:
         """Request the missing pages again. Returns False if no transfer is worth continuing."""
-        if not (self.pages and self.may_install(self.pages_of[1]) and self.fetch_tries < FETCH_TRIES):
+        _, slot = self.pages_of
+        if not (self.pages and self.may_install(slot) and self.fetch_tries < FETCH_TRIES):
             return False
         self.fetch_tries += 1
         self.fetch_pages()
         return True
 
     def abandon(self) -> None:
-        self.pages_of, self.pages = (-1, 0), {}
+        self.pages_of = _NO_TRANSFER
+        self.pages = {}
 
     def may_install(self, slot: int) -> bool:
         """A snapshot is installed only if it goes beyond the learned slots. An older one would undo applied slots."""
@@ -93,12 +98,14 @@ class SnapshotFetcher(Component):
             if page not in self.pages_asked or now_ns - self.pages_asked[page] >= self.page_wait_ns():
                 self.pages_asked[page] = now_ns
                 self.send(source, FetchPage(slot, page))
-        self.set_timer("catch_up", self.page_wait_ns())
+        self.set_timer("catch_up", self.page_wait_ns())  # ``CatchUpClient`` then calls ``retry``
 
     def pages_to_fetch(self, pages: int) -> list[int]:
         """The first few missing pages. One at a time would be slow, and all at once would delay other messages."""
         start = self.whole_up_to if self.whole_up_to < len(self.pages) else 0  # 0 if the transfer started over
-        missing = list(islice(filterfalse(self.pages.__contains__, range(start, pages)), PAGES_IN_FLIGHT))
+        all_missing = (page for page in range(start, pages) if page not in self.pages)
+        missing = list(islice(all_missing, PAGES_IN_FLIGHT))
+        # One less than the first missing page, so that it stays below ``len(self.pages)`` while the transfer lasts.
         self.whole_up_to = max(0, missing[0] - 1) if missing else 0
         return missing
 

@@ -34,6 +34,7 @@ class SnapshotSchedule(Component):
         """
 
     def take_snapshot_if_due(self, slot: int) -> None:
+        """Called after each applied slot. A snapshot is due at its regular slots, or when the log is too long."""
         snapshots = self.snapshots
         if not self.config.collapsed:
             snapshots.applied_bytes += value_bytes(self.chosen.decided[slot])
@@ -41,9 +42,13 @@ class SnapshotSchedule(Component):
             return  # a checkpoint taken now would have to include the rest of the log being replayed
         due = self.wants_snapshot(slot)
         if due and snapshots.is_large():
-            self.turns_waited = self.turns_waited + 1 if self.config.checksum_every and self.is_outgrown() else 0
+            if self.config.checksum_every and self.is_outgrown():
+                self.turns_waited += 1
+            else:
+                self.turns_waited = 0
             due = self.is_large_snapshot_due(slot)
-        due = due or (snapshots.logged_bytes() >= LONGEST_LOG_BYTES and self.is_log_too_long())
+        if not due and snapshots.logged_bytes() >= LONGEST_LOG_BYTES:
+            due = self.is_log_too_long()
         if due and not snapshots.is_encoding():
             self.turns_waited = 0
             snapshots.take_snapshot()
@@ -77,7 +82,8 @@ class SnapshotSchedule(Component):
         so it waits for at most one round.
         """
         learners = self.config.learners
-        has_turn = slot // self.slots_apart() % len(learners) == learners.index(self.node)
+        turn = slot // self.slots_apart()
+        has_turn = turn % len(learners) == learners.index(self.node)
         return (has_turn and self.is_outgrown()) or self.turns_waited >= len(learners)
 
     def slots_apart(self) -> int:
@@ -87,9 +93,9 @@ class SnapshotSchedule(Component):
     def is_log_too_long(self) -> bool:
         """Large values can fill the log between two snapshot slots. The limit differs between processes."""
         config = self.config
-        if not config.snapshot_every or (
-            config.checksum_every and not self.checksums.may_be_confirmed(self.applier.applied)
-        ):
+        if not config.snapshot_every:
+            return False
+        if config.checksum_every and not self.checksums.may_be_confirmed(self.applier.applied):
             return False
         factor = 1 + config.learners.index(self.node) / len(config.learners)
         return self.snapshots.grown_bytes() >= factor * (LONGEST_LOG_BYTES + 3 * len(self.snapshots.data))

@@ -71,7 +71,7 @@ class CatchUpServer(Component):
 
     def send_page(self, target: int, slot: int, page: int) -> None:
         size = self.config.page_bytes
-        data = self.served[target][1]
+        _, data = self.served[target]
         pages = (len(data) + size - 1) // size
         if page < pages:
             self.keep_for(target, slot)
@@ -79,7 +79,8 @@ class CatchUpServer(Component):
 
     def on_fetch_page(self, source: int, message: FetchPage) -> None:
         """Send a page of the snapshot that this peer is fetching, or start over if a restart has lost it."""
-        if source in self.served and self.served[source][0] == message.slot:
+        served_slot, _ = self.served.get(source, (None, b""))
+        if served_slot == message.slot:
             self.send_page(source, message.slot, message.page)
         else:
             self.begin_transfer(source)

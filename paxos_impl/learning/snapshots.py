@@ -6,13 +6,14 @@ Rules (Paxos Made Live, section 5.5)
 * With checksums, a snapshot is written or sent only after a majority has **confirmed** the state at its slot.
 """
 
+from msgspec.structs import replace
+
 from paxos_impl.agent import Component, Context
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.scans import PIECES_PAUSE_NS, Scans
-from paxos_impl.log import Checkpoint
-from paxos_impl.messages import NO_BALLOT
+from paxos_impl.log import EMPTY_CHECKPOINT
 
 LARGE_BYTES = 1 << 18
 """A state that may exceed this is written in pieces.
@@ -89,7 +90,10 @@ class Snapshots(Component):
         return self.scans.image is not None
 
     def last_taken(self) -> int:
-        return self.slot if self.unconfirmed is None else self.unconfirmed[0]
+        if self.unconfirmed is None:
+            return self.slot
+        slot, _, _ = self.unconfirmed
+        return slot
 
     def on_piece_due(self) -> None:
         """Encode the next piece of a large snapshot."""
@@ -117,10 +121,15 @@ class Snapshots(Component):
         return not self.config.checksum_every or slot in (*self.checksums.confirmed, self.extra_slot)
 
     def on_confirmed(self, slot: int) -> None:
-        if self.unconfirmed is not None and self.unconfirmed[0] <= slot:
-            snapshot, self.unconfirmed = self.unconfirmed, None
-            if snapshot[0] == slot and slot >= self.slot:  # the snapshot for a rejoin may be newer
-                self.adopt(*snapshot)
+        """A majority has confirmed the state after ``slot``: adopt the snapshot of that slot, or drop an older one."""
+        if self.unconfirmed is None:
+            return
+        snapshot_slot, data, digest = self.unconfirmed
+        if snapshot_slot > slot:
+            return
+        self.unconfirmed = None
+        if snapshot_slot == slot and slot >= self.slot:  # the snapshot for a rejoin may be newer
+            self.adopt(slot, data, digest)
 
     def adopt(self, slot: int, data: bytes, digest: int | None) -> None:
         """From now on this snapshot may be written to disk and sent to peers."""
@@ -155,7 +164,9 @@ class Snapshots(Component):
         After a restart it fetches later values from its peers.
         """
         slot = self.slot
-        self.context.log.start_checkpoint(Checkpoint(slot, self.data, NO_BALLOT, 0, slot, (), (), slot, 0))
+        self.context.log.start_checkpoint(
+            replace(EMPTY_CHECKPOINT, slot=slot, state=self.data, floor=slot, commit=slot)
+        )
 
     def chosen_in_log(self) -> int:
         """Every slot up to this is chosen, and the log of this process has its value.

@@ -122,12 +122,13 @@ class RealFiles:
         self.record = read_disk_record(panel)
         drop_padding(directory, panel)
         self._padded = ""
+        """The name of the padded file, if any. Its padding ends at ``_padded_to``."""
         self._padded_to = 0
         self._directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._open: dict[str, int] = {}
         self._sizes: dict[str, int] = {}
         self._inodes: dict[str, int] = {}
-        self._aside = max((int(path.name) for path in self.limbo.iterdir()), default=0)
+        self._last_limbo_number = max((int(path.name) for path in self.limbo.iterdir()), default=0)
         for name in self.names():
             self._open_file(name)
 
@@ -274,8 +275,8 @@ class RealFiles:
             self._end_padding()
         aside = ""
         if in_the_way in self._open:
-            self._aside += 1
-            aside = str(self._aside)
+            self._last_limbo_number += 1
+            aside = str(self._last_limbo_number)
         self.record.pending.append(NameChange(what, name, new, aside))
         publish(self.panel, self.record)
         if not aside:

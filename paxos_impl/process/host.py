@@ -154,19 +154,20 @@ class Host:
         self.mailbox.report("ready", self.mailbox.incarnation, os.getpid())
 
     def _loop(self) -> None:
+        """Handle one batch of frames per iteration. The outbox is sent after each stage, for low latency."""
         node = self.node
         mailbox = self.mailbox
-        now_ns = self.panel.now_ns
+        read_clock = self.panel.now_ns
         receive_all = mailbox.receive_all
         gate = node.gate
-        now, deadline = now_ns(), node.deadline_ns()
+        now_ns, deadline_ns = read_clock(), node.deadline_ns()
         while True:
-            frames = receive_all(FRAMES_AT_ONCE, self._timeout_ms(now, deadline))
-            now = now_ns()
-            if not self._deliver(frames, now):
+            frames = receive_all(FRAMES_AT_ONCE, self._timeout_ms(now_ns, deadline_ns))
+            now_ns = read_clock()
+            if not self._deliver(frames, now_ns):
                 return
-            if not frames or (deadline is not None and deadline <= now):
-                node.wake(now)
+            if not frames or (deadline_ns is not None and deadline_ns <= now_ns):
+                node.wake(now_ns)
             node.flush()
             if gate.outbox:
                 self._send(node.take_outbox())
@@ -177,16 +178,16 @@ class Host:
                 node.begin_sync()
                 if self._words[Word.WATCHED]:
                     self._hold("synced", 0)
-                now = now_ns()
-                node.end_sync(now)
+                now_ns = read_clock()
+                node.end_sync(now_ns)
                 if gate.outbox:
                     self._send(node.take_outbox())
             node.rest()
             node.settle()
             self._flush_record()
-            deadline = node.deadline_ns()
+            deadline_ns = node.deadline_ns()
 
-    def _deliver(self, frames: list[bytes], now: int) -> bool:
+    def _deliver(self, frames: list[bytes], now_ns: int) -> bool:
         """Pass the frames' messages to the node, those of its peers first. Returns False if the host must stop."""
         receive = self.node.receive
         if len(frames) > 1:
@@ -201,7 +202,7 @@ class Host:
             except UNREADABLE:
                 source, incarnation, messages = self._decode_damaged(frame)
             for message in messages:
-                receive(source, incarnation, message, now)
+                receive(source, incarnation, message, now_ns)
         return True
 
     def _decode_damaged(self, frame: bytes) -> tuple[int, int, list[AnyMessage]]:
@@ -223,6 +224,7 @@ class Host:
         return max(0.0, self.panel.real_ns(deadline_ns - now_ns) / 1e6)
 
     def _send(self, outbox: list[tuple[int, AnyMessage]]) -> None:
+        """Send the messages in order, and hold before each one that is watched."""
         self._flush_record()
         watched = self._words[Word.WATCHED] & _SENT_BITS
         if watched:
@@ -241,20 +243,23 @@ class Host:
     def _trace(
         self, kind: str, ballot: Ballot | None = None, slot: int = 0, value: Value | None = None, extra: Any = None, /
     ) -> None:
+        """Record one of the agent's events, show its progress in the panel, and wait if the event is watched."""
         now_ns = time.monotonic_ns()
         self.recorder.trace(now_ns, kind, ballot, slot, value, extra)
         words = self._words
         if kind in _LOG_LINES:
             print_to_log(_LOG_LINES[kind].format(slot=slot))
         if kind in _PANEL_KINDS:
-            if kind == "leader":
+            if kind == "chosen":
+                if slot > words[Word.CHOSEN]:
+                    words[Word.CHOSEN] = slot
+            elif kind in ("applied", "installed"):
+                words[Word.APPLIED] = slot
+            elif kind == "leader":
                 words[Word.LED_NS] = now_ns
             elif kind == "members":
-                words[Word.MEMBERS], words[Word.MEMBERS_SINCE] = sum(1 << one for one in extra), slot
-            elif kind != "chosen":
-                words[Word.APPLIED] = slot
-            elif slot > words[Word.CHOSEN]:
-                words[Word.CHOSEN] = slot
+                words[Word.MEMBERS] = sum(1 << member for member in extra)
+                words[Word.MEMBERS_SINCE] = slot
         if words[Word.WATCHED]:
             self._hold(kind, slot)
 

@@ -10,6 +10,7 @@ import select
 import time
 from collections import deque
 from collections.abc import Sequence
+from itertools import groupby
 from typing import Any, NamedTuple
 
 import msgspec
@@ -22,13 +23,15 @@ WAITING_BYTES_MAX = 64 << 20
 """The limit for the frames that a process buffers while the network is full."""
 
 
-_FROM_CONTROL = CONTROL_ADDRESS.to_bytes(4, "little")
+_ADDRESS_BYTES = 4
+"""A frame begins with the address of its source; ``harness/ipc/frames.py`` has the layout."""
+_FROM_CONTROL = CONTROL_ADDRESS.to_bytes(_ADDRESS_BYTES, "little")
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(list[AnyMessage]).decode
 _decode_any = msgspec.msgpack.Decoder().decode
 _decode_parts = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 _decode_one = msgspec.msgpack.Decoder(AnyMessage).decode
-_decode_name = msgspec.msgpack.Decoder(tuple[int, int]).decode
+_decode_request_id = msgspec.msgpack.Decoder(tuple[int, int]).decode
 
 UNREADABLE = (msgspec.MsgspecError, RecursionError, ValueError, TypeError, OverflowError)
 """Raised for a damaged, mistyped or too deeply nested message. Older versions of msgspec raise the last three."""
@@ -45,14 +48,14 @@ class Unreadable(NamedTuple):
 def decode_frame(frame: bytes) -> tuple[int, int, list[AnyMessage]]:
     """Returns (source, incarnation, messages)."""
     source, incarnation, _, targets = COUNTS.unpack_from(frame)
-    return source, incarnation, _decode(frame[TARGETS_AT + 4 * targets :])
+    return source, incarnation, _decode(frame[TARGETS_AT + _ADDRESS_BYTES * targets :])
 
 
 def decode_readable(frame: bytes) -> tuple[int, int, list[AnyMessage], list[Unreadable]]:
     """(source, incarnation, messages, undecodable messages) of a frame that ``decode_frame`` rejects."""
     source, incarnation, _, targets = COUNTS.unpack_from(frame)
     try:
-        parts = _decode_parts(frame[TARGETS_AT + 4 * targets :])
+        parts = _decode_parts(frame[TARGETS_AT + _ADDRESS_BYTES * targets :])
     except UNREADABLE as error:
         return source, incarnation, [], [Unreadable(str(error), None)]
     messages: list[AnyMessage] = []
@@ -70,7 +73,10 @@ def _request_id(part: msgspec.Raw) -> tuple[int, int] | None:
     try:
         tag, command = _decode_parts(part)
         is_request = _decode_any(tag) == Request.__struct_config__.tag
-        return _decode_name(_encode(_decode_parts(command)[:2])) if is_request else None
+        if not is_request:
+            return None
+        client, seq, *_ = _decode_parts(command)
+        return _decode_request_id(_encode([client, seq]))
     except UNREADABLE:
         return None
 
@@ -80,7 +86,14 @@ def is_control(frame: bytes) -> bool:
 
 
 def is_from_client(frame: bytes) -> bool:
-    return FIRST_CLIENT_ADDRESS <= int.from_bytes(frame[:4], "little") < CONTROL_ADDRESS
+    return FIRST_CLIENT_ADDRESS <= int.from_bytes(frame[:_ADDRESS_BYTES], "little") < CONTROL_ADDRESS
+
+
+def _remaining_ms(until: float | None) -> float | None:
+    """The timeout of a poll that ends at this ``time.monotonic()``. None means never."""
+    if until is None:
+        return None
+    return max(0.0, (until - time.monotonic()) * 1000)
 
 
 class Mailbox:
@@ -120,14 +133,8 @@ class Mailbox:
                 by_target[target].append(message)
             else:
                 by_target[target] = [message]
-        groups: list[tuple[list[int], list[AnyMessage]]] = []
-        for target, messages in by_target.items():
-            if groups and groups[-1][1] == messages:
-                groups[-1][0].append(target)
-            else:
-                groups.append(([target], messages))
-        for targets, messages in groups:
-            self._send(targets, messages)
+        for messages, targets in groupby(by_target, key=by_target.__getitem__):  # neighbours with equal messages
+            self._send(list(targets), messages)
 
     def _send(self, targets: Sequence[int], messages: Sequence[AnyMessage]) -> None:
         for frame in encode_frames(self.address, self.incarnation, targets, messages):
@@ -162,12 +169,13 @@ class Mailbox:
     def _send_until_readable(self, until: float | None) -> None:
         """Send buffered packets until there is something to read, or until the ``time.monotonic()`` deadline."""
         while self._waiting:
-            ready = self._await_any(None if until is None else max(0.0, (until - time.monotonic()) * 1000))
+            ready = self._await_any(_remaining_ms(until))
             if not ready:
                 return
-            if ready[0][1] & select.POLLOUT:
+            _, events = ready[0]
+            if events & select.POLLOUT:
                 self._send_waiting()
-            if ready[0][1] & ~select.POLLOUT:
+            if events & ~select.POLLOUT:
                 return
 
     def report(self, *content: Any) -> None:
@@ -185,15 +193,15 @@ class Mailbox:
         if self._waiting:
             until = None if timeout_ms is None else time.monotonic() + timeout_ms / 1000
             self._send_until_readable(until)
-            timeout_ms = None if until is None else max(0.0, (until - time.monotonic()) * 1000)
-        waited = not poll(0)
+            timeout_ms = _remaining_ms(until)
+        must_wait = not poll(0)
         frames: list[bytes] = []
-        if waited and (timeout_ms == 0 or not poll(timeout_ms)):
+        if must_wait and (timeout_ms == 0 or not poll(timeout_ms)):
             return frames
         receive = self.queue.receive
         try:
             frames.append(receive())
-            while not waited and len(frames) < limit and poll(0):
+            while not must_wait and len(frames) < limit and poll(0):
                 frames.append(receive())
         except BlockingIOError:
             pass

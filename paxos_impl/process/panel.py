@@ -132,7 +132,7 @@ class Panel:
     def now_ns(self) -> int:
         """The agent's clock: CLOCK_MONOTONIC with the injected offset and rate."""
         words = self.words
-        while True:
+        while True:  # a sequence lock: read again if the supervisor was changing the clock meanwhile
             version = words[Word.CLOCK_VERSION]
             real_ns = time.monotonic_ns()
             if not version:

@@ -21,8 +21,10 @@ from paxos_impl.messages import (
     BUSY,
     MALFORMED,
     NO_BEAT,
+    NO_NODE,
     NOT_LEADER,
     OK,
+    UNKNOWN_SLOT,
     ChangeMembers,
     Command,
     HeartbeatReply,
@@ -74,7 +76,7 @@ class Changes(Component):
             self.newcomers[source] = message.since
         if self.leadership.state != LEADING or source not in members or members[source] >= message.since:
             return
-        decree = Command(0, message.since, 0, MEMBER, str(source), str(message.since))
+        decree = Command(client=0, seq=message.since, session=0, f=MEMBER, key=str(source), value=str(message.since))
         if not self.is_under_way(decree):
             self.requests.queue.append(decree)
 
@@ -95,11 +97,15 @@ class Changes(Component):
         if status in (OK, MALFORMED) and not self.has_led_since_asked(message):
             status = BUSY
             why = why or "no quorum has confirmed this leader yet"
-        if status == OK and self.unanswered is not None and self.unanswered[0].client == message.client:
-            self.unanswered = None
-        leader = self.leadership.other_leader() if status == NOT_LEADER else -1
-        of = self.local.members().last_change if status != NOT_LEADER else -1
-        self.send(client_address(message.client), MembersReply(message.client, message.seq, status, of, why, leader))
+        if status == OK and self.unanswered is not None:
+            request, _ = self.unanswered
+            if request.client == message.client:
+                self.unanswered = None
+        if status == NOT_LEADER:
+            reply = MembersReply(message.client, message.seq, status, UNKNOWN_SLOT, why, self.leadership.other_leader())
+        else:
+            reply = MembersReply(message.client, message.seq, status, self.local.members().last_change, why)
+        self.send(client_address(message.client), reply)
 
     def beat_before(self, message: ChangeMembers) -> int:
         return self.asked_after.get((message.client, message.seq), self.followers.beat)
@@ -124,30 +130,39 @@ class Changes(Component):
             return MALFORMED, problem
         members = self.local.members()
         if self.is_done(message, members.latest):
-            if self.slots.commit < members.last_change - 1:
-                return BUSY, f"in force from slot {members.last_change} on"
-            if self.new_members_know_change():
-                return (OK, "")
-            return (BUSY, "too few of the new members know of it yet")
+            return self._status_of_chosen_change(members.last_change)
+        return BUSY, self._propose_if_safe(message)
+
+    def _status_of_chosen_change(self, first_slot: int) -> tuple[str, str]:
+        if self.slots.commit < first_slot - 1:
+            return BUSY, f"in force from slot {first_slot} on"
+        if not self.new_members_know_change():
+            return BUSY, "too few of the new members know of it yet"
+        return OK, ""
+
+    def _propose_if_safe(self, message: ChangeMembers) -> str:
+        """Queue the decree for a valid change, unless it has to wait. Returns the reason to give the operator."""
+        members = self.local.members()
         change = Change(message.add, self.newcomers.get(message.add, 0), message.remove, message.of)
         if not members.is_current(change):
-            return BUSY, f"the latest members are those since slot {members.last_change}"
+            return f"the latest members are those since slot {members.last_change}"
         if not members.is_settled(self.slots.commit + 1) or (
             self.proposed is not None and self.is_under_way(self.proposed)
         ):
-            return BUSY, "another change is not in force yet"
+            return "another change is not in force yet"
         if self.would_undo(members.after(change)):
-            return BUSY, "another operator still waits for the opposite"
+            return "another operator still waits for the opposite"
         why = self.reason_to_wait(change, members.after(change))
         if why:
-            return BUSY, why
-        if NO_BEAT < self.beat_of.get(change.add, NO_BEAT) <= self.beat_before(message):
+            return why
+        last_answered = self.beat_of.get(change.add, NO_BEAT)
+        if last_answered != NO_BEAT and last_answered <= self.beat_before(message):
             # The node may have lost its disk since its last answer.
-            return BUSY, f"{self.config.names[change.add]} has not answered since this was asked for"
+            return f"{self.config.names[change.add]} has not answered since this was asked for"
         self.proposed = change.decree(message.client, message.seq)
         self.requests.queue.append(self.proposed)
         self.unanswered = message, self.context.now_ns
-        return BUSY, "proposed"
+        return "proposed"
 
     def would_undo(self, members: Membership) -> bool:
         """Whether this membership undoes a change whose operator still awaits the reply.
@@ -165,15 +180,15 @@ class Changes(Component):
         if message.add == message.remove:
             return "it names nobody, or the same agent twice"
         for node in (message.add, message.remove):
-            if not -1 <= node < len(self.config.names):
+            if node != NO_NODE and not 0 <= node < len(self.config.names):
                 return f"there is no agent {node}"
-        if message.add < 0 and set(self.local.members().latest) == {message.remove}:
+        if message.add == NO_NODE and set(self.local.members().latest) == {message.remove}:
             return "nobody would be left"
         return ""
 
     def is_done(self, message: ChangeMembers, members: Membership) -> bool:
         """Whether the members are as requested, no matter who caused the change."""
-        return (message.add < 0 or message.add in members) and message.remove not in members
+        return (message.add == NO_NODE or message.add in members) and message.remove not in members
 
     def new_members_know_change(self) -> bool:
         """A quorum of the latest members knows all earlier slots as chosen, so it can elect a leader on its own."""
@@ -197,7 +212,7 @@ class Changes(Component):
 
     def reason_to_wait(self, change: Change, members: Membership) -> str:
         """Why the change must wait to keep the cluster available, or ""."""
-        if change.add >= 0 and not self.has_caught_up(change.add):
+        if change.add != NO_NODE and not self.has_caught_up(change.add):
             return f"{self.config.names[change.add]} has not caught up"
         if not self.has_live_quorum(members):
             lost = "".join(
@@ -221,16 +236,22 @@ class Changes(Component):
         """
         if node == self.node:
             return True
-        since_ns = self.context.now_ns - self.config.election_timeout_ns
-        applied, heard_ns = self.applied_by.get(node, (-1, since_ns - 1))
-        return heard_ns >= since_ns and bool(self.commits) and applied >= max(self.commits[0][1], self.slots.last_open)
+        if node not in self.applied_by or not self.commits:
+            return False
+        applied, heard_ns = self.applied_by[node]
+        _, oldest_commit = self.commits[0]
+        is_reachable = heard_ns >= self.context.now_ns - self.config.election_timeout_ns
+        return is_reachable and applied >= max(oldest_commit, self.slots.last_open)
 
     # -- progress of the other nodes ----------------------------------------------------------------------------------
 
     def note_heartbeat_sent(self) -> None:
         now_ns = self.context.now_ns
         self.commits.append((now_ns, self.slots.commit))
-        while self.commits[0][0] < now_ns - self.config.election_timeout_ns:
+        while self.commits:
+            sent_ns, _ = self.commits[0]
+            if sent_ns >= now_ns - self.config.election_timeout_ns:
+                break
             self.commits.popleft()
 
     def note_position(self, source: int, message: HeartbeatReply) -> None:

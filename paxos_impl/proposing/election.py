@@ -20,7 +20,7 @@ from dataclasses import dataclass
 
 from paxos_impl.agent import Component
 from paxos_impl.leases import BY_LEASE
-from paxos_impl.messages import NO_BALLOT, Ballot, Nack, PreVote, PreVoteReply
+from paxos_impl.messages import NO_BALLOT, UNKNOWN_SLOT, Ballot, Nack, PreVote, PreVoteReply
 from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARING, Leadership
 from paxos_impl.proposing.quorums import Quorums
 
@@ -29,6 +29,8 @@ MAX_BACKOFF = 4
 
 A wait lasts under twice this many election timeouts, so ten fault-free ones elect a leader.
 """
+_MAX_FAILURES = 6
+"""Failed elections in a row are counted up to this."""
 
 
 @dataclass(eq=False, repr=False)
@@ -67,7 +69,8 @@ class Election(Component):
         """After failed elections, wait longer, for a random but bounded time (Paxos Made Simple, section 2.4)."""
         if self.failures == 0:
             return 1
-        return 1 + int(self.context.draw() * min(MAX_BACKOFF, 1 << min(self.failures, MAX_BACKOFF)))
+        largest = min(MAX_BACKOFF, 1 << self.failures)  # doubles with each failure
+        return 1 + int(self.context.draw() * largest)
 
     def follow(self, ballot: Ballot) -> None:
         """The leader of ``ballot`` was heard.
@@ -83,12 +86,13 @@ class Election(Component):
             return
         if leadership.precedes(ballot, leadership.leader_ballot):
             return
-        if leadership.state != FOLLOWING and ballot[1] != self.node:
+        _, leader = ballot
+        if leadership.state != FOLLOWING and leader != self.node:
             if leadership.precedes(ballot, leadership.ballot) and leadership.state != POLLING:
-                return
+                return  # this node is using a higher ballot
             self.step_down(f"ballot {ballot} leads")
         leadership.note_round(ballot)
-        leadership.leader = ballot[1]
+        leadership.leader = leader
         leadership.leader_ballot = ballot
         if leadership.state == FOLLOWING:
             self.failures = 0
@@ -102,15 +106,19 @@ class Election(Component):
             return
         if state == PREPARING:
             self.on_phase_1_timeout()
-        elif (state == FOLLOWING and not self.leadership.may_lead()) or (
-            self.context.forgot and not self.may_campaign_after_data_loss()
-        ):
+        elif self._must_abstain():
             self.await_leader()
         elif not self.quorums.may_campaign():
             self.local.ask_for_missing_values()
             self.await_leader()
         else:
             self.ask_for_pre_votes()
+
+    def _must_abstain(self) -> bool:
+        """Whether this node cannot trust its state or its disk."""
+        if self.leadership.state == FOLLOWING and not self.leadership.may_lead():
+            return True
+        return bool(self.context.forgot) and not self.may_campaign_after_data_loss()
 
     def may_campaign_after_data_loss(self) -> bool:
         """A node that lost its disk must not campaign: it could reuse a ballot (PTP section 2.3, lastTried)."""
@@ -135,10 +143,10 @@ class Election(Component):
     def position(self) -> int:
         """The last slot learned here, which lets acceptors refuse a lagging candidate.
 
-        It is -1 for a proposer without a learner.
+        It is ``UNKNOWN_SLOT`` for a proposer without a learner.
         """
         learned = self.local.learned()
-        return -1 if learned is None else learned
+        return UNKNOWN_SLOT if learned is None else learned
 
     def on_pre_vote_reply(self, source: int, message: PreVoteReply) -> None:
         """A granted pre-vote counts even if the acceptor has promised a higher round.
@@ -163,9 +171,9 @@ class Election(Component):
 
         With leases, this node must also not have just promised another candidate's ballot.
         """
-        return self.quorums.could_elect(self.pre_votes) and not (
-            self.config.reads == BY_LEASE and self.local.promised_other_node()
-        )
+        if not self.quorums.could_elect(self.pre_votes):
+            return False
+        return not (self.config.reads == BY_LEASE and self.local.promised_other_node())
 
     def win(self) -> None:
         leadership = self.leadership
@@ -195,7 +203,7 @@ class Election(Component):
         was, leadership.state = leadership.state, FOLLOWING
         if was in (PREPARING, LEADING):
             self.trace("step_down", leadership.ballot, 0, None, reason)
-            self.failures = min(self.failures + 1, 6)
+            self.failures = min(self.failures + 1, _MAX_FAILURES)
             self.clear_timer("heartbeat")
             self.clear_timer("retransmit")
             self.on_stepped_down()

@@ -74,10 +74,12 @@ class Followers(Component):
         quorums = self.quorums
         if quorums.fixed:
             return quorums.is_quorum(nodes, quorums.fixed_size)
-        members = self.local.members().at(max(slot, self.local.progress()[0] + 1))
-        return quorums.promised_by(members) and quorums.is_quorum_among(
-            members, [one for one in nodes if quorums.is_member(one, self.answered_in[one], members)]
-        )
+        applied, _ = self.local.progress()
+        members = self.local.members().at(max(slot, applied + 1))
+        if not quorums.promised_by(members):
+            return False
+        counted = [node for node in nodes if quorums.is_member(node, self.answered_in[node], members)]
+        return quorums.is_quorum_among(members, counted)
 
     def on_clock_set_back(self, by_ns: int) -> None:
         """Otherwise a node heard "in the future" would count as alive until then, although it may be dead."""

@@ -13,7 +13,7 @@ import msgspec
 
 from paxos_impl.agent import Component, Context
 from paxos_impl.log import EMPTY_CHECKPOINT, AnyRecord, Checkpoint, RoundRecord
-from paxos_impl.messages import NO_BALLOT, Ballot
+from paxos_impl.messages import NO_BALLOT, NO_NODE, Ballot
 
 FOLLOWING = "following"
 POLLING = "polling"
@@ -33,14 +33,14 @@ class Leadership(Component):
         """This node's ballot in its latest attempt."""
         self.round = 0
         """The highest known round, from this node's attempts (which are durable) or from other nodes."""
-        self.leader = -1
+        self.leader = NO_NODE
         self.leader_ballot = NO_BALLOT
         self.rounds_logged = 0
         """Rounds in the log since its last checkpoint."""
 
     def begin_ballot(self) -> None:
         self.ballot = self.next_ballot()
-        self.round = self.ballot[0]
+        self.round, _ = self.ballot
         self.state = PREPARING
         self.log_round(self.ballot)
         self.rounds_logged += 1
@@ -51,16 +51,18 @@ class Leadership(Component):
 
     def note_round(self, ballot: Ballot) -> None:
         """The next ballot must be above every round seen."""
-        if ballot[0] > self.round:
-            self.round = ballot[0]
+        round_, _ = ballot
+        if round_ > self.round:
+            self.round = round_
 
     def log_round(self, ballot: Ballot) -> None:
         """The round is durable before its Prepare is sent, or a restart could reuse the ballot for another value."""
-        self.context.log.append(RoundRecord(ballot[0]))
+        round_, _ = ballot
+        self.context.log.append(RoundRecord(round_))
 
     def other_leader(self) -> int:
-        """The node that clients should try instead of this one; -1 if none is known."""
-        return self.leader if self.leader != self.node else -1
+        """The node that clients should try instead of this one; ``NO_NODE`` if none is known."""
+        return self.leader if self.leader != self.node else NO_NODE
 
     def may_lead(self) -> bool:
         """A leader's state must not be damaged or in doubt.

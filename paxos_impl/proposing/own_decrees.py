@@ -51,7 +51,9 @@ class OwnDecrees(Component):
         It precedes any client command (Paxos Made Live, section 5.3).
         """
         self.epoch = self.slots.next_slot
-        self.requests.queue.appendleft(Command(EPOCHS, self.leadership.ballot[0] << 8 | self.node, 0, EPOCH, ""))
+        round_, _ = self.leadership.ballot
+        seq = round_ << 8 | self.node  # the ballot as one number, so that each leader's decree is unique
+        self.requests.queue.appendleft(Command(client=EPOCHS, seq=seq, session=0, f=EPOCH, key=""))
 
     def epoch_has_begun(self) -> bool:
         """The epoch begins when its decree is chosen."""
@@ -88,7 +90,7 @@ class OwnDecrees(Component):
 
     def ask_for_checksum(self, slot: int) -> None:
         self.checksum_asked, self.read_intervals = slot, set()
-        self.requests.queue.appendleft(Command(CHECKSUMS, slot, 0, CHECKSUM, ""))
+        self.requests.queue.appendleft(Command(client=CHECKSUMS, seq=slot, session=0, f=CHECKSUM, key=""))
 
     def note_read(self) -> None:
         if self.config.checksum_every and not self.local.awaits_checksums():

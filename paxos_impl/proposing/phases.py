@@ -115,7 +115,7 @@ class Phases(Component):
         slots, window = self.slots, self.config.window
         while slots.inherited:
             has_window = len(slots.proposals) < max(window, RECOVERY_WINDOW)
-            if not (has_window and self.has_room() and self.quorums.is_ready_for(slots.inherited[0][0])):
+            if not (has_window and self.has_room() and self.quorums.is_ready_for(slots.next_to_propose())):
                 return
             self.propose(*slots.inherited.popleft())
         queue = self.requests.queue

@@ -97,10 +97,11 @@ class Reads(Component):
 
         Either way, no other leader had chosen anything by then (Ongaro's thesis, section 6.4, step 3).
         """
+        if self.leases.holds_lease(read.index + 1):
+            return True
         followers = self.followers
-        return self.leases.holds_lease(read.index + 1) or followers.is_quorum_of(
-            read.index + 1, followers.answered_after(read.beat) | followers.voted_from(read.slot)
-        )
+        confirmed_by = followers.answered_after(read.beat) | followers.voted_from(read.slot)
+        return followers.is_quorum_of(read.index + 1, confirmed_by)
 
     def needs_heartbeat(self) -> bool:
         """No heartbeat or proposal was sent since the oldest waiting read arrived.
@@ -124,12 +125,14 @@ class Reads(Component):
 
     def is_applied(self, slot: int) -> bool:
         """The state contains everything up to that slot (Ongaro's thesis, section 6.4, step 4)."""
-        return self.local.progress()[0] >= slot
+        applied, _ = self.local.progress()
+        return applied >= slot
 
     def answer_read(self, read: WaitingRead) -> None:
         command = read.command
         details = [command.client, command.seq, self.proof_for(read), read.index]
-        self.trace("read", self.leadership.ballot, self.local.progress()[0], None, details)
+        applied, _ = self.local.progress()
+        self.trace("read", self.leadership.ballot, applied, None, details)
         self.requests.reply(command, OK, self.local.read(command))
         self.on_answered()
 

@@ -40,6 +40,13 @@ class Slots(Component):
         """Slots that phase 1 found open and that are not proposed yet, with the value that each must get."""
         self.proposals: dict[int, Proposal] = {}
 
+    def next_to_propose(self) -> int:
+        """Inherited slots are proposed before new ones."""
+        if not self.inherited:
+            return self.next_slot
+        slot, _ = self.inherited[0]
+        return slot
+
     def take_next(self) -> int:
         self.next_slot += 1
         return self.next_slot - 1
@@ -60,7 +67,7 @@ class Slots(Component):
     def skip_to(self, floor: int) -> list[Value]:
         """Treat the slots up to ``floor`` as chosen. Returns the values that were in flight there."""
         dropped = [self.proposals.pop(slot).value for slot in list(self.proposals) if slot <= floor]
-        while self.inherited and self.inherited[0][0] <= floor:
+        while self.inherited and self.next_to_propose() <= floor:
             self.inherited.popleft()
         self.chosen_above = {slot for slot in self.chosen_above if slot > floor}
         self.next_slot = max(self.next_slot, floor + 1)
