@@ -1,6 +1,8 @@
 """Runs the agents (Paxos nodes) of a simulation: their steps, messages, timers and syncs.
 
-The agents run the same code as on real processes. This module contains no Paxos logic.
+The agents run the same code as on real processes. This module contains no Paxos logic. An agent's ``process`` lasts for
+the whole run and holds its scheduling state. Its ``node`` is the protocol code of one incarnation, and is None while
+the agent is down. It has a ``processor`` only if the plan has ``costs``; otherwise its work takes no time.
 
 Whatever an agent does is a *step* (``_step``): it handles one event, and then its messages are sent, its sync begins
 and its timer is set. An event has to wait in three cases:
@@ -8,6 +10,16 @@ and its timer is set. An event has to wait in three cases:
 * The agent is ``paused`` by a fault. The event is deferred until ``resume``.
 * It is ``blocked`` by a sync or by its busy processor. Messages and timers collect until ``_unblock``.
 * It is ``in_a_step``, where a trigger has started a fault. The event runs right after that step.
+
+Events have four sources, each with a section below. The first method is the event loop's callback, which decides
+whether the agent can run. The second runs inside the step::
+
+    a message arrives       _deliver    Node.handle
+    a timer is due          _wake       _fire_timers
+    a sync ends             _end_sync   _handle_synced
+    the processor is free   _end_work   _unblock
+
+``now_ns`` is the simulation's true time. ``clock_ns`` is the time on the agent's clock, which faults can change.
 
 The event loop cannot cancel events, so a callback first checks that its incarnation and time are still current. The
 loop passes three arguments to every callback; ``_b`` and ``_c`` take the unused ones.
@@ -19,8 +31,8 @@ from functools import partial
 from math import floor
 from typing import Any, TypedDict, Unpack
 
-from harness.errors import NOT_THE_TESTED_CODE
 from harness.paxos.backends.simulated.clients import SimulatedLoad, SimulatedOperators
+from harness.paxos.backends.simulated.exits import end_by_exception
 from harness.paxos.backends.simulated.loop import EventLoop
 from harness.paxos.backends.simulated.network import Sender, SimulatedNetwork
 from harness.paxos.backends.simulated.observer import Observer, Stopped
@@ -31,9 +43,8 @@ from harness.paxos.backends.simulated.sized_network import SizedNetwork
 from harness.paxos.system import AgentSpec, agent_specs, make_config, make_parts
 from harness.record.rows import AgentEvent
 from nemesis.plan import Plan
-from paxos_impl.agent import Config, ProtocolViolation, Trace
+from paxos_impl.agent import Config, Trace
 from paxos_impl.gate import Gate
-from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage, MembersReply
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
@@ -84,6 +95,7 @@ class SimulatedCluster:
         parts = make_parts(plan) if parts is None else parts
         self.processes = [make(spec, make_config(plan, spec.id, founded=True), parts) for spec in agent_specs(plan)]
         self._by_address = dict(enumerate(self.processes))
+        """Unlike the list, this has no entry for a negative address, to which a planted bug may send."""
         if plan.costs is None:
             self.network = SimulatedNetwork(plan, self.loop, self._deliver)
         else:
@@ -97,14 +109,15 @@ class SimulatedCluster:
             plan,
             self.loop,
             self.processes,
-            observer.handlers,
-            observer.handler,
-            observer.report_violation,
-            observer.oracles.wanted,
+            handlers=observer.handlers,
+            observed=observer.handler,
+            found=observer.report_violation,
+            wanted=observer.oracles.wanted,
             judges=observer.checks and not observer.as_recorded,
             records=observer.recording is not None,
         )
         self._digest_block = observer.block
+        # Handlers take (agent, incarnation, time, ballot, slot, value, extra). A sync has only the first three.
         self._on_sync_begun = observer.handler("sync_begun")
         self._on_sync_ended = observer.handler("sync_ended")
         if observer.recording is not None:
@@ -128,21 +141,22 @@ class SimulatedCluster:
         try:
             node = process.begin_incarnation()
         except Exception as error:
-            self._on_exception(process, error)
+            end_by_exception(self.observer, process, error)
             return
-        self._step(process, lambda _, now_ns: node.start(now_ns), None)
+        self._step(process, lambda _, clock_ns: node.start(clock_ns), None)
 
     def resume(self, process: SimulatedProcess) -> None:
         """Continue a paused agent, and deliver the events that it missed."""
         process.paused = False
         process.hold(self.loop.now_ns)
         if process.clock_is_true:
-            self._step(process, lambda _, now_ns: None, None)  # an empty step sends what was left in the outbox
+            self._step(process, lambda _, clock_ns: None, None)  # an empty step sends what was left in the outbox
         else:
             self.clock_changed(process)
         incarnation = process.incarnation
         while process.waiting and not process.paused and process.up and process.incarnation == incarnation:
-            process.waiting.popleft()()
+            deferred = process.waiting.popleft()
+            deferred()
 
     def clock_changed(self, process: SimulatedProcess) -> None:
         """Reschedule the agent's deadlines after its clock has changed."""
@@ -156,19 +170,22 @@ class SimulatedCluster:
         else:
             self._step(process, self._fire_timers, node)
 
-    def _step(self, process: SimulatedProcess, event: Event, what: Any) -> None:
+    # -- steps
+
+    def _step(self, process: SimulatedProcess, event: Event, argument: Any) -> None:
         """Run one event of an agent and apply its effects. The agent may be killed in the middle, or stop by itself."""
         if process.in_a_step:
-            self.loop.at(self.loop.now_ns, self._step_after, process, process.node, (event, what))
+            self.loop.at(self.loop.now_ns, self._postponed_step, process, process.node, (event, argument))
             return
         self.steps += 1
         node = process.node
         now_ns = self.loop.now_ns
         assert node is not None
         try:
-            event(what, now_ns if process.clock_is_true else process.clock.read_ns(now_ns))
+            clock_ns = now_ns if process.clock_is_true else process.clock.read_ns(now_ns)
+            event(argument, clock_ns)
             if process.node is not node or process.paused:
-                return
+                return  # a trigger has killed or paused the agent during the event
             processor = process.processor
             if processor is not None:
                 processor.work(node, now_ns)
@@ -185,11 +202,11 @@ class SimulatedCluster:
                     self._schedule_wake(process, min(node.timers.values()))
                     break
         except Died:
-            pass
+            pass  # the fault has already ended the incarnation
         except (Exception, SystemExit) as error:
-            self._on_exception(process, error)
+            end_by_exception(self.observer, process, error)
 
-    def _step_after(self, process: SimulatedProcess, node: Node, step: tuple[Event, Any]) -> None:
+    def _postponed_step(self, process: SimulatedProcess, node: Node, step: tuple[Event, Any]) -> None:
         """Run a step that had to wait for another step of the same agent to end."""
         if process.node is not node:
             return
@@ -198,14 +215,10 @@ class SimulatedCluster:
         else:
             self._step(process, *step)
 
-    def _schedule_wake(self, process: SimulatedProcess, deadline_ns: int) -> None:
-        """Wake the agent when its clock shows ``deadline_ns``, unless it is woken earlier anyway."""
-        at_ns = deadline_ns if process.clock_is_true else process.clock.when_ns(deadline_ns)
-        if process.wake_ns is None or at_ns < process.wake_ns:
-            process.wake_ns = at_ns = max(at_ns, self.loop.now_ns)
-            self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
+    # -- messages
 
     def _send(self, process: SimulatedProcess, gate: Gate) -> None:
+        """Empty the outbox. A trigger may kill the agent between two messages, and the rest are then lost."""
         outbox = gate.outbox
         gate.outbox = []
         on_send = self.seen_messages.on_send
@@ -219,160 +232,11 @@ class SimulatedCluster:
                 report(process, target, message)
             self.network.send(process.sender, target, message)
 
-    def _begin_sync(self, process: SimulatedProcess, node: Node) -> None:
-        node.begin_sync()
-        disk = self.plan.disk
-        latency_ns = disk.sync_ns + floor(process.disk_draw() * disk.jitter_ns)
-        if process.sync_extras_ns:
-            latency_ns += sum(process.sync_extras_ns.values())
-        process.blocked = disk.sync_blocks
-        now_ns = self.loop.now_ns
-        if process.processor is not None:
-            latency_ns += process.processor.sync(now_ns)
-        if latency_ns > self.seen_messages.long_sync_ns:
-            process.hold(now_ns + latency_ns)
-        self._on_sync_begun(process.id, process.incarnation, now_ns, NO_BALLOT, 0, None, None)
-        self.loop.at(now_ns + latency_ns, self._end_sync, process, process.incarnation)
-
-    def _stay_busy(self, process: SimulatedProcess, processor: Processor) -> None:
-        """Block the agent until its simulated processor has finished the current work."""
-        if process.blocked or processor.free_ns <= self.loop.now_ns:
-            return
-        process.blocked = True
-        if processor.free_ns - self.loop.now_ns > self.seen_messages.long_sync_ns:
-            process.hold(processor.free_ns)
-        self.loop.at(processor.free_ns, self._end_work, process, process.incarnation, processor.free_ns)
-
-    def _end_work(self, process: SimulatedProcess, incarnation: int, at_ns: int) -> None:
-        processor = process.processor
-        assert processor is not None
-        if process.incarnation != incarnation or process.node is None or not process.blocked or processor.sync_waits:
-            return
-        if processor.free_ns != at_ns:  # the agent got more work, for example after a clock jump
-            if not process.node.log.syncing:  # otherwise the agent continues when the sync ends
-                self._continue_work(process, processor, incarnation)
-            return
-        if process.paused:
-            process.defer(lambda: self._continue_work(process, processor, incarnation))
-            return
-        self._step(process, self._unblock, process)
-
-    def _continue_work(self, process: SimulatedProcess, processor: Processor, incarnation: int) -> None:
-        """Continue an agent that was paused or still busy when its work would have ended."""
-        if process.incarnation == incarnation and process.blocked:
-            at_ns = processor.free_ns
-            self.loop.at(max(at_ns, self.loop.now_ns), self._end_work, process, incarnation, at_ns)
-
-    def _wake(self, process: SimulatedProcess, incarnation: int, at_ns: int) -> None:
-        if process.incarnation != incarnation or not process.up or process.wake_ns != at_ns:
-            return
-        process.wake_ns = None
-        if process.paused:
-            process.defer(partial(self._on_wake, process))
-            return
-        self._on_wake(process)
-
-    def _on_wake(self, process: SimulatedProcess) -> None:
-        if process.blocked:
-            process.timer_missed = True
-            return
-        node = process.node
-        assert node is not None
-        deadline_ns = node.deadline_ns()
-        if deadline_ns is None:
-            return
-        now_ns = self.loop.now_ns
-        is_true = process.clock_is_true
-        if deadline_ns > (now_ns if is_true else process.clock.read_ns(now_ns)):
-            process.wake_ns = at_ns = deadline_ns if is_true else max(process.clock.when_ns(deadline_ns), now_ns)
-            self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
-            return
-        self._step(process, self._fire_timers, node)
-
-    def _fire_timers(self, node: Node, now_ns: int) -> None:
-        node.wake(now_ns)
-        node.finish()
-
-    def _end_sync(self, process: SimulatedProcess, incarnation: int, _c: Any) -> None:
-        if process.incarnation != incarnation or not process.up:
-            return
-        if process.paused:
-            process.defer(partial(self._end_sync, process, incarnation, None))
-            return
-        processor = process.processor
-        if processor is not None:
-            processor.sync_waits = processor.free_ns > self.loop.now_ns
-            if processor.sync_waits:
-                self.loop.at(processor.free_ns, self._end_sync, process, incarnation)
-                return
-        self._step(process, self._sync_done, process)
-
-    def _sync_done(self, process: SimulatedProcess, now_ns: int) -> None:
-        node = process.node
-        assert node is not None
-        try:
-            process.disk.end_sync()
-        except OSError as error:
-            node.fail_sync(error)
-        else:
-            self._on_sync_ended(process.id, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
-        if "synced" in self.watched:
-            self.trigger(process, "synced", 0)
-        node.end_sync(now_ns)
-        if process.blocked:
-            self._unblock(process, now_ns)
-        if "would_forget" in self.watched and self.observer.trial_restarts.is_due(process):
-            # Try the restart after the messages that waited for this sync are sent: what they promise must survive too.
-            self.loop.at(self.loop.now_ns, self._try_restart, process, process.incarnation)
-
-    def _try_restart(self, process: SimulatedProcess, incarnation: int, _c: Any) -> None:
-        """Try a restart on a copy of the disk. Fire the ``would_forget`` triggers if the agent would lose state."""
-        if "would_forget" not in self.watched or not process.up or process.incarnation != incarnation:
-            return
-        if self.observer.trial_restarts.would_forget(process, process.clock.read_ns(self.loop.now_ns)):
-            with contextlib.suppress(Died):
-                self.trigger(process, "would_forget", 0)
-
-    def _unblock(self, process: SimulatedProcess, now_ns: int) -> None:
-        """Handle what arrived while the process waited for its sync, before another sync begins."""
-        node = process.node
-        assert node is not None
-        process.blocked = False
-        timer_missed = process.timer_missed
-        process.timer_missed = False
-        batch = process.inbox
-        process.inbox = []
-        if timer_missed or batch:
-            self._send(process, node.gate)
-        self.steps += int(timer_missed) + len(batch)
-        # Like a real process, a busy agent handles messages before its timers.
-        messages_first = process.processor is not None
-        if timer_missed and not messages_first:
-            self._fire_timers(node, now_ns)
-        if batch:
-            for sender, message in batch:
-                self.seen_messages.arrived(process, sender, message)
-            node.handle(batch, now_ns)
-        if timer_missed and messages_first:
-            self._fire_timers(node, now_ns)
-
-    def _deliver_sized(self, target: int, sized: tuple[Sender, int], message: AnyMessage) -> None:
-        sender, size = sized
-        if 0 <= target < len(self.processes):
-            processor = self.processes[target].processor
-            assert processor is not None
-            processor.receive(size)
-        self._deliver(target, sender, message)
-
     def _deliver(self, target: int, sender: Sender, message: AnyMessage) -> None:
+        """A message arrives. It is lost if the agent is down, and waits if the agent is paused, slowed or blocked."""
         now_ns = self.loop.now_ns
         if target >= FIRST_CLIENT_ADDRESS:
-            self._digest_block.append((now_ns, target, sender, message))
-            source, _ = sender
-            if type(message) is MembersReply:
-                self.operators.on_reply(source, message)
-            elif self.load.up:
-                self.load.step(self.load.clients.on_message, source, message, now_ns)
+            self._deliver_to_client(target, sender, message)
             return
         try:
             process = self._by_address[target]
@@ -387,6 +251,7 @@ class SimulatedCluster:
             process.defer(partial(self._deliver, target, sender, message))
             return
         if process.step_costs_ns and process.processor is None:
+            # A slowed agent takes one message at a time. A processor would account for the slowdown itself.
             if process.free_ns > now_ns:
                 self.loop.at(process.free_ns, self._deliver, target, sender, message)
                 return
@@ -401,38 +266,189 @@ class SimulatedCluster:
             self.seen_messages.arrived(process, sender, message)
             self._step(process, node.handle, ((sender, message),))
 
-    def _on_exception(self, process: SimulatedProcess, error: BaseException) -> None:
-        """Handle an agent's exception: a disk failure, a safety violation or a bug. Harness errors are re-raised."""
-        if isinstance(error, NOT_THE_TESTED_CODE):
-            raise error
-        self.observer.record_end(process, error)
-        if isinstance(error, StorageFault):
-            self._stopped_by_disk(process, error)
-        elif isinstance(error, ProtocolViolation):
-            self._crash(process, "crash/protocol-violation", str(error))
-        else:
-            self._crash(process, f"crash/{type(error).__name__}", f"{type(error).__name__}: {error}")
+    def _deliver_sized(self, target: int, sized: tuple[Sender, int], message: AnyMessage) -> None:
+        """Like ``_deliver``, but first charge the receiver's processor for decoding."""
+        sender, size = sized
+        if 0 <= target < len(self.processes):
+            processor = self.processes[target].processor
+            assert processor is not None
+            processor.receive(size)
+        self._deliver(target, sender, message)
 
-    def _stopped_by_disk(self, process: SimulatedProcess, fault: StorageFault) -> None:
-        """An agent stops when its disk fails. That is a violation unless a fault caused the failure."""
-        if process.disk_faults or process.disk_was_damaged:
-            process.die()
-            process.crashed = f"disk: {fault}"
-            return
-        rule = "crash/log-corrupted" if isinstance(fault, LogCorrupted) else "crash/storage"
-        self._crash(process, rule, str(fault))
-
-    def _crash(self, process: SimulatedProcess, rule: str, text: str) -> None:
-        process.die()
-        process.crashed = text
-        sentence = f"{process.name} (incarnation {process.incarnation}) exited unexpectedly: {text}"
-        self.observer.report_violation(rule, sentence, (process.name,))
+    def _deliver_to_client(self, target: int, sender: Sender, message: AnyMessage) -> None:
+        now_ns = self.loop.now_ns
+        self._digest_block.append((now_ns, target, sender, message))
+        source, _ = sender
+        if type(message) is MembersReply:
+            self.operators.on_reply(source, message)
+        elif self.load.up:
+            self.load.step(self.load.clients.on_message, source, message, now_ns)
 
     def _misaddressed(self, target: int, source: int, message: AnyMessage) -> None:
         sender = self.processes[source].name if source < FIRST_CLIENT_ADDRESS else "a client"
         self.observer.report_violation(
             "crash/no-such-node", f"{sender} sent {type(message).__name__} to node {target}, which does not exist", ()
         )
+
+    # -- timers
+
+    def _schedule_wake(self, process: SimulatedProcess, deadline_ns: int) -> None:
+        """Wake the agent when its clock shows ``deadline_ns``, unless it is woken earlier anyway."""
+        at_ns = deadline_ns if process.clock_is_true else process.clock.when_ns(deadline_ns)
+        if process.wake_ns is None or at_ns < process.wake_ns:
+            process.wake_ns = at_ns = max(at_ns, self.loop.now_ns)
+            self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
+
+    def _wake(self, process: SimulatedProcess, incarnation: int, at_ns: int) -> None:
+        if process.incarnation != incarnation or not process.up or process.wake_ns != at_ns:
+            return
+        process.wake_ns = None
+        if process.paused:
+            process.defer(partial(self._check_timers, process))
+            return
+        self._check_timers(process)
+
+    def _check_timers(self, process: SimulatedProcess) -> None:
+        """Fire the timers that are due. If all were postponed since the wake-up was set, sleep until the next."""
+        if process.blocked:
+            process.timer_missed = True
+            return
+        node = process.node
+        assert node is not None
+        deadline_ns = node.deadline_ns()
+        if deadline_ns is None:
+            return
+        now_ns = self.loop.now_ns
+        clock_ns = now_ns if process.clock_is_true else process.clock.read_ns(now_ns)
+        if deadline_ns <= clock_ns:
+            self._step(process, self._fire_timers, node)
+            return
+        at_ns = deadline_ns if process.clock_is_true else max(process.clock.when_ns(deadline_ns), now_ns)
+        process.wake_ns = at_ns
+        self.loop.at(at_ns, self._wake, process, process.incarnation, at_ns)
+
+    def _fire_timers(self, node: Node, clock_ns: int) -> None:
+        node.wake(clock_ns)
+        node.finish()
+
+    # -- syncs
+
+    def _begin_sync(self, process: SimulatedProcess, node: Node) -> None:
+        """Start a sync and schedule its end. The agent is blocked meanwhile if the plan says so."""
+        node.begin_sync()
+        disk = self.plan.disk
+        latency_ns = disk.sync_ns + floor(process.disk_draw() * disk.jitter_ns)
+        if process.sync_extras_ns:
+            latency_ns += sum(process.sync_extras_ns.values())
+        process.blocked = disk.sync_blocks
+        now_ns = self.loop.now_ns
+        if process.processor is not None:
+            latency_ns += process.processor.sync(now_ns)
+        if latency_ns > self.seen_messages.long_sync_ns:
+            process.hold(now_ns + latency_ns)
+        self._on_sync_begun(process.id, process.incarnation, now_ns, NO_BALLOT, 0, None, None)
+        self.loop.at(now_ns + latency_ns, self._end_sync, process, process.incarnation)
+
+    def _end_sync(self, process: SimulatedProcess, incarnation: int, _c: Any) -> None:
+        """The disk has finished. The agent learns of it as soon as it is neither paused nor busy."""
+        if process.incarnation != incarnation or not process.up:
+            return
+        if process.paused:
+            process.defer(partial(self._end_sync, process, incarnation, None))
+            return
+        processor = process.processor
+        if processor is not None:
+            processor.sync_waits = processor.free_ns > self.loop.now_ns
+            if processor.sync_waits:
+                self.loop.at(processor.free_ns, self._end_sync, process, incarnation)
+                return
+        self._step(process, self._handle_synced, process)
+
+    def _handle_synced(self, process: SimulatedProcess, clock_ns: int) -> None:
+        """Make the synced bytes durable, or fail the sync, and let the agent continue."""
+        node = process.node
+        assert node is not None
+        try:
+            process.disk.end_sync()
+        except OSError as error:
+            node.fail_sync(error)
+        else:
+            self._on_sync_ended(process.id, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
+        if "synced" in self.watched:
+            self.trigger(process, "synced", 0)
+        node.end_sync(clock_ns)
+        if process.blocked:
+            self._unblock(process, clock_ns)
+        if "would_forget" in self.watched and self.observer.trial_restarts.is_due(process):
+            # Try the restart after the messages that waited for this sync are sent: what they promise must survive too.
+            self.loop.at(self.loop.now_ns, self._try_restart, process, process.incarnation)
+
+    def _try_restart(self, process: SimulatedProcess, incarnation: int, _c: Any) -> None:
+        """Try a restart on a copy of the disk. Fire the ``would_forget`` triggers if the agent would lose state."""
+        if "would_forget" not in self.watched or not process.up or process.incarnation != incarnation:
+            return
+        if self.observer.trial_restarts.would_forget(process, process.clock.read_ns(self.loop.now_ns)):
+            with contextlib.suppress(Died):
+                self.trigger(process, "would_forget", 0)
+
+    # -- the busy processor
+
+    def _stay_busy(self, process: SimulatedProcess, processor: Processor) -> None:
+        """Block the agent until its simulated processor has finished the current work."""
+        if process.blocked or processor.free_ns <= self.loop.now_ns:
+            return
+        process.blocked = True
+        if processor.free_ns - self.loop.now_ns > self.seen_messages.long_sync_ns:
+            process.hold(processor.free_ns)
+        self.loop.at(processor.free_ns, self._end_work, process, process.incarnation, processor.free_ns)
+
+    def _end_work(self, process: SimulatedProcess, incarnation: int, at_ns: int) -> None:
+        """Unblock the agent, if its processor really is free at ``at_ns``."""
+        processor = process.processor
+        assert processor is not None
+        if process.incarnation != incarnation or process.node is None or not process.blocked:
+            return
+        if processor.sync_waits:
+            return  # ``_end_sync`` goes first, and unblocks the agent
+        if processor.free_ns != at_ns:  # the agent got more work, for example after a clock jump
+            if not process.node.log.syncing:  # otherwise the agent continues when the sync ends
+                self._reschedule_end_of_work(process, processor, incarnation)
+            return
+        if process.paused:
+            process.defer(lambda: self._reschedule_end_of_work(process, processor, incarnation))
+            return
+        self._step(process, self._unblock, process)
+
+    def _reschedule_end_of_work(self, process: SimulatedProcess, processor: Processor, incarnation: int) -> None:
+        """Continue an agent that was paused or still busy when its work would have ended."""
+        if process.incarnation == incarnation and process.blocked:
+            at_ns = processor.free_ns
+            self.loop.at(max(at_ns, self.loop.now_ns), self._end_work, process, incarnation, at_ns)
+
+    def _unblock(self, process: SimulatedProcess, clock_ns: int) -> None:
+        """Handle the messages and timers that collected while the agent was blocked, before another sync begins."""
+        node = process.node
+        assert node is not None
+        process.blocked = False
+        timer_missed = process.timer_missed
+        process.timer_missed = False
+        batch = process.inbox
+        process.inbox = []
+        if timer_missed or batch:
+            self._send(process, node.gate)  # what the sync has released leaves before the new work
+        self.steps += len(batch)
+        if timer_missed:
+            self.steps += 1
+        # Like a real process, a busy agent handles messages before its timers.
+        messages_first = process.processor is not None
+        if timer_missed and not messages_first:
+            self._fire_timers(node, clock_ns)
+        if batch:
+            for sender, message in batch:
+                self.seen_messages.arrived(process, sender, message)
+            node.handle(batch, clock_ns)
+        if timer_missed and messages_first:
+            self._fire_timers(node, clock_ns)
 
     # -- observing
 

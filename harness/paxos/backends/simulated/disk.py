@@ -281,9 +281,10 @@ def _scatter(file: _File, draw: Callable[[], float]) -> int:
     """
     by_sectors = draw() < 0.35
     truncation_lost = draw() < 0.5
-    share = draw()
+    survival_chance = draw()
     start = file.durable
     size = len(file.data)
+    # ``disk`` begins as what is there without any unsynced write. The surviving ones are then copied onto it.
     if file.untruncated is None:
         disk = bytearray(file.data[:start])
     elif truncation_lost:
@@ -295,11 +296,11 @@ def _scatter(file: _File, draw: Callable[[], float]) -> int:
     kept = 0
     for end in sorted({end for end in (*ends, size) if start < end <= size}):
         written = bytes(file.data[start:end])
-        if draw() < share:
+        if draw() < survival_chance:
             if by_sectors:
                 rest = -end % SECTOR_BYTES  # beyond the end of a file its last sector holds zeros
                 written += bytes(max(0, min(rest, len(disk) - end)))
-            disk.extend(bytes(max(0, start - len(disk))))
+            disk.extend(bytes(max(0, start - len(disk))))  # lost writes before this one leave a hole
             disk[start : start + len(written)] = written
         if disk[start:end] == file.data[start:end]:
             kept += end - start
