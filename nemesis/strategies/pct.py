@@ -10,6 +10,7 @@ from itertools import pairwise, permutations
 
 from msgspec.structs import replace
 
+from harness.plugins.registry import plugin_for
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, members
@@ -19,13 +20,18 @@ from nemesis.strategies.moves import random_length, timeout_ns
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "pct", frame)
-    names = [name for name, _ in members(plan.cluster)]
-    links = [(source, target) for source, target in permutations(names, 2) if _is_used(source, target)]
+    role_of = dict(members(plan.cluster))
+    links = [
+        (source, target) for source, target in permutations(role_of, 2) if _sends_to(role_of[source], role_of[target])
+    ]
     slow = sample(draw, links, min(len(links), between(draw, 2, 8)))
     changes = between(draw, 0, 3)
     faults: list[Fault] = []
     for rank, link in enumerate(slow):
         faults += _link_delays(plan, draw, link, rank, len(slow), changes)
+    if not plugin_for(plan).traces_protocol:
+        # Which links a black-box system uses is unknown. As part of a scenario, a delay may hit an idle link.
+        faults = [replace(delay, scenario="pct") for delay in faults]
     for _ in range(between(draw, 0, 2)):
         at_ns = stepped(int(draw() * plan.duration_ns))
         kind = choice(draw, ("pause", "kill"))
@@ -33,10 +39,9 @@ def generate(seed: int, frame: Frame) -> Plan:
     return replace(plan, faults=tuple(faults))
 
 
-def _is_used(source: str, target: str) -> bool:
-    """Whether ``source`` sends to ``target``. Acceptors do not send to acceptors, nor learners to learners."""
-    same_role = source[0] == target[0]  # a Paxos node's name begins with the initial of its role: r0, p0, a0, l0
-    return not same_role or source.startswith(("r", "p"))
+def _sends_to(source_role: str, target_role: str) -> bool:
+    """Acceptors do not send to acceptors, nor learners to learners. The nodes of a user's system are all replicas."""
+    return source_role != target_role or source_role in ("replica", "proposer")
 
 
 def _link_delays(plan: Plan, draw: Draw, link: tuple[str, str], rank: int, ranks: int, changes: int) -> list[Fault]:

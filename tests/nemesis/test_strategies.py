@@ -22,6 +22,7 @@ from nemesis.plan import (
     SECOND,
     Cluster,
     Plan,
+    SystemUsed,
     Workload,
     changes_members,
     encode_plan,
@@ -200,6 +201,15 @@ def test_pct_strategy_slows_single_directed_links_without_gaps() -> None:
         for spans in by_link.values():
             assert spans[0][0] == 0 and spans[-1][1] == plan.duration_ns
             assert all(one[1] == other[0] for one, other in pairwise(spans))
+
+
+def test_pct_strategy_delays_links_of_a_users_system() -> None:
+    base = Plan(cluster=Cluster("system", 3), system=SystemUsed("etcd"))
+    for seed in range(10):
+        plan = generate("pct", seed, Frame(base=base, deployment="system"))
+        links = {(fault.target, fault.params["peer"]) for fault in plan.faults if fault.kind == "delay"}
+        assert len(links) >= 2
+        assert all(fault.scenario for fault in plan.faults if fault.kind == "delay"), "an idle link must be excused"
 
 
 def test_power_sweep_cuts_power_at_each_write_and_sync_with_lost_and_torn_data() -> None:
