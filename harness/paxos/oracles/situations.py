@@ -177,7 +177,10 @@ class Situations:
             return
         _results_checksum, skipped = extra
         for _, how in skipped:
-            self.reached.add("session gone" if how == "expired" else "command twice")
+            if how == "expired":
+                self.reached.add("session gone")
+            elif how == "duplicate":
+                self.reached.add("command twice")
 
     def all_reached(self) -> tuple[str, ...]:
         """The points reached so far, in the order of ``SITUATIONS``."""

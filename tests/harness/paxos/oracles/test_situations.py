@@ -269,6 +269,13 @@ def test_catch_up_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     assert reached(trace) == {"catch-up"}
 
 
+def test_command_refused_for_its_epoch_is_not_counted_as_chosen_twice(trace: Trace) -> None:
+    trace.vote(LOW, 1, X, *ALL)
+    trace(0, "chosen", None, 1, X)
+    trace(0, "applied", None, 1, X, [7, [[0, "outdated"]]])
+    assert reached(trace) == set()
+
+
 @pytest.mark.parametrize(("how", "name"), [("duplicate", "command twice"), ("expired", "session gone")])
 def test_skipped_commands_are_recorded_as_coverage_points(trace: Trace, how: str, name: str) -> None:
     trace.vote(LOW, 1, X, *ALL)
