@@ -36,18 +36,19 @@ def aliases_in_order(names: Sequence[str]) -> dict[str, str]:
 
 
 def bind_aliases(fault: Fault, names: Mapping[str, str]) -> Fault:
+    """The fault with node names in place of its aliases. A site is left alone, because its text may contain "@"."""
 
-    def named(text: str) -> str:
+    def bind_text(text: str) -> str:
         return _ALIAS.sub(lambda alias: names.get(alias[0], alias[0]), text)
 
-    def event(text: str) -> str:
+    def bind_trigger(text: str) -> str:
         head, site = split_site(text)
-        return f"{named(head)} {site}".strip() if site else named(text)
+        return f"{bind_text(head)} {site}".strip() if site else bind_text(text)
 
     return replace(
         fault,
-        target=named(fault.target),
-        trigger=fault.trigger and event(fault.trigger),
-        until=fault.until and event(fault.until),
-        params={name: named(str(value)) if name == "peer" else value for name, value in fault.params.items()},
+        target=bind_text(fault.target),
+        trigger=fault.trigger and bind_trigger(fault.trigger),
+        until=fault.until and bind_trigger(fault.until),
+        params={name: bind_text(str(value)) if name == "peer" else value for name, value in fault.params.items()},
     )

@@ -77,9 +77,10 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     deployment: Deployment = "collapsed"
     """Which nodes the cluster has.
 
-    ``collapsed``: replicas r0, r1, …, which play all roles; ``classic``: proposers p0, …, acceptors a0, …, learners l0,
-    …; ``system``: nodes n1, n2, … of the program that ``system`` names; ``maelstrom``: nodes n0, n1, … of a Maelstrom
-    program.
+    ``collapsed``: replicas r0, r1, …, which play all roles;
+    ``classic``: proposers p0, …, acceptors a0, …, learners l0, …;
+    ``system``: nodes n1, n2, … of the program that ``system`` names;
+    ``maelstrom``: nodes n0, n1, … of a Maelstrom program.
     """
     nodes: int = 3
     """The number of nodes, unless the deployment is ``classic``."""
@@ -98,8 +99,8 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How the leader of a ``collapsed`` deployment serves reads.
 
     ``log``: through the log; ``index``: from its state, after a quorum has confirmed its leadership; ``lease``: from
-    its state at once, while it holds a lease. Leases can return stale values if a clock jumps or drifts by more than 10
-    %.
+    its state at once, while it holds a lease. Leases can return stale values if a clock jumps or drifts by more than
+    10 %.
     """
     names: tuple[str, ...] = ()
     """The names of Maelstrom nodes, if they are not n0, n1, …"""

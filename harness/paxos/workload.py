@@ -98,7 +98,8 @@ class MixedWorkload:
 
     def next(self) -> Intent:
         at = self._draw()
-        f = self._functions[min(bisect_right(self._cumulative_shares, at), len(self._functions) - 1)]
+        index = bisect_right(self._cumulative_shares, at)
+        f = self._functions[min(index, len(self._functions) - 1)]  # rounding may leave the last share below 1
         if f in self._multi_key:
             return self._maybe_bind_to_epoch(_multi_key_intent(self._multi_key[f].next(0)))
         if f == GUARDED:

@@ -102,7 +102,7 @@ class CutClients(Steps):
     effect_key = "dropped"
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        _host(nodes)
+        _host(nodes)  # raises unless the backend has such clients
         links = [link for node in active.targets for link in ((CLIENTS, node), (node, CLIENTS))]
         drop_all: dict[str, Parameter] = {"probability": 1.0, "limit": 0}
         return nodes.backend.add_links([LinkRule(active.index, "drop", *link, drop_all, active.key) for link in links])

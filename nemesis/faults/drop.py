@@ -20,9 +20,9 @@ class _Steps(OnLinks):
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
         """If a link loses every message, one of its ends counts as unavailable.
 
-        The remaining nodes still have a quorum.
+        The remaining nodes then still have a quorum. The unavailable end is usually the peer.
 
-        That end is usually the peer. But a proposer can keep leading as long as it reaches acceptors, while a learner
+        But a proposer can keep leading as long as it reaches acceptors, while a learner
         that it cannot reach misses the commit index. So if the peer is a proposer, the target counts as unavailable
         instead, unless the proposer is cut off from all acceptors.
         """

@@ -167,5 +167,9 @@ def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, pe
         others.append(CLIENTS)
     links: list[Link] = []
     for target, other in product(targets, others):
-        links += {"out": [(target, other)], "in": [(other, target)], "both": [(target, other), (other, target)]}[way]
-    return [link for link in dict.fromkeys(links) if link[0] != link[1]]
+        if target == other:
+            continue
+        outward = (target, other)
+        inward = (other, target)
+        links += {"out": [outward], "in": [inward], "both": [outward, inward]}[way]
+    return list(dict.fromkeys(links))  # a link between two targets was added twice

@@ -1,7 +1,6 @@
 """Jepsen-style as it is commonly run.
 
 It injects the faults of ``jepsen`` on one cluster of usual size, limits and load, for a minute.
-
 A minute means sixty election timeouts here, since real systems time out after about a second. Only the deployment is
 random.
 """

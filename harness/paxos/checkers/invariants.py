@@ -87,7 +87,7 @@ def _events_in_order(case: Case, until_ns: int | None) -> list[_Event]:
 
 def _replay(case: Case, events: list[_Event], oracles: OnlineOracles) -> list[str]:
     """Feed all events to the oracles. Returns the coverage points that were reached before the final power cut."""
-    cut_ns = None if case.final_cut is None else case.final_cut[0]
+    cut_ns, _ = case.final_cut or (None, None)
     situations = None
     for agent, incarnation, row in events:
         if situations is None and cut_ns is not None and row.time_ns >= cut_ns:

@@ -72,31 +72,32 @@ ABOUT = (
 
 
 def check(case: Case) -> CheckResult:
-    healed = case.healed_ns
-    if healed is None:
+    healed_ns = case.healed_ns
+    if healed_ns is None:
         summary = "the record does not say when the faults were healed"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, summary, about=ABOUT)
-    bound = case.plan.settle_ns
-    asked = _calls_after(case, healed)
+    bound_ns = case.plan.settle_ns
+    calls_by_client = _calls_after(case, healed_ns)
     timeouts = [row for row in case.operations if row.type == "info" and row.error == TIMED_OUT]
-    excusable = _excusable(case, timeouts, healed)
+    excusable = _excusable(case, timeouts, healed_ns)
     violations = [
-        *_no_progress(case, asked, excusable, healed),
-        *_reported_no_progress(case, healed, bound),
-        *_writes_stuck(case, asked, excusable, healed),
-        *_not_converged(case, healed),
-        *(_lagging_learners(case, healed) if case.deterministic or case.notes("not_converged") else ()),
+        *_no_progress(case, calls_by_client, excusable, healed_ns),
+        *_reported_no_progress(case, healed_ns, bound_ns),
+        *_writes_stuck(case, calls_by_client, excusable, healed_ns),
+        *_not_converged(case, healed_ns),
     ]
+    if case.deterministic or case.notes("not_converged"):
+        violations += _lagging_learners(case, healed_ns)
     if case.deterministic:
-        violations += [*_gap(case), *_late_timeouts(case, timeouts, healed)]
-        violations += [*_late_elections(case, healed), *_uncompacted_logs(case, healed)]
+        violations += [*_gap(case), *_late_timeouts(case, timeouts, healed_ns)]
+        violations += [*_late_elections(case, healed_ns), *_uncompacted_logs(case, healed_ns)]
     stats = {
-        "healed_ns": healed,
-        "bound_ns": bound,
-        "clients_told_apart": len(asked),
-        "first_answer_ns": _first_answers(asked, healed),
+        "healed_ns": healed_ns,
+        "bound_ns": bound_ns,
+        "clients_told_apart": len(calls_by_client),
+        "first_answer_ns": _first_answers(calls_by_client, healed_ns),
     }
-    if not asked and not violations:
+    if not calls_by_client and not violations:
         return CheckResult(
             NAME,
             Verdict.INCONCLUSIVE,
@@ -105,10 +106,10 @@ def check(case: Case) -> CheckResult:
             stats=stats,
             about=ABOUT,
         )
-    summary = f"every client made progress and all learners converged within {bound / 1e9:g} s of the heal"
-    coverage = all_of(len(asked), "clients")
+    summary = f"every client made progress and all learners converged within {bound_ns / 1e9:g} s of the heal"
+    coverage = all_of(len(calls_by_client), "clients")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
-    return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed))
+    return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed_ns))
 
 
 def _gap(case: Case) -> Iterable[Violation]:
@@ -123,7 +124,7 @@ def _gap(case: Case) -> Iterable[Violation]:
         yield Violation("liveness/gap", sentence, case.log[highest].time_ns, slot)
 
 
-def _late_elections(case: Case, healed: int) -> Iterable[Violation]:
+def _late_elections(case: Case, healed_ns: int) -> Iterable[Violation]:
     """Elections long after the heal, which mean that a healthy leader was deposed."""
     leaders = sorted(
         (row.time_ns, name) for (name, _), rows in case.trace.items() for row in rows if row.kind == "leader"
@@ -135,14 +136,14 @@ def _late_elections(case: Case, healed: int) -> Iterable[Violation]:
         for row in rows
         if row.kind in ("state_damaged", "state_doubted")
     ]
-    settled = max([healed, *noticed]) + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
+    settled_ns = max([healed_ns, *noticed]) + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
     # Ignore the very end, when agents that were left broken return with stale state.
-    late = [(time_ns, name) for time_ns, name in leaders if settled < time_ns < healed + case.plan.settle_ns]
+    late = [(time_ns, name) for time_ns, name in leaders if settled_ns < time_ns < healed_ns + case.plan.settle_ns]
     if late:
         first_ns, first_leader = late[0]
         yield Violation(
             "liveness/unsettled",
-            f"{first_leader} took over {(first_ns - healed) / 1e9:.3f} s after the heal, but leadership "
+            f"{first_leader} took over {(first_ns - healed_ns) / 1e9:.3f} s after the heal, but leadership "
             f"must settle within {SETTLED_TIMEOUTS} election timeouts",
             first_ns,
             agents=tuple(name for _, name in late[:6]),
@@ -150,35 +151,37 @@ def _late_elections(case: Case, healed: int) -> Iterable[Violation]:
         )
 
 
-def _late_timeouts(case: Case, timeouts: list[Operation], healed: int) -> Iterable[Violation]:
+def _late_timeouts(case: Case, timeouts: list[Operation], healed_ns: int) -> Iterable[Violation]:
     """An operation that timed out after the leadership had time to settle, even if others succeeded."""
-    settled = healed + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
-    ended = {(row.process, row.seq): row.time_ns for row in timeouts if row.time_ns > settled}
+    settled_ns = healed_ns + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
+    ended = {(row.process, row.seq): row.time_ns for row in timeouts if row.time_ns > settled_ns}
     if ended:
         for call in case.calls:
             ended_ns = ended.get((call.process, call.seq))
-            if ended_ns is not None and call.f in KNOWN and call.call_ns <= healed + case.plan.settle_ns:
-                sentence = f"{call.name} got no reply and timed out {(ended_ns - healed) / 1e9:.3f} s after the heal"
+            if ended_ns is not None and call.f in KNOWN and call.call_ns <= healed_ns + case.plan.settle_ns:
+                sentence = f"{call.name} got no reply and timed out {(ended_ns - healed_ns) / 1e9:.3f} s after the heal"
                 yield Violation("liveness/given-up", sentence, ended_ns, key=call.key, operations=(call.as_dict(),))
 
 
-def _calls_after(case: Case, healed: int) -> CallsByClient:
-    asked: CallsByClient = {}
-    asked_by: dict[int, list[Call]] = {}  # the same lists, by process
+def _calls_after(case: Case, healed_ns: int) -> CallsByClient:
+    calls_by_client: CallsByClient = {}
+    calls_by_process: dict[int, list[Call]] = {}  # the same lists, by process
     for call in case.calls:
-        if call.call_ns >= healed and call.f in KNOWN:
+        if call.call_ns >= healed_ns and call.f in KNOWN:
             process = call.process
-            if process not in asked_by:
-                asked_by[process] = asked.setdefault(case.clients.get(process, client_of(process)), [])
-            asked_by[process].append(call)
-    return asked
+            if process not in calls_by_process:
+                calls_by_process[process] = calls_by_client.setdefault(
+                    case.clients.get(process, client_of(process)), []
+                )
+            calls_by_process[process].append(call)
+    return calls_by_client
 
 
-def _first_answers(asked: CallsByClient, healed: int) -> dict[str, int | None]:
+def _first_answers(calls_by_client: CallsByClient, healed_ns: int) -> dict[str, int | None]:
     """Client -> time from the heal to its first answer; None if there was none."""
     first: dict[str, int | None] = {}
-    for client, calls in sorted(asked.items()):
-        waits_ns = [call.ret_ns - healed for call in calls if _is_answered(call) and call.ret_ns is not None]
+    for client, calls in sorted(calls_by_client.items()):
+        waits_ns = [call.ret_ns - healed_ns for call in calls if _is_answered(call) and call.ret_ns is not None]
         first[str(client)] = min(waits_ns, default=None)
     return first
 
@@ -188,47 +191,54 @@ def _is_answered(call: Call) -> bool:
     return call.type == "ok" or call.error == OUTDATED
 
 
-def _no_progress(case: Case, asked: CallsByClient, excusable: set[CallId], healed: int) -> Iterable[Violation]:
-    bound = case.plan.settle_ns
-    deadline = healed + bound
-    for _, calls in sorted(asked.items()):
-        if any(_is_answered(call) and call.ret_ns is not None and call.ret_ns <= deadline for call in calls):
+def _no_progress(
+    case: Case, calls_by_client: CallsByClient, excusable: set[CallId], healed_ns: int
+) -> Iterable[Violation]:
+    """Clients that got no answer by the deadline, although they sent a request that should have had one."""
+    bound_ns = case.plan.settle_ns
+    deadline_ns = healed_ns + bound_ns
+    for _, calls in sorted(calls_by_client.items()):
+        if any(_is_answered(call) and call.ret_ns is not None and call.ret_ns <= deadline_ns for call in calls):
             continue
-        if case.ended_ns < deadline and calls[-1].type == "info" and calls[-1].ret_ns is None:
+        if case.ended_ns < deadline_ns and calls[-1].type == "info" and calls[-1].ret_ns is None:
             continue  # the run ended before this client's deadline
-        if _unexcused(case, calls, excusable, deadline):
+        if _unexcused(case, calls, excusable, deadline_ns):
             sent = f"{_who(calls, bool(case.clients))} sent {len(calls)} requests after the faults were healed"
-            sentence = f"{sent} and got no answer within {bound / 1e9:g} s"
-            yield Violation("liveness/no-progress", sentence, deadline, operations=tuple(map(Call.as_dict, calls[:3])))
+            sentence = f"{sent} and got no answer within {bound_ns / 1e9:g} s"
+            yield Violation(
+                "liveness/no-progress", sentence, deadline_ns, operations=tuple(map(Call.as_dict, calls[:3]))
+            )
 
 
-def _writes_stuck(case: Case, asked: CallsByClient, excusable: set[CallId], healed: int) -> Iterable[Violation]:
+def _writes_stuck(
+    case: Case, calls_by_client: CallsByClient, excusable: set[CallId], healed_ns: int
+) -> Iterable[Violation]:
     """Clients whose reads are answered count as making progress, so writes are checked on their own."""
-    calls = [call for own in asked.values() for call in own]
+    calls = [call for own in calls_by_client.values() for call in own]
     writes = [call for call in calls if call.f not in READS]
     if any(map(_is_answered, writes)) or not any(map(_is_answered, calls)):
         return
-    bound = case.plan.settle_ns
-    failed = _unexcused(case, writes, excusable, healed + bound)
+    bound_ns = case.plan.settle_ns
+    failed = _unexcused(case, writes, excusable, healed_ns + bound_ns)
     if len(failed) >= STUCK_WRITES and (case.deterministic or case.notes("nothing_decided")):
         yield Violation(
             "liveness/writes-stuck",
-            f"reads succeeded after the heal, but none of {len(writes)} writes did within {bound / 1e9:g} s; the "
+            f"reads succeeded after the heal, but none of {len(writes)} writes did within {bound_ns / 1e9:g} s; the "
             f"first ended in `{failed[0].error or 'no answer'}`",
-            healed + bound,
+            healed_ns + bound_ns,
             operations=tuple(call.as_dict() for call in failed[:3]),
         )
 
 
-def _unexcused(case: Case, calls: list[Call], excusable: set[CallId], deadline: int) -> list[Call]:
+def _unexcused(case: Case, calls: list[Call], excusable: set[CallId], deadline_ns: int) -> list[Call]:
     """Leave out the excusable calls, and those invoked so late that their client would still wait at the deadline."""
     # The cap keeps a long client timeout from excusing the whole settle time.
     wait_ns = min(case.plan.timing.operation_timeout_ns, 2 * case.plan.settle_ns // 5)
-    latest_ns = deadline - wait_ns
+    latest_ns = deadline_ns - wait_ns
     return [call for call in calls if call.call_ns <= latest_ns and (call.process, call.seq) not in excusable]
 
 
-def _excusable(case: Case, timeouts: list[Operation], healed: int) -> set[CallId]:
+def _excusable(case: Case, timeouts: list[Operation], healed_ns: int) -> set[CallId]:
     """Operations whose session had expired, perhaps displaced by sessions that other clients abandoned.
 
     In the simulator, also those abandoned while the leadership was settling, since their client may send no further
@@ -236,9 +246,9 @@ def _excusable(case: Case, timeouts: list[Operation], healed: int) -> set[CallId
     """
     rows = [row for row in case.operations if row.type == "info" and row.error == EXPIRED]
     if case.deterministic:
-        settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, case.plan.settle_ns // 2)
+        settled_ns = healed_ns + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, case.plan.settle_ns // 2)
         refused = [row for row in case.operations if row.type == "fail" and row.error == ALL_REFUSED]
-        rows += [row for row in (*timeouts, *refused) if row.time_ns < settled]
+        rows += [row for row in (*timeouts, *refused) if row.time_ns < settled_ns]
     return {(row.process, row.seq) for row in rows}
 
 
@@ -253,22 +263,22 @@ def _who(calls: list[Call], is_one_client: bool) -> str:
     return f"clients {', '.join(names[:4])}{more}"
 
 
-def _reported_no_progress(case: Case, healed: int, bound: int) -> Iterable[Violation]:
+def _reported_no_progress(case: Case, healed_ns: int, bound_ns: int) -> Iterable[Violation]:
     """Report a ``settled`` event which says that some clients made no progress although the run waited for them."""
     for event in case.faults:
         is_settled_note = not event.is_planned and event.kind == "settled"
         if is_settled_note and event.evidence.get("every_client_progressed") is False:
-            sentence = f"not every client got an answer within {bound / 1e9:g} s of the heal"
-            details = {"waited_ns": event.time_ns - healed, **event.evidence}
+            sentence = f"not every client got an answer within {bound_ns / 1e9:g} s of the heal"
+            details = {"waited_ns": event.time_ns - healed_ns, **event.evidence}
             yield Violation("liveness/no-progress", sentence, event.time_ns, details=details)
 
 
-def _left_broken(case: Case, healed: int) -> set[str]:
+def _left_broken(case: Case, healed_ns: int) -> set[str]:
     """Agents that a fault still isolated after the heal. If a single link stayed cut, both its ends are included."""
     peers = {index: str(fault.params.get("peer", "")) for index, fault in enumerate(case.plan.faults)}
     left: set[str] = set()
     for row in case.faults:
-        if row.is_planned and row.time_ns > healed:
+        if row.is_planned and row.time_ns > healed_ns:
             peer = peers.get(row.fault, "")
             if peer:
                 left.add(peer)
@@ -278,15 +288,15 @@ def _left_broken(case: Case, healed: int) -> set[str]:
     return left
 
 
-def _lagging_learners(case: Case, healed: int) -> Iterable[Violation]:
+def _lagging_learners(case: Case, healed_ns: int) -> Iterable[Violation]:
     """Learners that were behind when the load had ended, before the final power cut restarted them."""
-    exempt = hit_by(case, "corrupt") | _left_broken(case, healed)
+    exempt = hit_by(case, "corrupt") | _left_broken(case, healed_ns)
     positions = {name: slot for name, slot in case.positions_before_cut.items() if name not in exempt}
     furthest = max(positions.values(), default=0)
     for name, slot in positions.items():
         if slot < furthest:
             sentence = f"after the load had ended learner {name} stayed at slot {slot}, others reached {furthest}"
-            yield _behind(name, sentence, healed + case.plan.settle_ns, furthest, positions)
+            yield _behind(name, sentence, healed_ns + case.plan.settle_ns, furthest, positions)
 
 
 def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[str, int]) -> Violation:
@@ -294,7 +304,7 @@ def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[s
     return Violation("liveness/not-converged", sentence, time_ns, slot, agents=(name,), details=details)
 
 
-def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
+def _uncompacted_logs(case: Case, healed_ns: int) -> Iterable[Violation]:
     """Logs that keep growing although snapshots allow compaction.
 
     The check leaves slack for snapshots that are not durable yet, and for slots that acceptors in separate processes
@@ -305,7 +315,7 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     if not limits.snapshot_every or not case.positions_before_cut:
         return
     exempt = hit_by(case, "corrupt", "disk_full", "sync_error")  # these delay compaction until the next snapshot
-    exempt |= _left_broken(case, healed) | without_memory(case)
+    exempt |= _left_broken(case, healed_ns) | without_memory(case)
     slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_IN_FLIGHT
     floors = case.compacted_before_cut
     held = sorted((0 if name in exempt else floors.get(name, 0) for name in roster.learner_names), reverse=True)
@@ -355,8 +365,9 @@ def _highest_acknowledged(case: Case) -> int:
     return 0
 
 
-def _not_converged(case: Case, healed: int) -> Iterable[Violation]:
-    chosen_before = next((slot for slot in reversed(case.log) if case.log[slot].time_ns <= healed), 0)
+def _not_converged(case: Case, healed_ns: int) -> Iterable[Violation]:
+    """Learners whose final state lacks a slot that was acknowledged, or chosen before the heal."""
+    chosen_before = next((slot for slot in reversed(case.log) if case.log[slot].time_ns <= healed_ns), 0)
     target = max(chosen_before, _highest_acknowledged(case))
     exempt = hit_by(case, "corrupt")
     positions = final_positions(case)

@@ -55,6 +55,7 @@ def asks_for(call: Call, command: Command) -> bool:
 
 
 def _violation(entry: Entry, rule: str, why: str) -> Violation:
+    learner, _ = entry.chosen.learner
     text = brief((entry.command,))
     return Violation(
         rule=f"validity/{rule}",
@@ -62,17 +63,18 @@ def _violation(entry: Entry, rule: str, why: str) -> Violation:
         time_ns=entry.chosen.time_ns,
         slot=entry.slot,
         key=entry.command.key,
-        agents=(entry.chosen.learner[0],),
+        agents=(learner,),
         values=(text,),
     )
 
 
 def _too_long(slot: int, chosen: Chosen, limit: int) -> Violation:
+    learner, _ = chosen.learner
     return Violation(
         rule="validity/batch-too-long",
         sentence=f"slot {slot}: {len(chosen.value)} commands were chosen at once; a batch holds at most {limit}",
         time_ns=chosen.time_ns,
         slot=slot,
-        agents=(chosen.learner[0],),
+        agents=(learner,),
         values=(brief(chosen.value),),
     )

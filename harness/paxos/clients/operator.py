@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.plan import Plan
 from nemesis.port import Evidence, MemberChange
-from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, ChangeMembers, MembersReply
+from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, NO_NODE, ChangeMembers, MembersReply
 from paxos_impl.operator import ChangeRequest, Operator
 
 FIRST_OPERATOR = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1 << (CLIENT_SERIAL_BITS - 1)
@@ -64,5 +64,5 @@ class Operators:
 
     def _describe(self, request: ChangeRequest) -> str:
         nodes = {"+": request.add, "-": request.remove}
-        words = [sign + self.names[node] for sign, node in nodes.items() if node >= 0]
+        words = [sign + self.names[node] for sign, node in nodes.items() if node != NO_NODE]
         return " ".join(words)

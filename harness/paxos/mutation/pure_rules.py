@@ -23,7 +23,10 @@ PURE_NODES = (
     ast.Tuple, ast.List, ast.Set, ast.Dict, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp,
     ast.comprehension, ast.Call, ast.keyword, ast.boolop, ast.operator, ast.unaryop, ast.cmpop, ast.expr_context,
 )  # fmt: skip
-BUILTINS = set("len max min sum any all sorted reversed abs range isinstance bool int set tuple".split())  # noqa: SIM905
+BUILTINS = {
+    "len", "max", "min", "sum", "any", "all", "sorted", "reversed",
+    "abs", "range", "isinstance", "bool", "int", "set", "tuple",
+}  # fmt: skip
 MAPPING_READERS = {"get", "items", "keys", "values"}
 """Read-only methods of mappings. A test checks that no protocol class has a method with one of these names."""
 COMPARABLE_RETURN_TYPES = {bool, int, int | None}

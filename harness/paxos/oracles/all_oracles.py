@@ -139,9 +139,9 @@ class OnlineOracles:
         if window:
             self._add_oracles(OpenSlots(sink, window, self._decisions))
         # No node reports ``first_applied``: ``Decisions`` calls its handlers when a slot is first applied by any agent.
-        self._decisions.first_applied = in_turn(
-            [*reversed(self.handlers["first_applied"]), self._decisions.first_applied]
-        )
+        # For this event the oracles run in reverse order, and the caller's handler from ``first`` runs last.
+        of_oracles = reversed(self.handlers["first_applied"])
+        self._decisions.first_applied = in_turn([*of_oracles, self._decisions.first_applied])
 
     def _add_core(self, quorum: int, first: Mapping[str, Handler]) -> None:
         """Ballots, promises, votes and decisions: checked on every backend, and used by the other checks."""

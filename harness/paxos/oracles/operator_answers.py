@@ -17,12 +17,11 @@ from typing import Any, NamedTuple
 
 from harness.paxos.oracles.electorate import Electorate, Term
 from harness.paxos.oracles.oracle import BaseOracle, Sink
-
-_NOBODY = -1
+from paxos_impl.messages import NO_NODE
 
 
 class _Request(NamedTuple):
-    """An operator's request. Either ``add`` or ``remove`` may be ``_NOBODY``."""
+    """An operator's request. Either ``add`` or ``remove`` may be ``NO_NODE``."""
 
     add: int
     remove: int
@@ -30,7 +29,7 @@ class _Request(NamedTuple):
     """The first open slot when the request first arrived."""
 
     def is_met_by(self, term: Term) -> bool:
-        is_added = self.add == _NOBODY or self.add in term.agents
+        is_added = self.add == NO_NODE or self.add in term.agents
         return is_added and self.remove not in term.agents
 
 

@@ -66,6 +66,7 @@ class Votes(BaseOracle):
         self.electorate = promises.electorate
         self.promises = promises
         self.slots: dict[int, dict[Ballot, Tally]] = {}
+        """Slot -> ballot -> the value that was proposed, and its votes."""
         self.latest: dict[int, dict[int, Ballot]] = {agent: {} for agent in voters}
         """Acceptor -> slot above its floor -> ballot of its vote."""
         self.written: dict[int, list[Tally]] = {agent: [] for agent in voters}
@@ -92,6 +93,7 @@ class Votes(BaseOracle):
     def on_accepted(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
+        """Count the vote as a promise and in its tally. If it completes a quorum, check the higher ballots."""
         promises = self.promises
         if promises.promise.get(agent) is not ballot or promises.incarnation.get(agent) != inc:
             promises.voted(agent, inc, time_ns, ballot, slot, value)
@@ -124,7 +126,7 @@ class Votes(BaseOracle):
         for tally in self.slots.get(slot, {}).values():
             if self.electorate.is_quorum(slot, tally.ever) and (tally.value is value or tally.value == value):
                 return
-        votes = {show(b): t.ever.bit_count() for b, t in sorted(self.slots.get(slot, {}).items())}
+        votes = {show(voted): tally.ever.bit_count() for voted, tally in sorted(self.slots.get(slot, {}).items())}
         what = (
             f"considers {brief(value)} chosen in slot {slot}, but no quorum of one ballot voted for it (votes: "
             f"{votes or 'none'})"
@@ -196,19 +198,24 @@ class Votes(BaseOracle):
             return
         tallies = self.slots[slot]
         value = self.chosen[slot]
-        choosing = [b for b, t in tallies.items() if self.electorate.is_quorum(slot, t.ever) and t.is_for(value)]
-        if not choosing or kept >= min(choosing):
+        choosing = [
+            ballot
+            for ballot, tally in tallies.items()
+            if self.electorate.is_quorum(slot, tally.ever) and tally.is_for(value)
+        ]
+        chosen_at = min(choosing, default=None)
+        if chosen_at is None or kept >= chosen_at:
             return
         holders = sum(1 << other for other in self.voters if self.floor[other] >= slot)
         for ballot, tally in tallies.items():
-            if ballot >= min(choosing):
+            if ballot >= chosen_at:
                 holders |= tally.held
         if not self.electorate.is_quorum(slot, holders):
             what = (
                 f"restarts without its vote in slot {slot}; of the votes that chose {brief(value)} at "
-                f"{show(min(choosing))} only {holders.bit_count()} are left"
+                f"{show(chosen_at)} only {holders.bit_count()} are left"
             )
-            self.sink.blame("vote/forgotten", agent, what, time_ns, slot, (value,), ballot=min(choosing))
+            self.sink.blame("vote/forgotten", agent, what, time_ns, slot, (value,), ballot=chosen_at)
 
     # -- violations ----------------------------------------------------------------------------------------------------
 

@@ -29,7 +29,8 @@ _MODES: tuple[Reads, ...] = ("log", "index", "lease")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    """Looks up the portfolio at call time to avoid a circular import."""
+    """A plain portfolio plan, with several features added."""
+    # The portfolio imports this module, so it is looked up only now.
     plain = resolve_name("harness.paxos.strategies.portfolio:plain")
     frame = replace(frame, deployment=frame.deployment or "collapsed")
     return replace(with_several(plain(seed, frame), frame), strategy=released("combined-features"))

@@ -46,11 +46,15 @@ def generate(seed: int, frame: Frame) -> Plan:
     proposers = playing(plan.cluster, "proposer")
     first, second, other = pick_nodes(draw, proposers, 3)
     third = choice(draw, (first, first, other))
+
+    # The first leader leaves a gap, and the second is elected by the voters that have the values after it.
     slot = between(draw, 1, choice(draw, (4, 12)))
     faults, reached = _leave_gap(plan, draw, first, slot)
     trigger = f"agent {first} propose slot {slot + between(draw, 1, 2)}"
     unreached = [name for name in playing(plan.cluster, "acceptor") if name not in reached]
     faults += _next_leader_campaigns(plan, draw, trigger, first, second, unreached)
+
+    # The second leader leaves a gap too, and ``ending`` decides what becomes of it.
     second_slot = slot + choice(draw, (0, 1, 1, 2))
     second_gap, _ = _leave_gap(plan, draw, second, second_slot)
     faults += second_gap

@@ -64,8 +64,12 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
     faults: list[Fault] = []
     for number in range(between(draw, 1, 4)):
         # Start the next change as soon as one was chosen, or at a random time.
-        trigger = f"{ordinal(between(draw, 1, 4 * number))} members" if number and draw() < 0.5 else None
-        faults.append(_change_request(plan, draw, trigger or spread(draw, plan.duration_ns, 0.02, 0.7)))
+        start: int | str
+        if number > 0 and draw() < 0.5:
+            start = f"{ordinal(between(draw, 1, 4 * number))} members"  # every replica reports each change
+        else:
+            start = spread(draw, plan.duration_ns, 0.02, 0.7)
+        faults.append(_change_request(plan, draw, start))
     if wipes:
         faults.append(_lost_disk(plan, draw))
     for _ in range(between(draw, 2, 4)):

@@ -37,11 +37,11 @@ def generate(seed: int, frame: Frame) -> Plan:
         agent = choice(draw, [name for name, _ in members(plan.cluster)])
         behind = draw() < _BEHIND
         chain = list(_chain(plan, draw, agent, at_ns, slow_ns))
-        faults += _behind(plan, draw, agent, at_ns, chain) if behind else chain
+        faults += _after_falling_behind(plan, draw, agent, at_ns, chain) if behind else chain
     return with_faults(plan, draw, faults)
 
 
-def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: Faults) -> Faults:
+def _after_falling_behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: Faults) -> Faults:
     """The node lags until it needs a snapshot, and crashes before that checkpoint is durable."""
     kind = choice(draw, ("partition", "partition", "kill", "pause"))
     away_ns = timeouts(plan, draw, 1.0, 4.0)

@@ -48,6 +48,7 @@ def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> list
 
 
 def _leader_pair(plan: Plan, draw: Draw, at_ns: int) -> Faults:
+    """Two nodes campaign at once. The ``early`` one's Accepts reach one voter, which the ``later`` one cannot reach."""
     order = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
     pair = sorted(sample(draw, order, 2), key=order.index)

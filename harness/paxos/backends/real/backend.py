@@ -127,10 +127,10 @@ class ProcessesBackend(RealTimeBackend[_Member]):
             (self.directory / folder).mkdir(exist_ok=True)
         setup = Setup(encode_plan(self.plan), str(self.directory), str(self.data), len(self.client_addresses))
         self._launcher = Launcher(setup, self._memory_fd)
-        _, line = self._launcher.start_switchboard(START_S)
-        self._proxy = ProxyConnection(line)
+        _, switchboard_queue = self._launcher.start_switchboard(START_S)
+        self._proxy = ProxyConnection(switchboard_queue)
         for address in self.client_addresses:
-            self._launcher.spawn("client", address, 1)
+            self._launcher.spawn("client", address, incarnation=1)
         evidence = self.restart([member.id for member in self._nodes])
         failed = [name for name, seen in evidence.items() if "exit_code" in seen or "error" in seen]
         if failed:
@@ -297,9 +297,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def leader(self) -> int | None:
         """The running agent that has led most recently."""
-        led = [(self._panels[member.id].words[Word.LED_NS], member.id) for member in self._nodes if member.up]
-        led_ns, agent = max(led, default=(0, -1))
-        return agent if led_ns else None
+        led_ns = {member.id: self._panels[member.id].words[Word.LED_NS] for member in self._nodes if member.up}
+        have_led = [agent for agent in led_ns if led_ns[agent]]
+        return max(have_led, key=lambda agent: (led_ns[agent], agent), default=None)
 
     def restart(self, agents: list[int]) -> Evidence:
         assert self._launcher is not None
@@ -308,7 +308,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         for member in down:
             member.begin_incarnation()
             words = self._panels[member.id].words
-            words[Word.GO] = words[Word.REPORTS]
+            words[Word.GO] = words[Word.REPORTS]  # release any event at which the last incarnation was held
             self._launcher.spawn("agent", member.id, member.incarnation)
         evidence: Evidence = {}
         waiting = list(down)

@@ -31,6 +31,8 @@ DEATH_S = 30.0
 
 
 class _Server:
+    """The launcher process itself: it forks a child for each request, and reports when one exits."""
+
     def __init__(self, control: socket.socket, memory: memoryview, setup: Setup) -> None:
         self.control = control
         self.memory = memory
@@ -38,6 +40,7 @@ class _Server:
         self.plan = decode_plan(setup.plan)
         self.children: Children[Spawn] = Children()
         self.attach, self.attach_far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        """Passes each new child's queue to the switchboard, which holds ``attach_far``."""
 
     def run(self) -> None:
         """Serve until the harness closes the control socket."""
@@ -64,6 +67,10 @@ class _Server:
         send_notice(self.control, messages.encode(notice), fds)
 
     def _spawn(self, request: Spawn) -> None:
+        """Fork a child with the ``far`` end of a new queue.
+
+        The ``near`` end goes to the switchboard. That of the switchboard's own queue goes to the harness.
+        """
         near, far = SeqQueue.pair()
         launcher = os.getpid()
 
@@ -133,7 +140,7 @@ class Launcher(LauncherHandle):
 
     def start_switchboard(self, timeout_s: float) -> tuple[Started, SeqQueue]:
         """Return the switchboard's start notice and the harness's queue to it. Raises LauncherError."""
-        self.spawn("switchboard", SWITCHBOARD_ADDRESS, 1)
+        self.spawn("switchboard", SWITCHBOARD_ADDRESS, incarnation=1)
         select.select([self.control], [], [], timeout_s)
         self.listen()
         notice = self.pending.popleft() if self.pending else None
@@ -165,8 +172,9 @@ def main() -> None:
     os.close(memory_fd)
 
     gc.collect()
-    gc.freeze()
-    if data := receive_request(control)[0]:
+    gc.freeze()  # so that collections in the children do not copy the pages that they share
+    data, _ = receive_request(control)
+    if data:
         _Server(control, memory, messages.decode_setup(data)).run()
 
 

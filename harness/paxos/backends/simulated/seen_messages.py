@@ -90,11 +90,13 @@ class SeenMessages:
         judges: bool,
         records: bool,
     ) -> None:
-        """``handlers``: the oracles' handlers by event kind.
+        """Connect the message types to their handlers.
 
-        ``observed`` returns a handler that also records the event. ``found`` reports an overlong page. ``wanted``: the
-        high-volume kinds that an oracle needs now. ``judges`` enables the oracles, and ``records`` the recording;
-        without ``judges``, only the kinds that are recorded are reported.
+        * ``handlers``: the oracles' handlers by event kind. ``observed`` returns one that also records the event.
+        * ``found`` reports an overlong page.
+        * ``wanted``: the high-volume kinds that an oracle needs now.
+        * ``judges`` enables the oracles, and ``records`` the recording. Without ``judges``, only the kinds that are
+          recorded are reported.
         """
         self.loop = loop
         self.processes = processes
