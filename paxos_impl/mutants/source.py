@@ -5,6 +5,7 @@ constants, base classes and statements with side effects. Imports are not follow
 """
 
 import ast
+import functools
 import inspect
 import linecache
 import sys
@@ -14,10 +15,27 @@ OWN = "planted_"
 
 
 def text_of(classes: tuple[type, ...]) -> str:
-    texts = [inspect.getsource(class_) for class_ in classes]
+    texts = [_source_of(class_) for class_ in classes]
     if classes[0].__module__.startswith(OWN):
         texts += _dependencies_of(classes)
     return "\n".join(texts)
+
+
+def _source_of(class_: type) -> str:
+    """The same as ``inspect.getsource``, which before Python 3.13 parses the whole file again for each class."""
+    if class_.__module__.startswith(f"{__package__}."):  # a user's file may change, or define a name twice
+        source = _class_sources(class_.__module__).get(class_.__qualname__)
+        if source is not None:
+            return source
+    return inspect.getsource(class_)
+
+
+@functools.cache
+def _class_sources(module: str) -> dict[str, str]:
+    """Name -> source, for the top-level classes of a module."""
+    lines, _ = inspect.getsourcelines(sys.modules[module])
+    classes = [node for node in ast.parse("".join(lines)).body if isinstance(node, ast.ClassDef)]
+    return {node.name: "".join(inspect.getblock(lines[_first_line(node) - 1 :])) for node in classes}
 
 
 def _dependencies_of(classes: tuple[type, ...]) -> list[str]:
