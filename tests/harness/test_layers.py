@@ -78,6 +78,14 @@ def sources() -> dict[str, Path]:
     }
 
 
+def statements(node):
+    """Like ``ast.walk``, but skips expressions, which are most of a tree and cannot contain a statement."""
+    for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+        for child in getattr(node, field, ()):
+            yield child
+            yield from statements(child)
+
+
 @functools.cache
 def imports() -> dict[str, set[str]]:
     """Module -> the project's modules that it imports, also inside functions and for types only. The public API in
@@ -87,7 +95,7 @@ def imports() -> dict[str, set[str]]:
     found: dict[str, set[str]] = {}
     for module, path in paths.items():
         named = set()
-        for node in ast.walk(ast.parse(path.read_text())):
+        for node in statements(ast.parse(path.read_text())):
             if isinstance(node, ast.Import):
                 named |= {alias.name for alias in node.names}
             elif isinstance(node, ast.ImportFrom):

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from paxos_impl import messages
 from paxos_impl.messages import NO_BALLOT, AnyMessage, Command, Envelope, Learn, client_address, value_bytes
+from tests.any_text import any_text
 
 encode, decode = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(Envelope).decode
 
@@ -18,9 +19,9 @@ commands = st.builds(
     st.integers(0, 1 << 40),
     st.integers(0, 1 << 60),
     st.sampled_from(["open", "read", "write", "cas", "delete", "append"]),
-    st.text(max_size=20),
-    st.none() | st.text(max_size=200),
-    st.none() | st.text(max_size=200),
+    any_text(max_size=20),
+    st.none() | any_text(max_size=200),
+    st.none() | any_text(max_size=200),
 )
 values = st.lists(commands, max_size=5).map(tuple)
 

@@ -18,6 +18,7 @@ from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.election import MAX_BACKOFF, Election
 from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.proposing.requests import Requests
+from tests.regressions.violations import violations_of
 
 WHAT_WENT_WRONG = {
     "empty-replica-without-a-link-to-the-leader": "A replica was expected to rejoin while its link to the leader stayed cut.",
@@ -95,7 +96,7 @@ PLANS = sorted(Path(__file__).parent.glob("*.json"))
 
 @pytest.mark.parametrize("path", PLANS, ids=[path.stem for path in PLANS])
 def test_plan_that_once_failed_now_passes(path: Path) -> None:
-    assert simulate(load_plan(path)).violations == [], WHAT_WENT_WRONG[path.stem]
+    assert violations_of(load_plan(path)) == [], WHAT_WENT_WRONG[path.stem]
 
 
 def test_each_regression_plan_has_a_description_of_its_bug() -> None:

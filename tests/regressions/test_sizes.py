@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.plan import Plan, Plant, load_plan
+from tests.regressions.violations import violations_of
 
 SIZES = Path(__file__).parent / "sizes"
 TWO_VALUES = "decision/two-values"
@@ -53,7 +53,7 @@ def plan_of(name: str) -> Plan:
 
 def broken(plan: Plan, rules: str) -> set[str]:
     """The rules that begin so and were broken."""
-    return {violation.rule for violation in simulate(plan).violations if violation.rule.startswith(rules)}
+    return {violation.rule for violation in violations_of(plan) if violation.rule.startswith(rules)}
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in MENDED], ids=list(MENDED))

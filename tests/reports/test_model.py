@@ -92,7 +92,10 @@ def test_without_results_there_is_no_verdict_but_the_faults_come_from_the_record
 def test_model_loads_with_any_file_missing(make_run: MakeRun, missing: str) -> None:
     run = make_run("agreement", operations=200)
     path = run / missing
-    shutil.rmtree(path) if path.is_dir() else path.unlink()
+    if path.is_dir():
+        shutil.rmtree(path)
+    else:
+        path.unlink()
     model = load(run)
     assert model.directory == run
     if missing in ("history", "plan.json", "env.json", "results.json"):

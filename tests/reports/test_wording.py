@@ -6,10 +6,10 @@ import unicodedata
 
 import pytest
 from hypothesis import given
-from hypothesis import strategies as st
 
 from harness.record.rows import Command
 from reports.wording import ascii_shown, count, joined, share, shown, span, value_text
+from tests.any_text import any_text
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_counts_and_lists_read_as_english() -> None:
     assert joined(["a", "b", "c"]) == "a, b and c"
 
 
-@given(st.text(max_size=200))
+@given(any_text(max_size=200))
 def test_any_text_becomes_one_line_without_hidden_characters(text: str) -> None:
     line = shown(text)
     assert not [letter for letter in line if unicodedata.category(letter) in ("Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp")]

@@ -2,7 +2,6 @@
 
 import pytest
 from hypothesis import given, settings
-from hypothesis import strategies as st
 
 from harness import UserError
 from harness.findings.known import Known, add_known, read_known
@@ -11,6 +10,7 @@ from harness.findings.symptoms import failures_in, is_same
 from harness.record.results import Violation
 from nemesis.plan import SECOND
 from nemesis.reproducer import Symptom
+from tests.any_text import any_text
 from tests.harness.search.bug_model import LOST, PANIC
 
 ENTRY = Known("läuft", (PANIC,), (Step("kill", site="file:sync *.db"),))
@@ -104,7 +104,7 @@ def test_signature_explains_only_failures_with_its_cause(symptom, known, seen, e
 
 
 @settings(max_examples=30)
-@given(st.text())
+@given(any_text())
 def test_any_text_survives_the_known_file(tmp_path_factory, text):
     path = tmp_path_factory.mktemp("known") / "known.toml"
     entry = Known(text, (Symptom("r", "k", message=text),), (Step("action", text),), text)

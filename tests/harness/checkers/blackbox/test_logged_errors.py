@@ -9,6 +9,7 @@ from harness.commands.run import print_verdict
 from harness.record.log_warnings import MAX_WARNINGS, LogWarning, LogWarnings
 from harness.record.results import read_results
 from reports.render import render_run
+from tests.any_text import any_text
 from tests.harness.checkers.blackbox.recordings import Run
 
 JAVA = """2026-01-01 00:00:05,123 [myid:2] - WARN  [Peer[myid=2]:Learner@81] - Unexpected exception
@@ -112,7 +113,7 @@ def test_too_many_messages_are_cut_off_with_a_remark():
     assert LogWarnings().merge(warnings).truncated
 
 
-@given(st.sampled_from(ERRORS), st.integers(0, 200), st.text(max_size=20))
+@given(st.sampled_from(ERRORS), st.integers(0, 200), any_text(max_size=20))
 def test_damaged_lines_are_read_without_an_error(sample, position, noise):
     text = sample[0]
     lines = (text[:position] + noise + text[position:]).split("\n")
