@@ -38,6 +38,8 @@ PYTHON_FRAME_LINES = 3
 CAUSED_BY = "Caused by: "
 
 _VARIABLE = re.compile(r"\w*\d\w*|\b(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b")
+_UUID = re.compile(r"(?i)\b[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\b")
+"""Some of its groups may happen to have no digit."""
 _CUT_WORDS = re.compile(r"(?<=^.{100}).*…$")
 _WILDCARDS = re.compile(r"-?\*(?:\W*\*)*")
 _PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
@@ -148,7 +150,8 @@ def title(symptom: Symptom) -> str:
 
 def masked(text: str) -> str:
     """Replace the numbers, ids and dates in a message with ``*``."""
-    starred = _WILDCARDS.sub("*", _VARIABLE.sub("*", " ".join(text.split())))
+    without_ids = _UUID.sub("*", " ".join(text.split()))
+    starred = _WILDCARDS.sub("*", _VARIABLE.sub("*", without_ids))
     # Where a long message was cut depends on the length of its numbers.
     return _CUT_WORDS.sub("…", starred).removeprefix("* ").removeprefix("panic: ")
 

@@ -1,12 +1,13 @@
 """Symptoms, causes, and the file of known findings."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
 from harness import UserError
 from harness.findings.known import Known, add_known, read_known
 from harness.findings.signature import Signature, Step
-from harness.findings.symptoms import failures_in, is_same
+from harness.findings.symptoms import failures_in, is_same, masked
 from harness.record.results import Violation
 from nemesis.plan import SECOND
 from nemesis.reproducer import Symptom
@@ -166,3 +167,9 @@ def test_causes_point_to_two_bugs_only_if_their_difference_matters(one, other, i
 def test_crashes_at_different_files_point_to_two_bugs(site, differs):
     first, second = (Signature((LOST,), (Step("power", site=f"file:{one}"),)) for one in (site, "write db/snap/*/x"))
     assert first.differs_from(second, are_reliable=True) is differs
+
+
+@given(st.uuids())
+@example("0a1b2c3d-bfdf-4abc-aaaa-0123456789ab")
+def test_any_uuid_is_masked_whole(uuid):
+    assert masked(f"server {uuid} is gone") == "server * is gone"
