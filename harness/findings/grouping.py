@@ -82,6 +82,9 @@ class Grouping(Generic[Run]):
         signatures = (one for group in self.groups for one in group.signatures)
         return any(one.may_explain(member.failure.symptom, member.before) for one in signatures)
 
+    def may_be_known(self, member: Member[Run]) -> bool:
+        return any(one.signature.may_explain(member.failure.symptom, member.before) for one in self._known)
+
     def _open_group(self, member: Member[Run]) -> Group[Run]:
         """Likely duplicates have a group of their own, so that a different bug does not wait behind them.
 
@@ -94,8 +97,7 @@ class Grouping(Generic[Run]):
                 continue
             if self.is_likely_duplicate(group.first) == self.is_likely_duplicate(member):
                 fitting.append(group)
-        may_be_known = any(one.signature.may_explain(symptom, member.before) for one in self._known)
-        if len(fitting) >= (self._jobs if may_be_known else 1):
+        if len(fitting) >= (self._jobs if self.may_be_known(member) else 1):
             return min(fitting, key=lambda group: len(group.waiting))
         similar = (one.name for one in self._known if one.signature.has_symptom(symptom))
         group = Group(Finding(NEW, title(symptom), (symptom,), resembles=next(similar, "")), is_open=True)

@@ -204,7 +204,8 @@ class Triage:
                 continue
             if any(one.may_explain(symptom, group.first.before) for one in other.signatures):
                 return True
-            if not other.signatures and is_same(other.finding.symptoms[0], symptom):
+            was_too_hard = not other.signatures and is_same(other.finding.symptoms[0], symptom)
+            if was_too_hard and not self.grouping.may_be_known(group.first):
                 return True
         return False
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from harness.plugins.registry import plugin_for
 from harness.search.runner import Anchor, Move
-from harness.search.shrinking.excerpt import GAP_NS, FailedRun, is_throughout
+from harness.search.shrinking.excerpt import GAP_NS, FailedRun, is_throughout, start_ns
 from harness.search.tactics import with_fault
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
 from nemesis.plan import MILLISECOND, SECOND, Plan
@@ -23,6 +23,7 @@ BUSY_RATE = 50.0
 HEAVY_RATE = 150.0
 """A higher steady load would cost more time than its failures save."""
 SLOW_SYNC_NS = 20 * MILLISECOND
+AT_ONCE_NS = 50 * MILLISECOND
 BUSY_CLIENTS = 8
 MILDER_KINDS = {
     "power": ("partition", "kill"),
@@ -128,9 +129,14 @@ def without_surges(run: FailedRun) -> Plan | None:
 
 
 def can_anchor(run: FailedRun, index: int) -> bool:
-    """Whether the fault depends on a time, and could wait for a site instead."""
+    """Whether the fault depends on a time, and could wait for a site instead.
+
+    A trigger that fired as soon as it was armed depends on a time too.
+    """
     fault = run.plan.faults[index]
-    is_timed = fault.trigger is None or fault.after_ns > 0
+    waited_ns = run.begun[index].time_ns - start_ns(fault) - fault.wait_ns
+    fired_at_once = fault.wait_ns > 0 and waited_ns < AT_ONCE_NS and fault.kind != "stall"
+    is_timed = fault.trigger is None or fault.after_ns > 0 or fired_at_once
     return is_timed and fault.kind not in CONDITIONS and bool(run.begun[index].anchors)
 
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 import harness
 from harness.commands.campaign_output import campaign_summary
+from harness.findings.grouping import Grouping, Member
 from harness.findings.known import read_known
 from harness.findings.signature import Signature, Step
 from harness.findings.symptoms import Failure
@@ -19,7 +20,7 @@ from harness.search.shrink import Shrinker
 from harness.search.shrink_job import ShrinkJob, run_shrink_job
 from harness.search.shrinking.tactics import BlackBoxTactics
 from harness.search.tasks import Task
-from harness.search.triage import ShrinkBudget
+from harness.search.triage import ShrinkBudget, Triage
 from harness.search.trials import Trials
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload, load_plan
@@ -247,3 +248,11 @@ def test_shrinking_for_the_verdict_overruns_the_time_limit_by_at_most_two_allowa
         for late_s in (0, 400, 480)
     ]
     assert allowed == [240, 80, 0]
+
+
+def test_failure_that_cannot_be_shrunk_does_not_keep_later_ones_from_being_recognized(tmp_path):
+    grouping = Grouping(known_after(tmp_path, "clock"))
+    cause = (Step("clock_jump"), Step("partition"), Step("sync_error"))
+    first, second = (Member(Failure(LOST, ""), cause, run) for run in range(2))
+    grouping.close(grouping.add(first), Signature((LOST,), cause), is_minimal=False)
+    assert not Triage._is_repeat(SimpleNamespace(grouping=grouping), grouping.add(second))
