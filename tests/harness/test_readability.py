@@ -31,6 +31,7 @@ def test_dense_code_is_recognised(code, rejected):
     assert any(dense_code(ast.parse(code))) == rejected
 
 
+@pytest.mark.slow
 def test_conditional_expressions_are_neither_nested_nor_statements():
     paths = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
     assert paths

@@ -91,10 +91,11 @@ WHAT_WENT_WRONG = {
     ),
     "one-slot-a-page-and-a-slow-disk": "A checker did not allow a learner the syncs between its pages.",
 }
+MARKS = dict.fromkeys(("values-kept-for-a-peer-that-asks-no-more", "copies-of-promises-multiply"), pytest.mark.slow)
 PLANS = sorted(Path(__file__).parent.glob("*.json"))
 
 
-@pytest.mark.parametrize("path", PLANS, ids=[path.stem for path in PLANS])
+@pytest.mark.parametrize("path", [pytest.param(path, id=path.stem, marks=MARKS.get(path.stem, ())) for path in PLANS])
 def test_plan_that_once_failed_now_passes(path: Path) -> None:
     assert violations_of(load_plan(path)) == [], WHAT_WENT_WRONG[path.stem]
 

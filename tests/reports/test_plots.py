@@ -55,7 +55,10 @@ def test_png_palette_reduction_preserves_every_outcome_colour(make_run: MakeRun)
         assert (np.abs(pixels - legend).max(axis=2) <= 6).sum() > 20, outcome
 
 
-@pytest.mark.parametrize("story", ["hostile", "interrupted", "error"])
+@pytest.mark.parametrize(
+    "story",
+    ["hostile", pytest.param("interrupted", marks=pytest.mark.slow), pytest.param("error", marks=pytest.mark.slow)],
+)
 def test_plots_render_for_every_sample_run(make_run: MakeRun, story: str) -> None:
     written, warnings = draw_all(load(make_run(story, operations=120)))
     assert warnings == []

@@ -10,12 +10,15 @@ from tests.harness.conformance.stores import DEFECTS, ODDITIES
 
 
 def cells(stores):
-    return [
-        pytest.param(row, store, id=f"{row.workload}-{store.__name__}")
-        for row in ROWS
-        for store in stores
-        if row.applies(store)
-    ]
+    """Each pair of a row and a store runs in both ways. They alternate between the default tests and the slow ones."""
+    found = []
+    for row_number, row in enumerate(ROWS):
+        for number, store in enumerate(stores, row_number):
+            for power_cut in (False, True) if row.applies(store) else ():
+                marks = [pytest.mark.slow] if number % 2 == power_cut else []
+                name = f"{row.workload}-{store.__name__}-{'cut' if power_cut else 'uncut'}"
+                found.append(pytest.param(row, store, power_cut, id=name, marks=marks))
+    return found
 
 
 def test_every_workload_and_level_has_a_row():
@@ -28,18 +31,16 @@ def test_every_workload_and_level_has_a_row():
     assert required <= {row.workload.partition("@ttl_ms")[0] for row in ROWS}
 
 
-@pytest.mark.parametrize(("row", "store"), cells(DEFECTS))
-def test_defect_fails(row, store, tmp_path, monkeypatch):
-    for power_cut in (False, True):
-        results = run(row, store, tmp_path / str(power_cut), monkeypatch, power_cut=power_cut)
-        assert results.verdict == "FAIL", (power_cut, results.sentence)
-        assert not [check.summary for check in results.checks if check.verdict == "ERROR"]
+@pytest.mark.parametrize(("row", "store", "power_cut"), cells(DEFECTS))
+def test_defect_fails(row, store, power_cut, tmp_path, monkeypatch):
+    results = run(row, store, tmp_path / "run", monkeypatch, power_cut=power_cut)
+    assert results.verdict == "FAIL", results.sentence
+    assert not [check.summary for check in results.checks if check.verdict == "ERROR"]
 
 
-@pytest.mark.parametrize(("row", "store"), cells(ODDITIES))
-def test_oddity_passes(row, store, tmp_path, monkeypatch):
-    for power_cut in (False, True):
-        results = run(row, store, tmp_path / str(power_cut), monkeypatch, power_cut=power_cut)
-        assert results.verdict == "PASS", (power_cut, results.sentence)
-        for check in results.checks:
-            assert (check.coverage.checked > 0) == (check.verdict == "PASS"), check
+@pytest.mark.parametrize(("row", "store", "power_cut"), cells(ODDITIES))
+def test_oddity_passes(row, store, power_cut, tmp_path, monkeypatch):
+    results = run(row, store, tmp_path / "run", monkeypatch, power_cut=power_cut)
+    assert results.verdict == "PASS", results.sentence
+    for check in results.checks:
+        assert (check.coverage.checked > 0) == (check.verdict == "PASS"), check

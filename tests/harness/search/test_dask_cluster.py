@@ -23,6 +23,8 @@ from harness.search.tasks import RunRow, Task
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload
 from paxos_impl.mutants.registry import files_of, find, hash_of
 
+pytestmark = pytest.mark.slow  # starting the cluster takes most of the time
+
 ROOT = Path(__file__).parents[3]
 BUGS = """
 import os, signal, time
@@ -99,7 +101,6 @@ def rows_of(directory: str) -> list[RunRow]:
     return sorted(rows, key=lambda row: row.seed)
 
 
-@pytest.mark.slow
 def test_dask_campaign_gives_the_same_rows_as_a_local_one(address: str, tmp_path: Path) -> None:
     assert cluster_threads(address) == 2
     tasks = [small(seed) for seed in range(20)]
@@ -109,7 +110,6 @@ def test_dask_campaign_gives_the_same_rows_as_a_local_one(address: str, tmp_path
     assert rows_of(there.directory) == rows_of(here.directory)
 
 
-@pytest.mark.slow
 def test_command_accepts_a_dask_scheduler_address(
     address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -123,7 +123,6 @@ def test_command_accepts_a_dask_scheduler_address(
     assert Path(told["clusters"][0]["run_directory"], "results.json").exists()
 
 
-@pytest.mark.slow
 def test_bundled_planted_bugs_are_sent_by_id_and_user_files_as_text(
     address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -174,7 +173,6 @@ def test_workers_with_different_code_are_rejected(
         run_campaign(iter([small(0)]), store=tmp_path, jobs=2, make_executor=lambda: DaskExecutor(address))
 
 
-@pytest.mark.slow
 def test_unreachable_scheduler_is_a_user_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dask_cluster, "CONNECT_S", 0.2)
     with pytest.raises(UserError, match=r"no Dask scheduler answers at tcp://127.0.0.1:1: .*`dask scheduler`"):

@@ -6,6 +6,8 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from harness.backends import output
 from harness.backends.contract import WatchedEvent
 from harness.systems.system import Cluster, Node
@@ -62,6 +64,7 @@ def test_log_line_fires_a_trigger_event(start: Start) -> None:
     assert not run.world.events
 
 
+@pytest.mark.slow
 def test_endless_output_keeps_the_log_bounded(start: Start, tmp_path: Path) -> None:
     class Flood(Echo):
         def command(self, node: Node, cluster: Cluster) -> list[str]:

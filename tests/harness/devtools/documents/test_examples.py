@@ -12,7 +12,12 @@ from harness.devtools.documents.pages import DOCS
 from tests.harness.devtools.documents.examples import check_examples, pattern
 
 ELSEWHERE = {"extending.md"}
-MARKS = {"clients.md": [pytest.mark.slow], "tutorial.md": [pytest.mark.nightly], "paxos.md": [pytest.mark.slow]}
+MARKS = {
+    "plans.md": [pytest.mark.slow],
+    "clients.md": [pytest.mark.slow],
+    "tutorial.md": [pytest.mark.nightly],
+    "paxos.md": [pytest.mark.slow],
+}
 PAGES = [path for path in sorted(DOCS.rglob("*.md")) if "<!-- tested -->" in path.read_text(encoding="utf-8")]
 
 

@@ -29,6 +29,7 @@ def memory() -> int:
     return fd
 
 
+@pytest.mark.slow
 def test_launcher_accepts_a_plan_larger_than_the_message_size_limit(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     faults = (Fault("kill", "one", at_ns=MILLISECOND, duration_ns=MILLISECOND),) * 100_000

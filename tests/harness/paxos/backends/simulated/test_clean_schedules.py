@@ -53,8 +53,13 @@ def survive(seeds: range) -> Counter[str]:
     return Counter(row.deployment for row in rows)
 
 
-def test_correct_paxos_passes_fifty_plans() -> None:
-    assert survive(range(50)) == {"collapsed": 25, "classic": 25}
+def test_correct_paxos_passes_ten_plans() -> None:
+    assert survive(range(10)) == {"collapsed": 5, "classic": 5}
+
+
+@pytest.mark.slow
+def test_correct_paxos_passes_forty_more_plans() -> None:
+    assert survive(range(10, 50)) == {"collapsed": 20, "classic": 20}
 
 
 @pytest.mark.nightly

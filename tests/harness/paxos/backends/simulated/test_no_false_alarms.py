@@ -22,6 +22,7 @@ def rules(faults: Sequence[Fault], seed: int = 0, **changes: object) -> list[str
     return [violation.rule for violation in simulate(plan).violations]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "params"), [("pause", {}), ("clock_jump", {"offset_ns": 1000})])
 def test_no_false_alarm_if_a_slow_sync_and_a_pause_delay_a_heartbeat(kind: str, params: dict[str, Parameter]) -> None:
     faults = [
@@ -32,6 +33,7 @@ def test_no_false_alarm_if_a_slow_sync_and_a_pause_delay_a_heartbeat(kind: str, 
     assert [rules(faults, seed, duration_ns=3000 * MS) for seed in range(4)] == [[]] * 4
 
 
+@pytest.mark.slow
 def test_no_false_idle_alarm_if_a_node_waits_on_a_slow_clock() -> None:
     lost = [
         Fault(
