@@ -26,6 +26,7 @@ from harness.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, Needs
 from harness.histories.fields import ROLE_BY_NAME, is_context, normalize_name
 from harness.histories.pairing import Block
 from harness.histories.task import ReadTask
+from harness.histories.unknown_fields import fills_empty_read
 
 FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
 """The fields that are read from each event, besides the one that holds the key."""
@@ -33,10 +34,13 @@ _WHOLE_OPERATION_FIELDS = {":start", ":call", ":end", ":return"}
 _REPLY_ROLES = ("result", "ok", "applied", "found", "seen")
 """The roles that hold an outcome. A *role* is what a field means, whatever its name; see ``fields.py``."""
 _OTHER_FIELD = re.compile(
-    rb":(?!(?:type|f|value|process|time|index|key|invoke|ok|read|write|cas|txn|append|r|w)[ ,])"
-    rb"[\w?./-]+[ \t]+(?:false)?"
+    rb":(?!(?:type|f|value|process|time|index|key|invoke|ok|read|write|cas|txn(?! +[\[(])|append|r|w)[ ,])"
+    rb"[\w?./-]+[ \t]+(?:false|(?=(?P<nested>[\[(][^\[\]()\n]{0,80}[\[(])))?"
 )
-"""Any keyword but the usual ones. A following ``false`` is included, because it may report a failure."""
+"""Any keyword but the usual ones. A following ``false`` is included, because it may report a failure.
+
+The group ``nested`` matches if a vector of vectors follows, which may be a transaction.
+"""
 
 
 def is_event(form: dict[str, Any]) -> bool:
@@ -122,7 +126,11 @@ def _check_other_fields(form: dict[Any, Any], task: ReadTask) -> None:
     ``task.skipped_fields``, for ``check_empty_reads``.
     """
     for name, value in form.items():
-        if name in FIELDS or name == ":key" or is_context(name):
+        if name in FIELDS or name == ":key":
+            continue
+        if fills_empty_read(value, form.get(":value")):
+            raise NeedsGeneralReader
+        if is_context(name):
             continue
         role = ROLE_BY_NAME.get(normalize_name(name))
         if value is Truth.FALSE or ":value" not in form or role in _REPLY_ROLES:
@@ -136,15 +144,20 @@ def check_other_fields_in(chunk: bytes, task: ReadTask) -> None:
 
     One line is parsed for each unusual keyword. A later line with that keyword can differ in two ways: its value is
     ``false``, which counts as another keyword here, or it lacks ``:value``. The fast paths pass a line without
-    ``:value`` to ``to_event``, which checks it.
+    ``:value`` to ``to_event``, which checks it. Every line that may hold a second transaction is parsed, because
+    the two differ only where a read has found something.
     """
     tried = set()
+    parsed_until = 0
     for keyword in _OTHER_FIELD.finditer(chunk):
+        if keyword.start() < parsed_until:
+            continue
         line_start = chunk.rfind(b"\n", 0, keyword.start()) + 1
         line_end = chunk.find(b"\n", keyword.end()) + 1 or len(chunk)
         line = chunk[line_start:line_end]
-        if b":ok" in line and keyword[0] not in tried:
+        if b":ok" in line and (keyword["nested"] or keyword[0] not in tried):
             tried.add(keyword[0])
+            parsed_until = line_end
             for form in edn.maps_on_line(line.decode(errors="replace")) or ():
                 _check_other_fields(form, task)
 

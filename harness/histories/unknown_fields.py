@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import Truth, show_value
+from harness.checkers.linearizability.registers import is_transaction
 from harness.histories.events import frozen
 from harness.histories.fields import Fields, is_context
 from harness.histories.outcomes import is_flag, none_if_blank, outcome_of
@@ -82,6 +83,7 @@ def reject_ambiguous_fields(
     for name in unknown:
         suspects += _could_be_value(name, successes, written)
         suspects += _could_be_missing_result(name, successes)
+        suspects += _could_be_transaction_result(name, successes)
     for name in unknown:
         suspects += _could_be_outcome(name, successes, fields)
     if suspects:
@@ -132,6 +134,33 @@ def _could_be_missing_result(name: str, successes: Sequence[Success]) -> Iterato
     with_value = [op for op in filled if not op.lacks_value]
     if empty_reads and with_value and all(op.get(name) in (op.argument, op.result) for op in with_value):
         yield _Suspect(name, empty_reads[0], ["result"])
+
+
+def _could_be_transaction_result(name: str, successes: Sequence[Success]) -> Iterator[_Suspect]:
+    for op in successes:
+        if fills_empty_read(op.completion.get(name), op.argument if op.result is None else op.result):
+            yield _Suspect(name, op, ["result"])
+            return
+
+
+def fills_empty_read(other: Any, transaction: Any) -> bool:
+    """Whether ``other`` is a transaction with more values than ``transaction``: ``[[r x 9]]`` for ``[[r x nil]]``."""
+    if not isinstance(other, list | tuple):
+        return False
+    steps = _steps(transaction)
+    return bool(steps) and _count_values(_steps(frozen(other))) > _count_values(steps)
+
+
+def _steps(value: Any) -> Sequence[Any]:
+    """The steps of a transaction or of ``[key transaction]``. Any other value has none."""
+    if isinstance(value, tuple) and len(value) == 2 and not is_transaction(value):
+        _, value = value
+    return value if is_transaction(value) else ()
+
+
+def _count_values(steps: Sequence[Any]) -> int:
+    """Each step is ``[f key value]`` or ``[f key]``."""
+    return sum(len(step) == 3 and step[-1] not in (None, ()) for step in steps)
 
 
 def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iterator[_Suspect]:

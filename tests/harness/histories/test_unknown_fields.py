@@ -275,3 +275,34 @@ def test_edn_read_with_its_value_in_another_field_is_refused(tmp_path, name, lef
 def test_edn_read_of_nil_may_have_a_harmless_field(tmp_path):
     text = read_then_write(":value nil :colour :red") + read_then_write(":value 1 :colour :blue")
     assert checked(tmp_path, text).verdict is Verdict.PASS
+
+
+def transaction(asked: str, completion: str) -> str:
+    return f"{{:type :invoke, :f :txn, :value {asked}, :process 0}}\n{{:type :ok, :f :txn, {completion}, :process 0}}\n"
+
+
+@pytest.mark.parametrize("name", ["val", "contents", "txn"])
+@pytest.mark.parametrize(("f", "result"), [(":w", "9"), (":append", "[9]")])
+@pytest.mark.parametrize("writes", [1, 80])
+def test_edn_transaction_with_its_results_in_another_field_is_refused(tmp_path, name, f, result, writes):
+    steps = [f"[[{f} :y {number}]]" for number in range(writes)]
+    text = "".join(transaction(step, f":value {step}, :{name} {step}") for step in steps)
+    text += transaction("[[:r :x nil]]", f":value [[:r :x nil]], :{name} [[:r :x {result}]]")
+    for layout in (text, text.replace(", ", "\n")):
+        with pytest.raises(ValueError, match=f"--fields result={name}"):
+            checked(tmp_path, layout)
+    assert checked(tmp_path, text, fields={"result": name}).verdict is Verdict.FAIL
+
+
+@pytest.mark.parametrize("name", ["val", "contents"])
+def test_json_transaction_with_its_results_in_another_field_is_refused(save, name):
+    writes = [{"op": "txn", "value": [["w", "y", n]], name: [["w", "y", n]]} for n in range(3)]
+    path = save(*writes, {"op": "txn", "value": [["r", "x", None]], name: [["r", "x", 9]]})
+    with pytest.raises(ValueError, match=f"--fields result={name}"):
+        check_file(path)
+
+
+def test_edn_transaction_may_repeat_its_request_in_another_field(tmp_path):
+    asked = "[[:w :x 1] [:r :x nil] [:r :y nil]]"
+    text = transaction(asked, f":value [[:w :x 1] [:r :x 1] [:r :y nil]], :txn {asked}")
+    assert checked(tmp_path, text).verdict is Verdict.PASS
