@@ -52,7 +52,6 @@ KERNEL_TYPES = {
     f"harness.backends.virtual.{module}": {f"harness.backends.virtual.{name}" for name in names.split()}
     for module, names in (
         ("machine", "descriptors disk network supervisor"),
-        ("descriptors", "machine"),
         ("tracee", "descriptors machine"),
     )
 }

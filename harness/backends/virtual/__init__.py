@@ -18,9 +18,9 @@ the harness talks to the tracer through ``backend.py``.
     machine.py      one node: its processes, clock, disk and ports
     clock.py        clocks, read without a system call
     shortcuts.py    socket calls that need no round trip to the tracer; injected_code.py is their machine code
-    descriptors.py  what a file descriptor refers to
+    descriptors.py  what a file descriptor refers to; descriptor_lookup.py finds that out
     network.py      links and ports; tcp.py and udp.py are the sockets
-    disk.py         connects a node's folder to the disk model that boxes use
+    disk.py         connects a node's folder to the disk model that boxes use, with disk_mirror.py
     sandbox.py      namespaces and mounts; host_facts.py replaces /proc, /sys and /etc/hosts
     call_log.py     the log of system calls, whose hash (the digest) identifies a run
     x86_64.py       system call numbers and registers

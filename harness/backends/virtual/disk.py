@@ -1,7 +1,7 @@
 """A node's disk: a tmpfs folder that the program uses directly, mirrored in the disk model of the backend `boxes`.
 
 The model (``Volume``) tracks unsynced changes. Each of its backing files is a hard link to the program's file, so the
-program sees the model's writes. After a power cut, the folder is rebuilt from the state that survives in the model.
+program sees the model's writes. This file handles writes, syncs and faults; ``disk_mirror.py`` handles names.
 """
 
 from __future__ import annotations
@@ -9,10 +9,8 @@ from __future__ import annotations
 import errno
 import os
 import resource
-import shutil
-import stat
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from functools import reduce
 from operator import or_
@@ -22,18 +20,16 @@ import msgspec
 
 from harness.backends.boxes.disk.data_log import Coverage
 from harness.backends.boxes.disk.inodes import Inode
-from harness.backends.boxes.disk.ranges import written_ranges
 from harness.backends.boxes.disk.unsynced import END_OF_FILE, SECTOR_BYTES
 from harness.backends.boxes.disk.volume import Volume
 from harness.backends.virtual.descriptors import Description, Result
+from harness.backends.virtual.disk_mirror import Mirror
 from harness.backends.virtual.go_monitor import monitor_misses
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.mappings import Mappings
 from harness.backends.virtual.space import Space
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.waiting import end_short_sleeps
-from harness.images.layers import resolve_in
-from harness.images.root import Root
 from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.draws import stream
 from nemesis.port import Evidence
@@ -47,6 +43,8 @@ _SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: 
 
 
 class Sync(msgspec.Struct):
+    """A sync in progress. ``file`` is None for the whole disk, and ``coverage`` is what it will make durable."""
+
     file: DiskFile | None
     coverage: Coverage
     began_ns: int
@@ -58,8 +56,6 @@ class Disk:
 
     def __init__(self, machine: Machine, home: Path, folder: Path) -> None:
         self.machine = machine
-        self.files = home / "files"
-        self.folder = folder
         self.device = home.stat().st_dev
         (home / "store").mkdir()
         self.volume = Volume(home / "store", 0, 0, now_ns=lambda: machine.scheduler.now)
@@ -71,13 +67,9 @@ class Disk:
         self.failed: list[Inode] = []
         """Files whose writeback has failed, and which may still be open."""
         self._sync_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
-        self._inodes = {self.files.stat().st_ino: self.volume.top}
-        """Real inode number -> the model's inode."""
-        self._synced_nameless: dict[int, int] = {}
-        """Real inode number -> synced size, for files that were created with O_TMPFILE and have no name yet."""
-        self._changed_modes: set[Inode] = set()
         self.mappings = Mappings(machine, self.volume, self.device)
-        self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self._inodes.values())
+        self.mirror = Mirror(machine, self.volume, self.mappings, home / "files", folder)
+        self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self.mirror.inodes.values())
 
     def _report_sites(self, operation: str, *paths: str) -> None:
         machine = self.machine
@@ -87,103 +79,18 @@ class Disk:
         for site in machine.scheduler.sites.file_operation(machine.number, operation, *paths):
             machine.scheduler.report(machine.number, site)
 
-    def inode(self, number: int) -> Inode | None:
-        """Return the model's inode for a real inode number.
-
-        None if the file has no name and a power cut cannot restore one.
-        """
-        inode = self._inodes.get(number)
-        return inode if inode is not None and (inode.links or inode.undo_links) else None
-
-    def inode_at(self, path: bytes) -> Inode | None:
-        """The model's inode for a path as the tracer sees it; None unless it is on this disk."""
-        try:
-            status = os.stat(path)  # noqa: PTH116
-        except OSError:
-            return None
-        return self.inode(status.st_ino) if status.st_dev == self.device else None
-
-    def set_mode(self, inode: Inode, mode: int) -> None:
-        """Record a chmod that the kernel has executed."""
-        self.volume.set_mode(inode, mode)
-        self._changed_modes.add(inode)
-
     def open_file(self, own_fd: int, status: os.stat_result) -> DiskFile:
         return DiskFile(self, own_fd, status.st_ino)
 
     def open_inodes(self) -> set[Inode]:
         files = self.machine.supervisor.open_files(self.machine)
-        inodes = (self.inode(file.number) for file in files if isinstance(file, DiskFile))
+        inodes = (self.mirror.inode(file.number) for file in files if isinstance(file, DiskFile))
         return {inode for inode in inodes if inode}
 
     def allow_execution(self) -> None:
         """Close the model's descriptors. The kernel refuses to execute a file that is open for writing."""
         self.mappings.forget_unmapped()
         self.volume.close()
-
-    # -- names
-
-    def adopt(self, folder: Inode, name: bytes, path: bytes) -> None:
-        """Add a directory entry that the program has just created to the model.
-
-        ``path``: the entry as the node sees it.
-        """
-        status = os.lstat(path)
-        if name in folder.entries:
-            return
-        known = self.inode(status.st_ino)
-        if known is not None:
-            self.volume.link(known, folder, name)
-            return
-        inode = self._inodes[status.st_ino] = self.volume.make(folder, name, status.st_mode, 0, 0)
-        if stat.S_ISLNK(status.st_mode):
-            inode.target = os.readlink(path)  # noqa: PTH115
-        elif stat.S_ISREG(status.st_mode):
-            # A hard link cannot cross mounts, so the file is reached through ``self.files``.
-            os.link(self.files / _resolved(path, os.O_NOFOLLOW).relative_to(self.folder), self.volume.path(inode))
-            inode.size = size = status.st_size
-            durable = self._synced_nameless.pop(status.st_ino, 0)
-            if durable < size:
-                self.volume.note_write(inode, durable, size - durable, b"", durable)
-            if size and self.machine.processes:  # it was created with O_TMPFILE, and may be mapped
-                self.mappings.track(inode)
-
-    def _adopt_with_parents(self, relative: Path) -> None:
-        folder, path = self.volume.top, self.folder
-        for part in relative.parts:
-            path /= part
-            self.adopt(folder, os.fsencode(part), os.fsencode(path))
-            folder = folder.entries[os.fsencode(part)]
-
-    def fill_volumes(self, image: Root) -> None:
-        """Copy the image's content of each volume to this empty disk, where it counts as synced."""
-        image.fill(self.files)
-        for path in sorted(self.folder.rglob("*")):
-            self._adopt_with_parents(path.relative_to(self.folder))
-        self.volume.all_synced()
-
-    def volume_path(self, image: Root, directory: bytes) -> bytes:
-        """Translate a directory on one of the image's volumes to its path below ``folder``.
-
-        That is where the model knows it.
-        """
-        seen = _resolved(directory)
-        for volume, place in image.volumes.items():
-            if seen.is_relative_to(volume):
-                return bytes(self.folder / place / seen.relative_to(volume))
-        return directory
-
-    def put_files(self, files: Mapping[str, str]) -> None:
-        """Write the files that the system's definition supplies. They count as synced."""
-        full, self.volume.full = self.volume.full, False
-        for name, text in files.items():
-            path = resolve_in(self.files, name)
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text, encoding="utf-8")
-            self._adopt_with_parents(path.relative_to(self.files))
-        self.volume.full = full
-        if files:
-            self.volume.all_synced()
 
     # -- syncs
 
@@ -200,17 +107,17 @@ class Disk:
 
     def begin_sync(self, file: DiskFile | None, data_only: bool, start: int, end: int) -> Sync:
         """Decide which writes a sync covers, and how long it takes. Later writes stay unsynced."""
-        self.counts["syncs_slowed"] += bool(self.slow_sync_ns)
+        if self.slow_sync_ns:
+            self.counts["syncs_slowed"] += 1
         if file is None:
             self.mappings.collect_all()
             coverage = self.volume.begin_sync(None)
-        elif (inode := self.inode(file.number)) is not None:
+        elif (inode := self.mirror.inode(file.number)) is not None:
             self.mappings.collect(inode, start, end)
             coverage = self.volume.begin_sync(inode, data_only, start, end)
         else:
-            self._synced_nameless[file.number] = (
-                os.fstat(file.own_fd).st_size if file.own_fd != NO_DESCRIPTOR else END_OF_FILE
-            )
+            size = END_OF_FILE if file.own_fd == NO_DESCRIPTOR else os.fstat(file.own_fd).st_size
+            self.mirror.synced_nameless[file.number] = size
             coverage = Coverage([], 0, 0)
         duration_ns = int(self._sync_ns * (0.5 + 1.5 * self.machine.draw())) + self.slow_sync_ns
         return Sync(file, coverage, self.machine.scheduler.now, duration_ns)
@@ -245,7 +152,7 @@ class Disk:
                 self.volume.fail_sync(inode)
         self.failed += inodes
         for file in self.machine.supervisor.open_files(self.machine):
-            if isinstance(file, DiskFile) and self.inode(file.number) in inodes:
+            if isinstance(file, DiskFile) and self.mirror.inode(file.number) in inodes:
                 file.has_unreported_error = True
 
     def evict_closed_files(self) -> None:
@@ -299,51 +206,8 @@ class Disk:
         """Apply ``change`` to the model, and then rebuild the node's folder to match it."""
         self.mappings.clear()
         self.space.credit = 0
-        aside = self.files.with_name("aside")  # park folders here, to keep their inode numbers, owners and modes
-        aside.mkdir()
-        for path, inode in reversed(list(_walk(self.volume.top, self.files))):
-            if not stat.S_ISREG(inode.mode) and os.path.lexists(path):
-                _remove_entries(path)
-                path.rename(aside / str(inode.number))
-        _remove_entries(self.files)
-        evidence = change(self.volume)
         self.failed.clear()
-        self._inodes = {self.files.stat().st_ino: self.volume.top}
-        for path, inode in _walk(self.volume.top, self.files):
-            if os.path.lexists(kept := aside / str(inode.number)):
-                kept.rename(path)
-            elif inode.is_folder:
-                path.mkdir()
-                path.chmod(stat.S_IMODE(inode.mode))
-            elif stat.S_ISREG(inode.mode):
-                os.link(self.volume.path(inode), path)
-            elif stat.S_ISLNK(inode.mode):
-                path.symlink_to(os.fsdecode(inode.target))
-            else:
-                os.mknod(path, inode.mode)
-            self._inodes[path.lstat().st_ino] = inode
-        shutil.rmtree(aside)
-        self._restore_modes()
-        return evidence
-
-    def _restore_modes(self) -> None:
-        for path, inode in [(self.files, self.volume.top), *_walk(self.volume.top, self.files)]:
-            if inode in self._changed_modes and not path.is_symlink():
-                path.chmod(stat.S_IMODE(inode.mode))
-        self._changed_modes.clear()
-
-    def copy_to(self, target: Path) -> None:
-        """Copy the disk's content to ``target``, keeping sparse files sparse."""
-        target.mkdir(parents=True, exist_ok=True)
-        for path, inode in _walk(self.volume.top, target):
-            if inode.is_folder:
-                path.mkdir(exist_ok=True)
-            elif stat.S_ISREG(inode.mode):
-                with self.volume.path(inode).open("rb") as source, path.open("wb", buffering=0) as copy:
-                    copy.truncate(inode.size)
-                    for start, end in written_ranges(source.fileno(), inode.size):
-                        copy.seek(start)
-                        os.sendfile(copy.fileno(), source.fileno(), start, end - start)
+        return self.mirror.rebuild_after(change)
 
 
 class DiskFile(Description):
@@ -356,6 +220,7 @@ class DiskFile(Description):
         self.disk = disk
         self.own_fd = own_fd
         self.number = number
+        """The real inode number."""
         self.has_unreported_error = False
         self._size_limit: int | None = None
         """The process's RLIMIT_FSIZE at its first write."""
@@ -368,19 +233,19 @@ class DiskFile(Description):
     def writable_inode(self, thread: Thread, fd: int) -> Inode | None:
         """The file's inode in the model; None if the kernel should execute or refuse the change."""
         if self.flags(thread, fd) & os.O_ACCMODE != os.O_RDONLY:
-            return self.disk.inode(self.number)
+            return self.disk.mirror.inode(self.number)
         return None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         return self.write_at(thread, fd, thread.gather(spans), None)
 
     def write_at(self, thread: Thread, fd: int, data: bytes, offset: int | None, sync: int = 0) -> Result:
-        """``sync``: O_SYNC or O_DSYNC for this call alone."""
+        """Write at ``offset``, or at the file position if it is None. ``sync``: O_SYNC or O_DSYNC for this call alone."""
         flags = self.flags(thread, fd) | sync
         if flags & os.O_ACCMODE == os.O_RDONLY or not data or (offset or 0) < 0:
             return None
         if flags & os.O_APPEND:
-            inode = self.disk.inode(self.number)
+            inode = self.disk.mirror.inode(self.number)
             at = inode.size if inode else os.fstat(self.own_fd).st_size
         else:
             at = os.lseek(self.own_fd, 0, os.SEEK_CUR) if offset is None else offset
@@ -400,7 +265,8 @@ class DiskFile(Description):
 
     def store(self, thread: Thread, own_fd: int, at: int, data: bytes) -> int:
         """Write as much as fits, through the tracer's descriptor ``own_fd``. Raises OSError."""
-        disk, inode = self.disk, self.disk.inode(self.number)
+        disk = self.disk
+        inode = disk.mirror.inode(self.number)
         disk.volume.check_io(inode)
         data = data[: disk.space.take(inode, at, len(data))]
         if inode is None:
@@ -428,27 +294,3 @@ def sync_flags(flags: int) -> int:
 def check_alignment(offset: int, length: int) -> None:
     if (offset | length) % SECTOR_BYTES:
         raise OSError(errno.EINVAL, "direct I/O must be aligned")
-
-
-def _resolved(path: bytes, flags: int = 0) -> Path:
-    """The path at which the node sees a file that the tracer reaches at ``path``."""
-    fd = os.open(path, os.O_PATH | flags)
-    try:
-        return Path(f"/proc/self/fd/{fd}").readlink()
-    finally:
-        os.close(fd)
-
-
-def _remove_entries(path: Path) -> None:
-    if path.is_dir() and not path.is_symlink():
-        for entry in path.iterdir():
-            if entry.is_dir() and not entry.is_symlink():
-                shutil.rmtree(entry)
-            else:
-                entry.unlink()
-
-
-def _walk(folder: Inode, path: Path) -> Iterator[tuple[Path, Inode]]:
-    for name, inode in folder.entries.items():
-        yield path / os.fsdecode(name), inode
-        yield from _walk(inode, path / os.fsdecode(name))

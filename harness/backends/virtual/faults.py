@@ -7,7 +7,8 @@ import random
 from collections.abc import Callable, Iterator, Mapping
 
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.tcp import OPEN, TcpSocket
+from harness.backends.virtual.tcp import TcpSocket
+from harness.backends.virtual.tcp_segments import OPEN
 from harness.backends.virtual.tracee import Thread
 from nemesis.port import Evidence, Parameter
 
@@ -117,11 +118,11 @@ def hold(machine: Machine, params: Params, seed: int) -> Injection:
     connection = _recent_connection(machine, seed)
     if connection and connection.peer:
         peer = connection.peer
-        connection.hold(1)
-        peer.hold(1)
+        connection.transmitter.hold()
+        peer.transmitter.hold()
         yield _connection_evidence(connection)
-        connection.hold(-1)
-        peer.hold(-1)
+        connection.transmitter.release()
+        peer.transmitter.release()
 
 
 OPERATIONS: dict[str, Callable[[Machine, Params, int], Injection]] = {

@@ -15,10 +15,11 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from harness.backends.virtual.descriptors import Queue, timeval_ns
+from harness.backends.virtual.emulated import Queue
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.socket_options import Key, Options
+from harness.backends.virtual.streams import timeval_ns
 from harness.backends.virtual.tracee import Thread
 from nemesis.links import UNTOUCHED, Links
 from nemesis.plan_data import Virtual

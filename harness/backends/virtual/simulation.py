@@ -146,8 +146,8 @@ class Simulation:
         Also fill the volumes of an empty disk from the node's image.
         """
         if empty and (image := self.nodes[node].image) is not None:
-            self.disk(node).fill_volumes(image)
-        self.disk(node).put_files(files)
+            self.disk(node).mirror.fill_volumes(image)
+        self.disk(node).mirror.put_files(files)
 
     def start(self, node: int, program: Program) -> int:
         """Start the program on the node and return its process id."""
@@ -368,7 +368,7 @@ class Simulation:
                 self.supervisor.kill(machine.processes[-1])
         self.ended.clear()  # these exits are not the programs' fault
         for node, machine in enumerate(self.nodes):
-            self.disk(node).copy_to(Path(data, machine.name))
+            self.disk(node).mirror.copy_to(Path(data, machine.name))
         operations = (operation for node in range(len(self.nodes)) for operation in self.disk(node).operations)
         write_file_operations(self.directory, operations)
         return {

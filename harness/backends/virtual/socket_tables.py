@@ -4,8 +4,9 @@ import errno
 import socket
 import struct
 
-from harness.backends.virtual.descriptors import KernelSocket, Result
+from harness.backends.virtual.descriptors import Result
 from harness.backends.virtual.network import CLOSE, Address, InetSocket
+from harness.backends.virtual.streams import KernelSocket
 from harness.backends.virtual.tracee import Spans, Thread
 
 TABLES = {

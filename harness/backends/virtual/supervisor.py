@@ -20,7 +20,8 @@ from harness.backends.virtual.calls.processes import notify_parent_and_children
 from harness.backends.virtual.calls.signals import report_state
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.debugging import CallPrinter
-from harness.backends.virtual.descriptors import Description, describe
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import Description
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.scheduler import Scheduler

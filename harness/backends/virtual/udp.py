@@ -12,10 +12,11 @@ from collections.abc import Callable
 from socket import IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET
 from typing import NamedTuple
 
-from harness.backends.virtual.descriptors import PEEK, Result, as_socket
+from harness.backends.virtual.descriptors import PEEK, Result
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.network import Address, InetSocket, destination
 from harness.backends.virtual.socket_options import RECEIVE_BUFFER
+from harness.backends.virtual.streams import as_socket
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 
 MAX_DATAGRAM_BYTES = 65507

@@ -15,7 +15,8 @@ from typing import NamedTuple
 
 from harness.backends.boxes.disk.unsynced import END_OF_FILE
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import Description, PlainFile, describe
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import Description, PlainFile
 from harness.backends.virtual.disk import DiskFile, check_alignment, sync_flags
 from harness.backends.virtual.injected_code import CODE
 from harness.backends.virtual.tracee import Thread, Waiting, signed

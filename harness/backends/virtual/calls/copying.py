@@ -14,9 +14,12 @@ import struct
 from types import GeneratorType
 
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import DONT_WAIT, Description, Output, PlainFile, Result, Stream, describe
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import DONT_WAIT, Description, Output, PlainFile, Result
 from harness.backends.virtual.disk import DiskFile
-from harness.backends.virtual.tcp import WINDOW_BYTES, TcpSocket
+from harness.backends.virtual.streams import Stream
+from harness.backends.virtual.tcp import TcpSocket
+from harness.backends.virtual.tcp_buffers import WINDOW_BYTES
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.udp import UdpSocket
 from harness.backends.virtual.waiting import TIMED_OUT, retry_in_kernel, until_ready

@@ -11,7 +11,8 @@ from harness.backends.boxes.disk.ranges import PAGE
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.calls.paths import AT_CWD, path_at
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNLOGGED, Result, describe
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.devices import CHANGING, stable_device
 from harness.backends.virtual.disk import Disk
 from harness.backends.virtual.machine import Machine
@@ -64,7 +65,7 @@ class _Status(NamedTuple):
 
 
 def _status_on_disk(disk: Disk, epoch_ns: int, mode: int, real: _Status) -> _Status:
-    inode = disk.inode(real.number)
+    inode = disk.mirror.inode(real.number)
     if inode is None:
         return _Status(DISK_DEVICE, real.number, real.links, epoch_ns, epoch_ns)
     links = inode.links if stat.S_ISREG(mode) else real.links
@@ -154,7 +155,7 @@ def _show_owner(thread: Thread, data: bytearray, offset: int, device: int, numbe
 def _add_reserved_blocks(machine: Machine, data: bytearray, offset: int, device: int, number: int) -> None:
     if not machine.disk or device != DISK_DEVICE:
         return
-    inode = machine.disk.inode(number)
+    inode = machine.disk.mirror.inode(number)
     if inode and inode.reserved:
         (blocks,) = struct.unpack_from("q", data, offset)
         struct.pack_into("q", data, offset, blocks + machine.disk.space.unwritten(inode) // 512)

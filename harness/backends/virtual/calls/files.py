@@ -16,7 +16,8 @@ from harness.backends.boxes.disk.ranges import PAGE
 from harness.backends.virtual.calls.names import locate, truncate
 from harness.backends.virtual.calls.paths import AT_CWD, path_at
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNLOGGED, Result, describe
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.disk import NO_DESCRIPTOR, Disk, DiskFile
 from harness.backends.virtual.mappings import Region, shared_regions
 from harness.backends.virtual.messages import BOOT_NS
@@ -83,7 +84,7 @@ def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: i
     if not isinstance(file, DiskFile) or offset < 0 or length <= 0 or not file.flags(thread, fd) & os.O_ACCMODE:
         return UNLOGGED
     disk = file.disk
-    inode = disk.inode(file.number)
+    inode = disk.mirror.inode(file.number)
     disk.volume.check_io()
     if not mode & _PUNCH_HOLE and disk.space.take(inode, offset, length) < length:
         raise disk.space.refuse()
@@ -110,7 +111,7 @@ def make_writable(thread: Thread, address: int, length: int, *_: int) -> Result:
     disk = thread.machine.disk
     if disk is not None and disk.mappings.may_become_writable:
         for region in shared_regions(thread, disk.device, address, length):
-            if inode := disk.inode(region.number):
+            if inode := disk.mirror.inode(region.number):
                 disk.mappings.track(inode)
     return UNLOGGED
 
@@ -138,9 +139,9 @@ def set_mode(thread: Thread, directory: int, address: int, mode: int, *_: int) -
     disk = thread.machine.disk
     if disk is None:
         return UNLOGGED
-    inode = disk.inode_at(path_at(thread, directory, address))
+    inode = disk.mirror.inode_at(path_at(thread, directory, address))
     if inode is not None and thread.execute_call() == 0:
-        disk.set_mode(inode, mode & 0o7777)
+        disk.mirror.set_mode(inode, mode & 0o7777)
     return UNLOGGED
 
 
@@ -188,5 +189,9 @@ def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool
     with suppress(OSError):
         status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116
         machine.modified_ns[status.st_dev, status.st_ino] = time_ns
-        if machine.disk and status.st_dev == machine.disk.device and (inode := machine.disk.inode(status.st_ino)):
+        if (
+            machine.disk
+            and status.st_dev == machine.disk.device
+            and (inode := machine.disk.mirror.inode(status.st_ino))
+        ):
             inode.mtime_ns = time_ns - machine.clock.epoch_ns + BOOT_NS

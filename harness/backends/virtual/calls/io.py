@@ -11,8 +11,10 @@ import termios
 
 from harness.backends.boxes.network import DEVICE
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNLOGGED, Emulated, Result, describe, total
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import UNLOGGED, Result, total
 from harness.backends.virtual.disk import DiskFile, sync_flags
+from harness.backends.virtual.emulated import Emulated
 from harness.backends.virtual.network import InetSocket
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import Thread, signed

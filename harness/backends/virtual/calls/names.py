@@ -51,9 +51,9 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
     if machine.disk is None or status.st_dev != machine.disk.device:
         machine.modified_ns[status.st_dev, status.st_ino] = machine.wall()
         return None
-    folder = machine.disk.inode(status.st_ino)
+    folder = machine.disk.mirror.inode(status.st_ino)
     if machine.image is not None:
-        above = machine.disk.volume_path(machine.image, above)
+        above = machine.disk.mirror.volume_path(machine.image, above)
     if folder is None or name in (b"", b".", b".."):
         return None
     return Entry(folder, name, above + b"/" + name)
@@ -70,7 +70,7 @@ def _create(thread: Thread, entry: Entry | None) -> Result:
     _check_room(disk, entry)
     result = thread.execute_call()
     if result >= 0:
-        disk.adopt(entry.folder, entry.name, entry.path)
+        disk.mirror.adopt(entry.folder, entry.name, entry.path)
         if new:
             _record_owner(thread, entry)
             thread.machine.scheduler.report(thread.machine.number, "created")
@@ -150,7 +150,7 @@ def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes) -> Non
     if disk.failed:
         disk.evict_closed_files()
     if disk.volume.risks.inherited:
-        inode = disk.inode_at(tracer_path(thread, directory, path))
+        inode = disk.mirror.inode_at(tracer_path(thread, directory, path))
         if inode is not None and not inode.is_folder:
             disk.volume.risks.opened(inode)
 

@@ -9,9 +9,12 @@ import struct
 from collections.abc import Iterator
 
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import Epoll, Result, describe
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.epoll import Epoll
 from harness.backends.virtual.seccomp import When
-from harness.backends.virtual.tcp import OPEN, TcpSocket
+from harness.backends.virtual.tcp import TcpSocket
+from harness.backends.virtual.tcp_segments import OPEN
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.waiting import BAD_DESCRIPTOR, TIMED_OUT, until_ready
 from harness.backends.virtual.x86_64 import NUMBERS

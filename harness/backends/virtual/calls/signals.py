@@ -10,7 +10,9 @@ import struct
 
 from harness.backends.virtual.calls.polling import read_mask
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import Queue, Result, describe
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import Result
+from harness.backends.virtual.emulated import Queue
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import (

@@ -13,18 +13,12 @@ from typing import Any
 from harness.backends.virtual.calls.names import bind_to_path
 from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import (
-    DONT_WAIT,
-    UNLOGGED,
-    KernelSocket,
-    Result,
-    as_socket,
-    describe,
-    kernel_option,
-)
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import DONT_WAIT, UNLOGGED, Result
 from harness.backends.virtual.network import CLOSE, LISTEN, SEGMENT_BYTES, SYN_SENT, InetSocket
 from harness.backends.virtual.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
 from harness.backends.virtual.socket_tables import Diagnostics
+from harness.backends.virtual.streams import KernelSocket, as_socket, kernel_option
 from harness.backends.virtual.tcp import TcpSocket
 from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
 from harness.backends.virtual.udp import BUFFER_BYTES, UdpSocket

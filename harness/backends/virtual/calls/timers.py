@@ -13,7 +13,9 @@ from functools import partial
 from harness.backends.virtual.calls.signals import send_signal, send_timer_signal
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.clock import WALL_CLOCKS
-from harness.backends.virtual.descriptors import Queue, Result, describe, total
+from harness.backends.virtual.descriptor_lookup import describe
+from harness.backends.virtual.descriptors import Result, total
+from harness.backends.virtual.emulated import Queue
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.scheduler import CALL_NS
 from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed

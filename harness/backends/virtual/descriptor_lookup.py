@@ -1,0 +1,60 @@
+"""Finds out what a program's descriptor refers to on its first use, and caches that in ``Process.files``."""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+
+from harness.backends.virtual.descriptors import (
+    Description,
+    PlainFile,
+    RandomDevice,
+)
+from harness.backends.virtual.devices import stable_device
+from harness.backends.virtual.epoll import Epoll
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.streams import KernelSocket, Stream
+from harness.backends.virtual.tracee import Thread
+
+RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
+"""/dev/random and /dev/urandom."""
+
+
+def describe(thread: Thread, fd: int) -> Description:
+    """Return the object that the thread's descriptor refers to. Raises OSError (EBADF).
+
+    Disk files and epoll instances keep ``own_fd``, the tracer's duplicate of the descriptor, and close it later.
+    """
+    process = thread.process
+    machine = thread.machine
+    description = process.files.get(fd)
+    if description is not None:
+        return description
+    own_fd = process.borrow(fd)
+    if own_fd < 0:
+        raise OSError(errno.EBADF, "bad descriptor")
+    status = os.fstat(own_fd)
+    kind = stat.S_IFMT(status.st_mode)
+    if machine.disk is not None and status.st_dev == machine.disk.device and kind in (stat.S_IFREG, stat.S_IFDIR):
+        description = machine.disk.open_file(own_fd, status)
+    elif not kind and os.readlink(f"/proc/self/fd/{own_fd}") == "anon_inode:[eventpoll]":  # noqa: PTH115
+        description = Epoll(machine, own_fd)
+    elif kind in (stat.S_IFREG, stat.S_IFDIR):
+        shown_device = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % own_fd) if status.st_nlink else 0
+        os.close(own_fd)
+        is_host_file = shown_device == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns
+        description = PlainFile(status, is_host_file)
+    else:
+        os.close(own_fd)
+        description = _describe_special_file(machine, kind, status)
+    process.files[fd] = description
+    return description
+
+
+def _describe_special_file(machine: Machine, kind: int, status: os.stat_result) -> Description:
+    if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:  # /dev/null, /dev/zero and the like
+        return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
+    from_tracer = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
+    known = from_tracer and machine.known_files.get(status.st_ino)
+    return known or (KernelSocket() if kind == stat.S_IFSOCK else Stream())
