@@ -295,7 +295,9 @@ NAMES: dict[str, dict[str, str]] = {
         "LOOK_S": "CHECK_S",
         "LOST_MAX": "STUCK_MAX",
         "NOBODY": "NOT_IN_LOAD",
-        "plain": "recordable",
+        "NO_CONNECTION": "harness.clients.caller:NO_CONNECTION",
+        "WAITING_PER_CLIENT": "harness.clients.schedule:WAITING_PER_CLIENT",
+        "plain": "harness.clients.caller:recordable",
         "told": "describe_exception",
     },
     "harness.clients.final_reads": {

@@ -2,15 +2,16 @@
 
 * The load is an open loop: operations are due by the clock. An idle client takes the next due time and sleeps until
   then. If no client is idle, operations queue up; those that would wait too long are shed and counted.
-* The invocation is recorded before the call, the completion after it. ``Refused`` and a failure to connect are
-  ``fail``. Any other exception is ``info``: the operation may have happened, or may happen later. A timeout is also
-  ``info``.
+* The invocation is recorded before the call, the completion after it. A timeout is ``info``: the operation may have
+  happened, or may happen later. ``caller.py`` decides the other outcomes.
 * A *roaming* client moves to the next node after every operation that did not succeed.
 * With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a
   partitioned node still gets requests. If one blocks for too long, it keeps waiting and a new one takes its place. The
   load on the healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
 * *Surge* clients add load on one node during the fault ``surge``. *Probe* clients send single requests for
   ``survey.py`` and ``verifier.py``.
+
+``schedule.py`` says when an operation is due, and ``retries.py`` when a client retries, reconnects or is replaced.
 
 ``mark`` is called when the faults have ended: every roaming client must succeed once more after it. A node's *position*
 is its index in ``nodes``, which lacks the nodes that serve no clients; its *number* is its index in the cluster.
@@ -21,49 +22,27 @@ import math
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
-from decimal import Decimal
 from typing import Any
 
-from harness.clients.client import Client, Outcome, Role, Surge
-from harness.clients.follower_errors import FollowerErrors
+from harness.clients.caller import Caller, close, describe_exception
+from harness.clients.client import NOT_IN_LOAD, Client, Outcome, Role, Surge
+from harness.clients.retries import AFTER_FAILURE_S, RetryPolicy
+from harness.clients.schedule import Schedule
 from harness.clients.service import Service
 from harness.clients.shards import Shards
 from harness.record.availability import kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
-from harness.systems.awaiting import awaited
 from harness.systems.hooks import client_nodes
-from harness.systems.system import Cluster, Refused, System, has_cluster_client
+from harness.systems.system import Cluster, System, has_cluster_client
 from harness.workloads.answers import UnreadableAnswer
-from harness.workloads.workload import Request, Workload, ask
+from harness.workloads.workload import Request, Workload
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
 
 REPORT_NS = 100_000_000
 CHECK_S = 0.05
 """The interval between checks for clients that are overdue."""
-WAITING_PER_CLIENT = 10
 LONG_WAIT_NS = 100_000_000
-AFTER_FAILURE_S = 0.02
-"""The pause after an operation that did not succeed."""
-RECONNECT_S = 0.06
-"""The pause of a pinned client that has lost its connection."""
-ROAMING_BACKOFF_S = 0.3
-SLOWEST_RETRY_S = 0.1
-REFUSALS_PER_CONNECTION = 8
-"""A pinned client reconnects after this many failures, in case its connection is to blame."""
-LONGEST_BACKOFF_S = 1.0
-"""A pinned client pauses up to this long at a node that keeps failing."""
-BACKOFF = 0.1
-"""A pinned client's pause, as a share of the time for which it has been failing."""
-READER_BACKOFF = 0.6
-"""A blocked reader is replaced more slowly, because it is the writers that show when the service is back."""
-PATIENCE_NS = 200_000_000
-"""A blocked pinned client is replaced after this time.
-
-The limit is ``PATIENCE_LATENCIES`` times the mean latency if that is longer.
-"""
-PATIENCE_LATENCIES = 8
 READS_WITHOUT_RATE = 50.0
 """Reads per second of each pinned reader, if the load has no rate."""
 SKIPPED_READS = 4
@@ -73,12 +52,8 @@ STUCK_MAX = 2000
 STACK_BYTES = 1 << 19
 MAX_BACKLOG = 2**48
 """Offsets may be of any size, but a report holds only 64-bit integers."""
-NOT_IN_LOAD = -1
-"""The index of a client whose operations the workload does not learn from."""
 UNKNOWN_NODE = -1
 """The node number in the history if the system's client chooses the node itself."""
-NO_CONNECTION = "no connection"
-"""Prefix of the error of an operation whose client could not connect."""
 OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
 """Functions that change nothing."""
 
@@ -101,7 +76,6 @@ class BlackBoxClients:
         self.counts = {"invoke": 0, "ok": 0, "fail": 0, "info": 0}
         self.changes = 0
         """Successful operations other than reads."""
-        self.shed = 0
         self.stuck_threads = 0
         """The number of threads whose operation timed out and has not returned."""
         self._roaming_count = plan.workload.clients
@@ -116,23 +90,18 @@ class BlackBoxClients:
         self._pinned = plan.workload.pinned and not has_cluster_client(system)
         rate = plan.workload.rate
         read_share = workload.delegate_reads() if self._pinned else 0.0
-        self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
+        interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
+        self._schedule = Schedule(interval_ns, self._roaming_count, self._draw, self.lock)
         self._reader_rate = 0.0
         if read_share:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
-        self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
-        """The shortest pause before a retry.
-
-        That way, retrying pinned clients cannot turn a light load into a heavy one.
-        """
-        self._next_due_ns = 0
-        """Due time of the next operation that no client has taken."""
+        self._retries = RetryPolicy(rate, workload.generation)
         self.running = False
         self._timeout_ns = plan.timing.operation_timeout_ns
         self._mean_latency_ns = 0.0
         self._clients: list[Client] = []
         self._covers_every_node = self._pinned and workload.stateless_clients
-        self._follower_errors = FollowerErrors()
+        self._caller = Caller(system, cluster, self.nodes, workload)
         self._pauses: dict[int, threading.Event] = {}
         """Node -> an event that is set when the pause of its clients ends."""
         self._surge_operations: dict[str, int] = {}
@@ -140,6 +109,7 @@ class BlackBoxClients:
         self._active_surges: dict[tuple[str, int], Surge] = {}
         """By key and position."""
         self.paused = 0
+        """How often ``pause`` has stopped a client."""
         self.service = Service(len(self.numbers))
         self.shards = Shards()
         self.wanted_nodes: list[int] = []
@@ -150,6 +120,7 @@ class BlackBoxClients:
         """For each kind of operation, the value of ``counts["invoke"]`` at its latest invocation."""
         self.started_ns = 0
         self._released = threading.Event()
+        """Clear between ``hold`` and ``release``."""
         self._released.set()
 
     # -- the load -----------------------------------------------------------------------------------------------------
@@ -157,7 +128,8 @@ class BlackBoxClients:
     def start(self) -> None:
         threading.stack_size(STACK_BYTES)
         self.running = True
-        self._next_due_ns = self.started_ns = time.monotonic_ns()
+        self.started_ns = time.monotonic_ns()
+        self._schedule.restart(self.started_ns)
         roaming = self._roaming_count
         for index in range(roaming):
             self._add_client(index, index, "roaming")
@@ -180,7 +152,7 @@ class BlackBoxClients:
 
     def release(self) -> None:
         if not self._released.is_set():
-            self._next_due_ns = time.monotonic_ns()
+            self._schedule.restart(time.monotonic_ns())
             self._released.set()
 
     def pause(self, node: int) -> None:
@@ -232,7 +204,7 @@ class BlackBoxClients:
     def poll(self) -> None:
         """Replace the clients that are overdue. Call it every ``CHECK_S``."""
         now_ns = time.monotonic_ns()
-        patience_ns = max(PATIENCE_NS, PATIENCE_LATENCIES * self._mean_latency_ns)
+        mean_latency_ns = self._mean_latency_ns
         for client in list(self._clients):
             with self.lock:
                 waited_ns = now_ns - client.began_ns if client.in_flight else 0
@@ -240,7 +212,7 @@ class BlackBoxClients:
                     self._end(client, "info", TIMED_OUT)
                     client.timed_out = True
                     self.stuck_threads += 1
-                needs_successor = self._needs_successor(client, waited_ns, patience_ns)
+                needs_successor = self._retries.needs_successor(client, waited_ns, mean_latency_ns)
                 if needs_successor or client.timed_out:
                     client.replaced = True
                 if client.replaced and not client.in_flight:
@@ -250,19 +222,9 @@ class BlackBoxClients:
                 blocked_ns = client.blocked_ns + waited_ns
                 self._add_client(client.index, node_index, client.role, client.rate, blocked_ns=blocked_ns)
 
-    def _needs_successor(self, client: Client, waited_ns: int, patience_ns: float) -> bool:
-        if client.replaced or client.role in ("surge", "probe"):
-            return False
-        if client.timed_out:
-            return True
-        return client.is_pinned and waited_ns > patience_ns + self._extra_patience_ns(client)
-
-    def _extra_patience_ns(self, client: Client) -> float:
-        """Each replacement opens a connection, so they back off at a node that stays silent."""
-        if self.workload.generation == 1:
-            return 0
-        share = READER_BACKOFF if client.role == "reader" else BACKOFF
-        return min(share * client.blocked_ns, LONGEST_BACKOFF_S * 1e9)
+    @property
+    def shed(self) -> int:
+        return self._schedule.shed
 
     def progress(self) -> dict[str, Any]:
         return {
@@ -298,7 +260,8 @@ class BlackBoxClients:
             return None
         with self.lock:
             backlog = self.workload.backlog(client.index)
-        client.backlog = None if backlog == client.backlog else backlog
+        last_fetch_helped = backlog != client.backlog
+        client.backlog = backlog if last_fetch_helped else None
         return client.backlog.request if client.backlog else None
 
     def mark(self) -> None:
@@ -420,11 +383,10 @@ class BlackBoxClients:
         If pinned clients will notice a recovery, the others can retry slowly.
         """
         if client.is_pinned:
-            usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
-            return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
+            return self._retries.pinned_pause_s(client, failing_s)
         if not self._covers_every_node or self._seeks_owner(client):
             return AFTER_FAILURE_S
-        return min(max(AFTER_FAILURE_S, self._retry_s) + 2 * failing_s, ROAMING_BACKOFF_S)
+        return self._retries.roaming_pause_s(failing_s)
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""
@@ -436,7 +398,7 @@ class BlackBoxClients:
             if client.seq and not retry:
                 time.sleep(-math.log(1 - draw()) / client.rate)
             return time.monotonic_ns()
-        intended_ns = self._claim_due_time()
+        intended_ns = self._schedule.claim(time.monotonic_ns())
         wait_ns = intended_ns - time.monotonic_ns()
         if wait_ns > LONG_WAIT_NS and self._must_make_progress(client):
             self._marked.wait(wait_ns / 1e9)
@@ -459,20 +421,6 @@ class BlackBoxClients:
         self._add_surge_client(surge)
         return time.monotonic_ns()
 
-    def _claim_due_time(self) -> int:
-        now_ns = time.monotonic_ns()
-        if not self._interval_ns:
-            return now_ns
-        with self.lock:
-            overdue = int((now_ns - self._next_due_ns) / self._interval_ns)
-            excess = overdue - WAITING_PER_CLIENT * self._roaming_count
-            if excess > 0:
-                self.shed += excess
-                self._next_due_ns += int(excess * self._interval_ns)
-            taken_ns = self._next_due_ns
-            self._next_due_ns += int(self._interval_ns * (0.5 + self._draw()))
-        return taken_ns
-
     def extra_client(self, node: int) -> Client:
         """Return a client for this node that is not part of the load. It runs in the caller's thread."""
         return self._new_client(NOT_IN_LOAD, node, "pinned")
@@ -494,7 +442,7 @@ class BlackBoxClients:
             self.methods[kind] = request.f
             self.last_invoked[kind] = self.counts["invoke"]
             self._record(client, "invoke", client.began_ns, request.value, min(intended_ns, client.began_ns))
-        outcome = self._call(client, request)
+        outcome = self._caller.call(client, request)
         with self.lock:
             if client.timed_out:  # ``poll`` has already recorded that
                 if client.role == "probe":  # ``_serve`` does this for the other roles
@@ -503,40 +451,12 @@ class BlackBoxClients:
             self._end(client, outcome.type, outcome.error, outcome.answer)
         client.blocked_ns = 0
         client.refusals = client.refusals + 1 if outcome.type == "fail" else 0
-        if outcome.type != "ok" and (client.role == "roaming" or self._suspects_connection(client)):
+        if outcome.type != "ok" and (client.role == "roaming" or self._retries.suspects_connection(client)):
             close(client.connection)
             client.connection = None
             if client.role == "roaming":
                 client.node_index += 1
         return outcome
-
-    def _suspects_connection(self, client: Client) -> bool:
-        """True after an unknown outcome, and after 8, 16, 32 … refusals in a row."""
-        rounds, rest = divmod(client.refusals, REFUSALS_PER_CONNECTION)
-        return rest == 0 and (self.workload.generation == 1 or rounds.bit_count() <= 1)
-
-    def _call(self, client: Client, request: Request) -> Outcome:
-        """Anything that the user's code raises is an outcome, even ``SystemExit``."""
-        node = self.nodes[client.node_index % len(self.nodes)]
-        raised = None
-        try:
-            if client.connection is None:
-                client.connection = awaited(self.system.connect(node, self.cluster))
-            answer = recordable(awaited(ask(client.connection, request)))
-            return Outcome("ok", answer=self.workload.convert(request, answer))
-        except UnreadableAnswer as error:
-            client.declined = False
-            return Outcome("info", describe_exception(error))
-        except BaseException as error:
-            raised = error
-            client.declined = self._follower_errors.recognizes(error)
-            if client.connection is None:
-                return Outcome("fail", f"{NO_CONNECTION}: {describe_exception(error)}")
-            return Outcome("fail" if isinstance(error, Refused) else "info", describe_exception(error))
-        finally:
-            if client.index != NOT_IN_LOAD and client.connection is not None:
-                self._follower_errors.learn(node.number, request.f, raised)
-            raised = None  # a cycle through its traceback would keep the sockets of a failed connect() open
 
     def _end(self, client: Client, type_: OperationType, error: str, answer: Any = None) -> None:
         """Record the completion of the operation in flight. The caller holds the lock."""
@@ -601,26 +521,3 @@ class BlackBoxClients:
         node = self._node_number(client)
         outcome = (applied, seen, error or None)
         self.record(Operation(type_, now_ns, client.process, client.seq, f, key, value, intended_ns, node, *outcome))
-
-
-def describe_exception(error: BaseException) -> str:
-    return f"{type(error).__name__}: {error}".partition("\n")[0].rstrip(": ")[:200]
-
-
-def recordable(answer: Any) -> Any:
-    """Convert an answer to a form that the record can hold. Bytes become text."""
-    if isinstance(answer, bytes):
-        return answer.decode("utf-8", "replace")
-    if answer is None or isinstance(answer, (str, bool, int, float)):
-        return answer
-    if isinstance(answer, dict):
-        return {recordable(key): recordable(value) for key, value in answer.items()}
-    if isinstance(answer, (list, tuple, set, frozenset)):
-        return [recordable(one) for one in answer]
-    return str(answer) if isinstance(answer, Decimal) else repr(answer)
-
-
-def close(connection: Any) -> None:
-    """Close a client if it has a ``close`` method. Errors are ignored."""
-    with suppress(Exception):
-        awaited(connection.close())

@@ -9,6 +9,8 @@ from harness.workloads.workload import Backlog, Request
 from nemesis.draws import Draw
 
 Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
+NOT_IN_LOAD = -1
+"""The index of a client whose operations the workload does not learn from."""
 
 
 @dataclass

@@ -7,7 +7,7 @@ import time
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from harness.clients.black_box import describe_exception, recordable
+from harness.clients.caller import describe_exception, recordable
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.clients.black_box import BlackBoxClients, close
+from harness.clients.black_box import BlackBoxClients
+from harness.clients.caller import close
 from harness.clients.client import Client
 from harness.consistency_levels import WEAK, level_of
 from harness.systems.system import has_cluster_client

@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 
-from harness.clients.black_box import describe_exception
+from harness.clients.caller import describe_exception
 from harness.systems.awaiting import awaited
 from harness.systems.find import describe_error
 from harness.systems.system import Cluster, Node, System

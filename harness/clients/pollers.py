@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.black_box import describe_exception
+from harness.clients.caller import describe_exception
 from harness.clients.follower_errors import declines
 from harness.ipc.seq_queue import SeqQueue
 from harness.systems.awaiting import awaited

@@ -13,7 +13,8 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.black_box import CHECK_S, BlackBoxClients, close, describe_exception
+from harness.clients.black_box import CHECK_S, BlackBoxClients
+from harness.clients.caller import close, describe_exception
 from harness.clients.context import open_system
 from harness.clients.final_reads import FinalReads
 from harness.clients.operator_hooks import Actions, Restarts

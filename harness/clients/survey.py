@@ -7,7 +7,8 @@ nodes accept writes, and a node that is stuck would then pass for a follower.
 import threading
 import time
 
-from harness.clients.black_box import BlackBoxClients, close
+from harness.clients.black_box import BlackBoxClients
+from harness.clients.caller import close
 from harness.clients.client import Client
 
 ROUNDS = 2

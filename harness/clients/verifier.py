@@ -13,9 +13,11 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.black_box import PATIENCE_NS, BlackBoxClients, close
+from harness.clients.black_box import BlackBoxClients
+from harness.clients.caller import close
 from harness.clients.client import Client
 from harness.clients.digests import DigestComparison
+from harness.clients.retries import PATIENCE_NS
 from harness.clients.service import ANYWHERE, Pair
 from harness.record.availability import READS
 from harness.systems.declared import declared_by
