@@ -1,20 +1,18 @@
 """Gives a class the old members that ``old_members.py`` lists for it. Each form of entry has its descriptor.
 
-    "alone": "apply_isolated"     _RenamedMember   ``x.alone`` is ``x.apply_isolated``
+    "alone": "apply_isolated"     RenamedMember    ``x.alone`` is ``x.apply_isolated``
     "old": "quorums.new"          MovedMember      ``x.old`` is ``x.quorums.new``; ``x.quorums`` is a *part* of ``x``
     "old": "module:function"      _OldMethod       ``x.old()`` is ``function(x)``
 
-Forwarding alone is not enough for a user's subclass that overrides ``alone``, because the harness calls only
-``apply_isolated``. So when such a subclass is defined, it gets an ``_Override`` under the new name. A call then runs:
-
-    x.apply_isolated() -> _Override -> the user's alone() -> super().alone() -> _RenamedMember -> the original method
-
-``paxos_roles.py`` does the same for overrides of moved members.
+A user's subclass may also override an old member, which the harness no longer calls. Such a subclass is adapted when it
+is defined: by ``renamed_members.py`` for a renamed member, and by ``paxos_hooks.py`` for a moved one. The latter is
+named in strings here, so that importing ``harness`` does not load the built-in Paxos.
 """
 
 from __future__ import annotations
 
 from harness._compat.module_names import resolve
+from harness._compat.renamed_members import RenamedMember, forward_override
 
 TYPE_CHECKING = False  # importing `typing` would double the time of `import harness`
 if TYPE_CHECKING:
@@ -33,8 +31,8 @@ def add_old_member(owner: type[Any], old: str, new: str) -> None:
         field, name = new.split(".")
         setattr(owner, old, MovedMember(field, name))
     else:
-        setattr(owner, old, _RenamedMember(old, new))
-        _on_subclass(owner, lambda subclass: _forward_override(owner, subclass, old, new))
+        setattr(owner, old, RenamedMember(old, new))
+        _on_subclass(owner, lambda subclass: forward_override(owner, subclass, old, new))
 
 
 def _on_subclass(owner: type[Any], adapt: Callable[[type[Any]], None]) -> None:
@@ -52,17 +50,10 @@ def _on_subclass(owner: type[Any], adapt: Callable[[type[Any]], None]) -> None:
     owner.__init_subclass__ = classmethod(init_subclass)  # type: ignore[assignment]
 
 
-def _forward_override(owner: type, subclass: type, old: str, new: str) -> None:
-    """If the subclass overrides a member only under its old name, make the new name lead to that override."""
-    nearest = next(base for base in subclass.__mro__ if old in vars(base) or new in vars(base))
-    if nearest is not owner and new not in vars(nearest):
-        setattr(subclass, new, _Override(nearest, old))
-
-
 def _forward_overrides_to_parts(owner: type, subclass: type[Any]) -> None:
-    """If the subclass overrides moved members, make it build components that call them; see ``paxos_roles.py``."""
+    """If the subclass overrides moved members, make it build parts that call them; see ``paxos_hooks.py``."""
     if overridden_old_members(owner, subclass):
-        subclass.make = _OldMethod("harness._compat.paxos_roles:make")
+        subclass.make = _OldMethod("harness._compat.paxos_hooks:make")
 
 
 def overridden_old_members(owner: type, subclass: type) -> dict[str, object]:
@@ -71,12 +62,17 @@ def overridden_old_members(owner: type, subclass: type) -> dict[str, object]:
     These are the members that have moved out of ``owner``.
     """
     derived_classes = subclass.__mro__[: subclass.__mro__.index(owner)]
-    names = (name for derived in derived_classes for name in vars(derived))
-    return {name: vars(owner)[name] for name in names if isinstance(vars(owner).get(name), MovedMember | _OldMethod)}
+    overridden: dict[str, object] = {}
+    for derived in derived_classes:
+        for name in vars(derived):
+            member = vars(owner).get(name)
+            if isinstance(member, MovedMember | _OldMethod):
+                overridden[name] = member
+    return overridden
 
 
 class MovedMember:
-    """Forwards an old member to the attribute ``name`` of the component that is stored in ``field``."""
+    """Forwards an old member to the attribute ``name`` of the part that is stored in ``field``."""
 
     def __init__(self, field: str, name: str) -> None:
         self.field = field
@@ -84,7 +80,11 @@ class MovedMember:
 
     def __get__(self, instance: object, owner: type) -> Any:
         if instance is None:
-            return resolve("harness._compat.paxos_roles:unbound")(self)
+            return resolve("harness._compat.paxos_hooks:unbound")(self)
+        return self.of(instance)
+
+    def of(self, instance: object) -> Any:
+        """The member of ``instance``'s part."""
         part = getattr(instance, self.field)
         # `super().old()` in an override must reach the part's own method, not the hook that calls the override.
         is_hooked = self.name in getattr(part, "hooked_methods", ())
@@ -102,35 +102,3 @@ class _OldMethod:
 
     def __get__(self, instance: object, owner: type) -> Any:
         return resolve(self._function).__get__(instance, owner)
-
-
-class _Override:
-    """Leads from a new name to a subclass's override of the old one. The lookup is late, so that patching works."""
-
-    def __init__(self, owner: type, old: str) -> None:
-        self._owner = owner
-        self._old = old
-
-    def __get__(self, instance: object, owner: type) -> Any:
-        member = vars(self._owner)[self._old]
-        return member.__get__(instance, owner) if hasattr(member, "__get__") else member
-
-
-class _RenamedMember:
-    """Forwards a member's old name to its new name on the same object."""
-
-    def __init__(self, old: str, new: str) -> None:
-        self._old = old
-        self._new = new
-
-    def __get__(self, instance: object, owner: type) -> Any:
-        if instance is None:
-            return getattr(owner, self._new, self)
-        overriding = [base for base in owner.__mro__ if vars(base).get(self._old, self) is not self]
-        if not overriding:
-            return getattr(instance, self._new)
-        # This is `super().old()` in an override. Skip all overriding classes, whose new name leads back to it.
-        return getattr(super(overriding[-1], instance), self._new)
-
-    def __set__(self, instance: object, value: object) -> None:
-        setattr(instance, self._new, value)

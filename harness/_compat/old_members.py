@@ -312,7 +312,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "heed_members": "check_next_members",
             "pass_over": "leave_to_learners",
             "waits_in_vain": "is_catch_up_stalled",
-            "is_quorum": "harness._compat.paxos_roles:is_quorum",
+            "is_quorum": "harness._compat.paxos_hooks:is_quorum",
             "ballot": "leadership.ballot",
             "begin_as_new_member": "leadership.begin_as_new_member",
             "is_log_long": "leadership.is_log_long",
