@@ -253,7 +253,9 @@ def _at_fixed_rate(connection: Connection, seconds: float) -> dict[str, float]:
 
 def _round_trips(count: int, fault: bool) -> dict[str, float]:
     """Time UDP round trips from the clients' box to an echo node.
-    With ``fault``, a link fault that drops nothing is active."""
+
+    With ``fault``, a link fault that drops nothing is active.
+    """
 
     class Echo(Etcd):
         def command(self, node: Node, cluster: Cluster) -> list[str]:

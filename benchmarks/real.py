@@ -31,8 +31,10 @@ from benchmarks.peers.pysyncobj_cluster import PySyncObjCluster
 SECONDS = 3.0
 QUICK_SECONDS = 1.0
 ROUNDS = {1: 4}
-"""Outstanding requests -> the number of A B B A rounds (default: 1). A single client waits for every process to wake up
-in turn, so on a shared machine its samples differ by 20 % or more."""
+"""Outstanding requests -> the number of A B B A rounds (default: 1).
+
+A single client waits for every process to wake up in turn, so on a shared machine its samples differ by 20 % or more.
+"""
 PROBE_S = 0.2
 CONTENDED = 0.15
 """A sample counts as contended if other processes used more than this share of the CPUs."""

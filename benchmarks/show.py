@@ -49,8 +49,11 @@ Rates depend on the machine, so rely on the ratios between systems that were mea
 
 
 def page(results: Sequence[tuple[str, str, DatedReport | None]], before: str = "") -> str:
-    """Render a section for each (name, description, result). A benchmark without a result keeps its section from the
-    page ``before``, because it may have been measured on another machine."""
+    """Render a section for each (name, description, result).
+
+    A benchmark without a result keeps its section from the page ``before``, because it may have been measured on
+    another machine.
+    """
     kept = sections(before)
     parts = [_HEAD]
     for name, about, result in results:

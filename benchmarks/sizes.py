@@ -148,8 +148,10 @@ def _killed_leaders_of(deployment: Deployment, kills: int, say: Callable[[str], 
 
 
 def longest_pauses_ns(kills_ns: Sequence[int], answers_ns: Sequence[int], period_ns: int) -> list[int]:
-    """For each kill, the longest gap between two replies that ends within ``period_ns``. A kill without a reply in the
-    second half of its period is omitted, because the cluster did not recover from it."""
+    """For each kill, the longest gap between two replies that ends within ``period_ns``.
+
+    A kill without a reply in the second half of its period is omitted, because the cluster did not recover from it.
+    """
     longest = []
     for kill_ns in kills_ns:
         times_ns = answers_ns[max(0, bisect(answers_ns, kill_ns) - 1) : bisect(answers_ns, kill_ns + period_ns)]

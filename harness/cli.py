@@ -161,7 +161,9 @@ def _sigterm_as_interrupt() -> Iterator[None]:
 
 def _discard_output() -> None:
     """Redirect output to /dev/null.
-    Otherwise flushing the buffers at exit would fail again and change the exit code."""
+
+    Otherwise flushing the buffers at exit would fail again and change the exit code.
+    """
     nowhere = os.open(os.devnull, os.O_WRONLY)
     for stream in (sys.stdout, sys.stderr):
         if stream is not None:

@@ -1,4 +1,5 @@
 """Exceptions for errors of the user and of the harness.
+
 A failure of the system under test is a Violation, not an exception.
 
 Every message says what happened, where, and what to do next.
@@ -18,7 +19,9 @@ class HarnessFault(Exception):
 
 NOT_THE_TESTED_CODE = (HarnessFault, MemoryError)
 """Exceptions that do not indicate a bug in the code under test, even if raised inside it.
-They never lead to a verdict."""
+
+They never lead to a verdict.
+"""
 
 
 def is_users_mistake(error: BaseException) -> bool:

@@ -30,7 +30,9 @@ def file_of(name: str) -> Path:
 
 def load_class(name: str, base: type[Base], what: str) -> type[Base]:
     """Load a subclass of ``base``. Raises UserError.
-    ``what`` describes the class in error messages, as in "a model"."""
+
+    ``what`` describes the class in error messages, as in "a model".
+    """
     path = file_of(name)
     _, _, wanted = name.partition(".py:")
     module = _load(path)

@@ -88,8 +88,10 @@ class Torture:
         seeds: int | None = None,
         **options: Any,
     ) -> Results:
-        """Run ``seeds`` plans, one after the other, and return the results of the last. The other arguments are those
-        of ``harness.run``. Files are looked for beside the test first."""
+        """Run ``seeds`` plans, one after the other, and return the results of the last.
+
+        The other arguments are those of ``harness.run``. Files are looked for beside the test first.
+        """
         from harness.api.running import run
 
         if options.keys() & {"runs", "time_limit"}:

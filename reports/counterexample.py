@@ -150,8 +150,8 @@ def _fault_steps(model: RunModel, wanted: Sequence[ProtocolEvent]) -> list[Proto
 def _first_sent(model: RunModel) -> SentAt | None:
     """When each promise and vote was first sent; None if the network recorded nothing.
 
-    Messages to oneself count too: an acceptor's promise counts as sent when it leads,
-    and its vote when it learns the value.
+    Messages to oneself count too: an acceptor's promise counts as sent when it leads, and its vote when it learns the
+    value.
     """
     acceptors = {item.agent for item in model.protocol if item.event.kind == "promised"}
     sent_at: SentAt = {}

@@ -27,7 +27,9 @@ from reports.wording import ballot_name, command_text, shown, value_text
 
 FAULT = "fault"
 """The kind of a step that stands for a fault.
-Its ``extra`` has kind, word (begins or ends) and fault (a description)."""
+
+Its ``extra`` has kind, word (begins or ends) and fault (a description).
+"""
 VERDICT = "verdict"
 """The kind of the step at which a checker saw the violation. Its ``extra`` is the violation's sentence."""
 

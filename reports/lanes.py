@@ -37,7 +37,9 @@ class Lane(msgspec.Struct, frozen=True):
 
 def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
     """One lane per fault kind, or more where faults overlap.
-    A fault that never ended lasts until the end of the run."""
+
+    A fault that never ended lasts until the end of the run.
+    """
     bars: dict[str, list[Bar]] = {}
     for fault in sorted(faults, key=lambda fault: (fault.begin_ns or 0, fault.index)):
         if fault.begin_ns is None:
@@ -57,7 +59,9 @@ def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
 
 def leader_lane(model: RunModel) -> Lane:
     """The leaders that ``System.leader`` reported.
-    A leadership ends when another node leads or the leader is taken down."""
+
+    A leadership ends when another node leads or the leader is taken down.
+    """
     notes = model.notes("leader")
     starts = [row.time_ns - model.started_ns for row in notes]
     bars = []

@@ -1,5 +1,7 @@
 """messages.html: a space-time diagram of a Maelstrom run's messages.
-The page draws only those near the selected message."""
+
+The page draws only those near the selected message.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -80,8 +80,7 @@ class RunModel:
     """
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
-    """Unplanned faults that the harness injects after the workload, such as a power cut (kind
-    ``final power``)."""
+    """Unplanned faults that the harness injects after the workload, such as a power cut (kind ``final power``)."""
     learned: pd.DataFrame
     """One row each time a learner learned a slot: time_ns, agent, incarnation, slot, value_id, ballot."""
     values: tuple[tuple[Command, ...], ...]

@@ -1,5 +1,7 @@
 """A violation's operations, and others on the same key, as bars over time.
-Each has its own row, so labels never overlap."""
+
+Each has its own row, so labels never overlap.
+"""
 
 import math
 from dataclasses import dataclass

@@ -446,7 +446,9 @@ def _empty(panel: Axes, words: str) -> None:
 
 def _label_decades(axis: Axis, label: Callable[[float, object], str]) -> None:
     """Label a log axis at powers of ten.
-    Add 2 and 5 if it spans under two decades, and 2 to 9 if under half a decade."""
+
+    Add 2 and 5 if it spans under two decades, and 2 to 9 if under half a decade.
+    """
 
     def between(value: float, index: object) -> str:
         low, high = sorted(axis.get_view_interval())

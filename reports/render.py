@@ -62,7 +62,9 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
 
 def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
     """Write the run's pictures and remove stale ones.
-    Returns the paths, and a warning for each that could not be drawn."""
+
+    Returns the paths, and a warning for each that could not be drawn.
+    """
     written = []
     warnings = []
     for name, draw in PICTURES.items():

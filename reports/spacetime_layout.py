@@ -76,7 +76,9 @@ class Arrow:
 @dataclass(frozen=True)
 class Durable:
     """A "disk" note: a promise or vote that must be durable from here on.
-    It is drawn left of ``x``, the lane's middle."""
+
+    It is drawn left of ``x``, the lane's middle.
+    """
 
     x: float
     y: float
@@ -115,7 +117,9 @@ class Diagram:
 
 class Layout:
     """The pixel positions of lanes and rows.
-    ``times``: the time of each row; ``margin``: the room right of the last lane."""
+
+    ``times``: the time of each row; ``margin``: the room right of the last lane.
+    """
 
     def __init__(self, lanes: Sequence[str], times: Sequence[int], margin: int) -> None:
         self.times = times

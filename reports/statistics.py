@@ -55,7 +55,9 @@ def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
 
 class RatioInterval(msgspec.Struct, frozen=True):
     """A metric's ratio, new code / old, with a bootstrap interval.
-    ``worse``: the whole interval exceeds 1 + ``floor``."""
+
+    ``worse``: the whole interval exceeds 1 + ``floor``.
+    """
 
     ratio: float
     low: float

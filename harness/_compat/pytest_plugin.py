@@ -1,5 +1,7 @@
 """The plugin under its old name, for ``-p harness.pytest_plugin``.
-The hooks are imported eagerly, so pytest finds them."""
+
+The hooks are imported eagerly, so pytest finds them.
+"""
 
 import sys
 from importlib.util import find_spec

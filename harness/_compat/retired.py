@@ -1,5 +1,7 @@
 """Constants, functions and methods kept for compatibility with earlier releases.
-The harness itself no longer uses them."""
+
+The harness itself no longer uses them.
+"""
 
 import inspect
 from collections import namedtuple

@@ -21,7 +21,9 @@ from nemesis.plan import Plan
 
 class Shrunk(msgspec.Struct, frozen=True):
     """A ``ShrinkResult`` under its old field names.
-    ``kind`` is empty if no checker reports a violation for the plan."""
+
+    ``kind`` is empty if no checker reports a violation for the plan.
+    """
 
     plan: Plan
     kind: str
@@ -37,9 +39,12 @@ class Shrunk(msgspec.Struct, frozen=True):
 
 
 class TryingShrinker:
-    """``budget``: the maximum number of runs. ``keep``: where to save the smallest plan's failing run. ``tries``: runs
-    per candidate plan. ``wanted``: the failure to preserve, so that a program with two bugs is not shrunk to the easier
-    one."""
+    """Shrinks a failing plan by running smaller ones.
+
+    ``budget``: the maximum number of runs. ``keep``: where to save the smallest plan's failing run. ``tries``: runs per
+    candidate plan. ``wanted``: the failure to preserve, so that a program with two bugs is not shrunk to the easier
+    one.
+    """
 
     def __init__(
         self,
@@ -97,7 +102,9 @@ def kinds_of(results: Results) -> frozenset[str]:
 
 def earlier(plan: Plan) -> Plan:
     """The plan with its faults at the start, and no long pauses between them.
-    A plan with triggers is returned unchanged."""
+
+    A plan with triggers is returned unchanged.
+    """
     if any(fault.trigger is not None for fault in plan.faults):
         return plan
     faults = sorted(plan.faults, key=excerpt.start_ns)

@@ -29,7 +29,9 @@ Note = Callable[[str, tuple[str, ...], Evidence], None]
 
 class BackendError(HarnessFault):
     """The backend's own processes failed, and the run cannot continue.
-    The message says which one, and where to look."""
+
+    The message says which one, and where to look.
+    """
 
 
 class CannotRun(UserError, EndsTheRun):
@@ -67,8 +69,10 @@ class Backend(FaultHost, Protocol):
         """Start all nodes."""
 
     def heal_everything(self, broken: frozenset[int] = ..., faults: Collection[int] = ...) -> Evidence:
-        """Undo every fault that is still active and restart the nodes that are down, except for the nodes in ``broken``
-        and the link faults in ``faults``."""
+        """Undo every fault that is still active, and restart the nodes that are down.
+
+        The nodes in ``broken`` and the link faults in ``faults`` stay as they are.
+        """
 
     def network(self) -> Evidence:
         """Counters of the traffic so far."""
@@ -86,12 +90,16 @@ class Backend(FaultHost, Protocol):
 
     @property
     def heartbeats(self) -> int:
-        """A number that changes while a long call makes progress or waits for the system under test. If a call
-        neither returns nor changes it for ``watchdog.STALL_S`` seconds, the harness is considered stalled."""
+        """A number that changes while a long call makes progress or waits for the system under test.
+
+        If a call neither returns nor changes it for ``watchdog.STALL_S`` seconds, the harness is considered stalled.
+        """
 
     def abort(self) -> None:
         """Kill the backend's processes without waiting, so that a blocked call fails.
-        Only ``close`` and ``facts`` follow."""
+
+        Only ``close`` and ``facts`` follow.
+        """
 
     # Clock. ``now_ns()`` is the clock on which the plan's faults are scheduled.
 
@@ -130,8 +138,10 @@ class Backend(FaultHost, Protocol):
         """
 
     def client_totals(self) -> dict[str, int] | None:
-        """The workload's counters: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since
-        ``mark``). None until the clients have reported after the last command."""
+        """The workload's counters, or None until the clients have reported after the last command.
+
+        They are invoke, ok, fail, info, in_flight, clients, and progressed (clients served since ``mark``).
+        """
 
 
 @runtime_checkable

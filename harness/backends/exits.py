@@ -1,4 +1,5 @@
 """When a program counts as exited, and what is recorded about the exit.
+
 Shared by the backends ``boxes`` and ``virtual``.
 
 A program whose first process exits with code 0 has gone into the background and lives as long as any of its processes.
@@ -15,7 +16,9 @@ EXIT_OUTPUT_LINES = 5
 """How many of a program's last lines are recorded with its exit."""
 BUG_LINES = 100
 """How many final output lines are searched for the system's ``bug_line`` pattern.
-A stack trace may follow the match."""
+
+A stack trace may follow the match.
+"""
 CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE))
 
 

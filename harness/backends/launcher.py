@@ -1,4 +1,5 @@
 """Shared code for the real-time backends' launchers.
+
 A launcher is a small process that forks and reaps a run's processes.
 
 It is separate from the harness because the kernel's parent-death signal is tied to the forking *thread*, and because
@@ -23,7 +24,9 @@ from harness.ipc.children import wait_or_kill
 MESSAGE_BYTES_MAX = 1 << 16
 LONG = b"long"
 """Sent in place of an oversized request.
-The request itself is then in a file, which is passed as the last descriptor."""
+
+The request itself is then in a file, which is passed as the last descriptor.
+"""
 FDS_MAX = 250
 """The number of descriptors that one request can carry. The kernel's limit is 253."""
 

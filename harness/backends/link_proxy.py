@@ -31,7 +31,9 @@ Message = TypeVar("Message")
 
 class LinkProxy(Generic[Message]):
     """The active link faults, and the messages that they delay.
-    ``commands`` maps additional commands to their handlers."""
+
+    ``commands`` maps additional commands to their handlers.
+    """
 
     def __init__(self, seed: int, commands: Mapping[str, Callable[..., Evidence | None]]) -> None:
         self.links = Links(seed)

@@ -1,4 +1,5 @@
 """In-memory directories for temporary logs.
+
 Each is removed when its run ends or, after a kill, when the next run starts.
 
 A run holds a lock on its directory, which the kernel releases when its last process exits. That identifies the
@@ -17,13 +18,17 @@ MEMORY = Path("/dev/shm")
 PREFIX = "paxos-torture-"
 LOCKED = f"{PREFIX}locked-"
 """The prefix of directories that are locked while in use.
-Others are not swept, since the first release did not lock them."""
+
+Others are not swept, since the first release did not lock them.
+"""
 
 
 @contextmanager
 def memory_directory() -> Iterator[Path]:
     """A temporary directory in memory, or on disk if that is not possible.
-    Also removes what killed runs left behind."""
+
+    Also removes what killed runs left behind.
+    """
     base = MEMORY if os.access(MEMORY, os.W_OK) else Path(tempfile.gettempdir())
     _remove_unlocked(base)
     made = Path(tempfile.mkdtemp(prefix=".new-", dir=base))

@@ -31,7 +31,9 @@ _COLOUR = re.compile(COLOUR.pattern.encode())
 
 def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
     """Return the descriptors from which the harness reads a program's output, and the program's three standard streams.
-    The program's standard input is an empty pipe that stays open."""
+
+    The program's standard input is an empty pipe that stays open.
+    """
     read_end, write_end = os.pipe()
     silent = os.open(f"/proc/self/fd/{read_end}", os.O_RDWR)  # it is its own writer, so it never reads end of file
     os.close(read_end)
@@ -46,7 +48,9 @@ def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
 
 class OutputLog:
     """The log of one process. ``log_events``: name -> regular expression.
-    ``started_ns``: time 0 on the clock ``now_ns``."""
+
+    ``started_ns``: time 0 on the clock ``now_ns``.
+    """
 
     def __init__(
         self, path: Path, log_events: Mapping[str, str], started_ns: int, now_ns: Callable[[], int], decimals: int = 3

@@ -9,9 +9,11 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def python(module: str) -> list[str]:
-    """Return the command that runs ``module`` with this process's ``sys.path``. With plain ``python -m``, a ``harness``
-    folder in the current directory would shadow this package, and setting PYTHONPATH would affect the programs under
-    test."""
+    """Return the command that runs ``module`` with this process's ``sys.path``.
+
+    With plain ``python -m``, a ``harness`` folder in the current directory would shadow this package, and setting
+    PYTHONPATH would affect the programs under test.
+    """
     paths = [path for path in sys.path if path]
     if not any(os.path.realpath(path) == str(ROOT) for path in paths):
         paths.insert(0, str(ROOT))

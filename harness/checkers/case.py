@@ -121,7 +121,9 @@ class Case:
     @cached_property
     def acknowledged(self) -> dict[int, Call]:
         """The acknowledged operations that changed the store, by index.
-        This excludes a compare-and-set that did not match."""
+
+        This excludes a compare-and-set that did not match.
+        """
         return {
             call.index: call
             for call in self.calls
@@ -266,7 +268,9 @@ class Case:
     @cached_property
     def positions_before_cut(self) -> dict[str, int]:
         """The last slot that each learner had applied when the final power cut began.
-        Empty if there was no such cut."""
+
+        Empty if there was no such cut.
+        """
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut

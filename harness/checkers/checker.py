@@ -8,7 +8,9 @@ from harness.record.results import Violation
 
 class Inconclusive(Exception):
     """Raise this in a checker if the run contains nothing for it to check.
-    The run is then INCONCLUSIVE instead of PASS."""
+
+    The run is then INCONCLUSIVE instead of PASS.
+    """
 
 
 class Checker:
@@ -36,5 +38,7 @@ class Checker:
 
     def check(self, run: Recording) -> Iterable[Violation | str] | None:
         """Yield or return a ``run.violation(...)`` or a message for each violation.
-        A failed ``assert`` is a violation too."""
+
+        A failed ``assert`` is a violation too.
+        """
         raise NotImplementedError(f"{type(self).__name__} needs a method check(self, run)")

@@ -20,7 +20,9 @@ def unavailable(case: Case) -> dict[str, str]:
 
 def mark_not_tested(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[CheckResult]:
     """Make a check INCONCLUSIVE if it passed without the fault that it needs.
-    It then does not count for the verdict."""
+
+    It then does not count for the verdict.
+    """
     marked = []
     for check in checks:
         if check.verdict is Verdict.PASS and NEEDS.get(check.name) in missing:
@@ -45,7 +47,9 @@ def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
 
 def _grouped(kinds: Sequence[str]) -> list[str]:
     """The fault kinds' names for a message.
-    Several link, disk or clock faults collapse to one name, such as "disk faults"."""
+
+    Several link, disk or clock faults collapse to one name, such as "disk faults".
+    """
     devices: dict[str, list[str]] = {}
     for kind in kinds:
         device = KINDS[kind].device if kind in KINDS else kind

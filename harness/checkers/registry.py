@@ -38,7 +38,9 @@ EVERY_SYSTEM: tuple[ModuleType, ...] = (availability,)
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
 BLACK_BOX = (complete_record, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery, failovers)
 """Checkers of every system but the built-in Paxos.
-The record check is first because it finds gaps that affect the others."""
+
+The record check is first because it finds gaps that affect the others.
+"""
 
 
 def entries(modules: Iterable[ModuleType]) -> list[tuple[str, str, Check]]:

@@ -62,7 +62,9 @@ def assemble(
     directory: Path, plan: Plan, *, world: str, interrupted: bool, reproduce: str, environment: Mapping[str, Any]
 ) -> Results:
     """Check the run in ``directory``.
-    ``world`` is the backend's name in results.json; ``reproduce`` is the replay command."""
+
+    ``world`` is the backend's name in results.json; ``reproduce`` is the replay command.
+    """
     case = Case(RecordedRun(directory), plan)
     checks = list(check_case(case))
     steps, evidence_check = _check_evidence(case)

@@ -266,7 +266,9 @@ class BlackBoxClients:
 
     def mark(self) -> None:
         """Reset the baseline for ``progress``.
-        Roaming clients that are in a long wait send their next request at once."""
+
+        Roaming clients that are in a long wait send their next request at once.
+        """
         self.ok_counts_at_mark = list(self.ok_counts)
         with self.lock:
             self.workload.mark_end()
@@ -426,8 +428,10 @@ class BlackBoxClients:
         return self._new_client(NOT_IN_LOAD, node, "pinned")
 
     def probe_client(self, position: int) -> Client:
-        """Return a client for this node whose operations time out like those of the load. It runs in the caller's
-        thread, which sets ``replaced`` when it is done."""
+        """Return a client for this node whose operations time out like those of the load.
+
+        It runs in the caller's thread, which sets ``replaced`` when it is done.
+        """
         client = self._new_client(self._roaming_count + position, position, "probe")
         self._clients.append(client)
         return client

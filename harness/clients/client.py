@@ -95,7 +95,9 @@ class Client:
         """Whether the last operation was declined by a node that seems healthy, such as a follower."""
         self.replaced = False
         """Whether another client has replaced this one.
-        It then finishes and records its operation in flight, and stops."""
+
+        It then finishes and records its operation in flight, and stops.
+        """
         self.timed_out = False
         """Whether the client's operation was recorded as timed out. A late answer is then ignored."""
 

@@ -14,7 +14,9 @@ from harness.systems.system import Cluster, Node, System
 SHORTEST_PAUSE_S = 0.1
 LONGEST_PAUSE_S = 0.5
 """The pause between polling rounds.
-Simulating a round costs as much as simulating several hundred idle milliseconds."""
+
+Simulating a round costs as much as simulating several hundred idle milliseconds.
+"""
 ANSWER_S = 5.0
 """How long to wait for one call, and for a node that gives no digest while the others agree."""
 MAX_DIGEST_LENGTH = 80
@@ -32,7 +34,9 @@ class DigestComparison:
 
     def rounds(self, required: Collection[int]) -> Iterator[tuple[bool, dict[str, Any]]]:
         """Polls the nodes, and yields whether they agree, with the evidence.
-        ``stable``: no digest changed in the second half of the time."""
+
+        ``stable``: no digest changed in the second half of the time.
+        """
         nodes = [node for node in self._cluster.nodes if node.number in required]
         began_s = changed_s = time.monotonic()
         last: dict[str, str] = {}

@@ -36,7 +36,9 @@ QUOTED_BYTES = 600
 LOGGED_BYTES = 8 << 20
 NEW_PER_NODE = 6
 """The limit on a node's processes that have not answered yet.
-Without it, a node that hangs would cause a storm of starts."""
+
+Without it, a node that hangs would cause a storm of starts.
+"""
 REFUSALS_MAX = 32
 CONNECTION_FAILURES_MAX = 4
 """A process is not reused after this many failures in a row, in case the process itself is broken."""
@@ -192,7 +194,9 @@ class ClientPrograms:
 
     def remarks(self) -> Iterator[str]:
         """Describe repeated protocol errors.
-        Faults cause timeouts too, so timeouts count only if the program had output."""
+
+        Faults cause timeouts too, so timeouts count only if the program had output.
+        """
         for kind, example in self._error_examples.copy().items():
             if self._error_counts[kind] >= REPEATED and (kind != HUNG or NO_OUTPUT not in example):
                 yield f"the client program was restarted {self._error_counts[kind]} times; for example, {example}"

@@ -26,7 +26,9 @@ from harness.workloads.workload import Request
 RETRY_S = 0.1
 CATCH_UP_S = 3.0
 """How long to wait for a write that no node returns.
-If another node returns it, wait half the system's recovery time."""
+
+If another node returns it, wait half the system's recovery time.
+"""
 ANSWERS = "answers"
 """The state of a node that has answered some of the final reads, but has not finished them yet."""
 WHOLE_CLUSTER = "the cluster"

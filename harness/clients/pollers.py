@@ -30,7 +30,9 @@ PRECISION = 0.1
 UNSETTLED_S = 0.5
 LAZY_S = 1.0
 """The interval if the harness polls the leader on demand.
-Frequent polls would be a third of a virtual-time run's cost."""
+
+Frequent polls would be a third of a virtual-time run's cost.
+"""
 HANGS_S = 5.0
 """A client call that has not returned after this many seconds is reported as hanging."""
 
@@ -44,7 +46,9 @@ class ReadinessPoller:
         self.error = ""
         self.stopped = False
         """Set once the cluster serves clients.
-        It ends the polling, which would go on forever for a node that refuses."""
+
+        It ends the polling, which would go on forever for a node that refuses.
+        """
         self._since_s = time.monotonic()
         """When the latest poll began."""
         self._thread = threading.Thread(target=self._poll, args=(system, node, cluster), daemon=True)

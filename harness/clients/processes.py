@@ -141,7 +141,9 @@ def _write(writer: RowWriter, rows: list[Operation]) -> None:
 
 def _storable(value: Any) -> Any:
     """The record holds integers of up to 64 bits.
-    Larger ones become decimal strings, which the models read as numbers."""
+
+    Larger ones become decimal strings, which the models read as numbers.
+    """
     if isinstance(value, dict):
         return {_storable(key): _storable(item) for key, item in value.items()}
     if isinstance(value, list | tuple):

@@ -34,7 +34,9 @@ class Shards:
 
     def handed_over(self, healthy_until_ns: int) -> set[int]:
         """The nodes that had keys of their own before the first fault, and lost some since.
-        They may own nothing now."""
+
+        They may own nothing now.
+        """
         nodes = set()
         for node, shared_ns in self._shared_ns.items():
             declined_while_healthy = node in self._declined_ns and self._declined_ns[node] < healthy_until_ns

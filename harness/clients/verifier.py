@@ -1,5 +1,4 @@
-"""The client side of a verification, which checks that the system has recovered from faults
-(``nemesis/verification.py``).
+"""The client side of a verification (``nemesis/verification.py``): has the system recovered from the faults?
 
 First, probes send each node the kinds of operation that it has not served since the verification began
 (``service.py``). They are ordinary operations of the history. Then the load is paused until the nodes have caught up

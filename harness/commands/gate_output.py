@@ -33,7 +33,9 @@ def finish(result: GateResult, directory: Path, as_json: bool, option: str = "--
 
 def write(result: GateResult, directory: Path, option: str = "--store") -> list[str]:
     """Write gate.json (or raise UserError) and the reports.
-    Returns a warning for each report that could not be written."""
+
+    Returns a warning for each report that could not be written.
+    """
     from harness.regression.plot import compare_png
     from harness.regression.text import junit_xml, markdown
 

@@ -298,7 +298,9 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 def _confirm(result: MatrixResult, options: Options) -> int:
     """Rerun each detection on real processes in lockstep.
-    Returns 0 if all reproduce, 1 if not, and 3 if there are none."""
+
+    Returns 0 if all reproduce, 1 if not, and 3 if there are none.
+    """
     from harness.devtools.kill_matrix import confirmation
 
     def show(done: confirmation.Confirmation, number: int, total: int) -> None:

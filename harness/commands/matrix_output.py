@@ -36,7 +36,9 @@ TYPO_ERRORS = {
 
 class ProgressPrinter:
     """Prints a line for each round and each finished trial.
-    With many trials, it prints one line every ten seconds instead."""
+
+    With many trials, it prints one line every ten seconds instead.
+    """
 
     def __init__(self, own: Path | None) -> None:
         self._own = own

@@ -210,7 +210,9 @@ def given_flags(*names: str) -> list[str]:
 
 def only_with(option: str, given: bool, *names: str) -> None:
     """The parameters ``names`` require ``option``.
-    Raise a usage error if any of them was used and ``given`` is false."""
+
+    Raise a usage error if any of them was used and ``given`` is false.
+    """
     if not given and (misplaced := given_flags(*names)):
         raise click.UsageError(f"{', '.join(misplaced)}: only with {option}")
 

@@ -56,7 +56,9 @@ def emit(data: Any) -> None:
 
 def emit_result(exit_code: int, record: Any = None, /, **fields: Any) -> int:
     """Print one JSON object with the keys common to all commands, ``record``'s fields and ``fields``.
-    Returns ``exit_code``."""
+
+    Returns ``exit_code``.
+    """
     common = {"verdict": verdict_of(exit_code), "exit_code": exit_code, "run_directory": None}
     emit(common | (msgspec.to_builtins(record) or {}) | fields)
     return exit_code

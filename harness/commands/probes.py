@@ -195,7 +195,9 @@ def _etcd() -> str:
 
 def _box_feature(feature: str, present: str, absent: str) -> Callable[[], str]:
     """Build a probe for a feature of boxes (node sandboxes).
-    If it is missing, its field in ``abilities()`` says why."""
+
+    If it is missing, its field in ``abilities()`` says why.
+    """
 
     def probe() -> str:
         problems = abilities()  # a field is empty if its feature works

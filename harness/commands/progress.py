@@ -28,7 +28,9 @@ LONGEST_SILENCE_S = 120.0
 
 class Terminal(Listener, AbstractContextManager["Terminal"]):
     """Prints progress, or only notes if ``quiet``.
-    ``runs`` and ``seconds`` are the campaign's limits, shown as totals."""
+
+    ``runs`` and ``seconds`` are the campaign's limits, shown as totals.
+    """
 
     def __init__(self, *, quiet: bool = False, runs: int | None = None, seconds: float | None = None) -> None:
         self.warnings: list[str] = []

@@ -19,7 +19,9 @@ _FLOAT = re.compile(r"[-+]?(\.\d+|\d+(\.\d*)?)([eE][-+]?\d{1,2})?")
 
 class Replacement(NamedTuple):
     """A value tagged ``!override``, or None for ``!reset``.
-    It replaces an earlier file's value instead of extending it."""
+
+    It replaces an earlier file's value instead of extending it.
+    """
 
     value: Any
 

@@ -56,7 +56,9 @@ def variable_names(template: str) -> list[str]:
 
 def interpolate(template: str, lookup: Lookup, on_unset: Callable[[str], None]) -> str:
     """Expand the template. ``on_unset`` gets each variable that has neither a value nor a default.
-    Raises ValueError."""
+
+    Raises ValueError.
+    """
     pieces = []
     position = length = 0
     for reference in references(template):

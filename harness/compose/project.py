@@ -84,8 +84,10 @@ class Project:
         return interpolate(template, self.variables.get, self._note_unset)
 
     def expand_for_layout(self, template: str) -> str:
-        """Expand a template whose value decides the structure of the system file, such as a number of replicas. A run
-        cannot expand it again, so the user gets a note."""
+        """Expand a template whose value decides the structure of the system file, such as a number of replicas.
+
+        A run cannot expand it again, so the user gets a note.
+        """
         for name in variable_names(template):
             self.note(f"the variable {name} decides the layout, so run init again if you change it")
         return self.expand(template)

@@ -1,4 +1,5 @@
 """Tools for the project's maintainers, which measure the harness itself and generate its documents.
+
 No test run needs them.
 
 * ``documents``: the reference pages (``make docs``).

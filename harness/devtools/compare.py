@@ -1,4 +1,5 @@
 """Measures two versions of the code for `torture compare`.
+
 ``harness.regression.decision`` decides whether one is worse.
 
 * Each revision runs in its own worktree, through its own command line (``revisions.py``). In virtual time both run the
@@ -242,7 +243,9 @@ def repeated_runs(
     repository: Path, count: int, duration_ns: int, say: Say, kept: Path | None = None
 ) -> list[WallFigures]:
     """Make ``count`` real-time runs of the working tree, resuming from the file ``kept``.
-    Raises HarnessFault if one fails."""
+
+    Raises HarnessFault if one fails.
+    """
     runs = [] if kept is None else read_runs(kept)
     with (
         checked_out(WORKING_TREE, repository) as revision,

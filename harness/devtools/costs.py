@@ -43,7 +43,9 @@ KEYS = 100
 MANY_KEYS = 2_000
 MANY_BYTES = 100
 """Number of keys and bytes per value for the snapshot load.
-The node can encode a state of this size in a single step."""
+
+The node can encode a state of this size in a single step.
+"""
 _FRAME_HEADER_BYTES = 12
 SNAPSHOT_SLOTS = 20
 SYNC_BYTES = (4096, 16 << 20)

@@ -1,5 +1,7 @@
 """Markdown tables for generated pages.
-Cells must be trusted text; for output of a tested system, see ``reports.summary``."""
+
+Cells must be trusted text; for output of a tested system, see ``reports.summary``.
+"""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -14,7 +16,9 @@ def is_numeric(column: Iterable[str]) -> bool:
 
 def markdown_table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
     """Columns of numbers are right-aligned.
-    A cell may be a docstring: its line breaks and double backticks are converted."""
+
+    A cell may be a docstring: its line breaks and double backticks are converted.
+    """
     cells = [[_cell_text(cell) for cell in row] for row in rows]
     rule = []
     for index in range(len(columns)):

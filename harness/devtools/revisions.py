@@ -44,7 +44,9 @@ class Answer(msgspec.Struct, frozen=True):
 @contextmanager
 def checked_out(name: str, repository: Path) -> Iterator[Revision]:
     """Check out ``name`` in a temporary worktree, or use the working tree for ``.``.
-    Raises UserError if it cannot be run."""
+
+    Raises UserError if it cannot be run.
+    """
     top = Path(_git(repository, "rev-parse", "--show-toplevel"))
     if name == WORKING_TREE:
         yield Revision(name, _git(top, "rev-parse", "--short", "HEAD") + "+", top)

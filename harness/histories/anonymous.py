@@ -11,7 +11,9 @@ from harness.histories.task import ReadTask
 
 def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bool = False) -> Iterator[Block]:
     """Drop events that name no process, unless no event names one.
-    With ``strict``, raise FormatError unless they are info."""
+
+    With ``strict``, raise FormatError unless they are info.
+    """
     has_named_client = False
     held: list[Event] = []  # all events until one names a client
     for block in blocks:

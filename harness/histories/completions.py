@@ -1,5 +1,7 @@
-"""Histories with only the completions of transactions, as in Elle's examples:
-``[{:type :ok, :value [[:append :x 1]]} …]``."""
+"""Histories with only the completions of transactions.
+
+Elle's examples have this form: ``[{:type :ok, :value [[:append :x 1]]} …]``.
+"""
 
 import itertools
 from collections import defaultdict
@@ -12,8 +14,11 @@ from harness.histories.task import ReadTask
 
 
 def with_invocations(blocks: Iterable[Block], task: ReadTask) -> Iterator[Block]:
-    """Yield the blocks unchanged, unless they hold only transaction completions. In that case, insert an invocation for
-    each at the earliest possible point: right after the same client's previous completion."""
+    """Yield the blocks unchanged, unless they hold only transaction completions.
+
+    In that case, insert an invocation for each at the earliest possible point: right after the same client's previous
+    completion.
+    """
     blocks = iter(blocks)
     for block in blocks:
         first = next((event for event in block.events if event.process != NEMESIS and event.f), None)

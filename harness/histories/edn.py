@@ -33,7 +33,9 @@ _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", '"': '"', "\\": "\\", "b": "\b", "f
 
 class Incomplete(Exception):
     """Raised if a form continues in the next chunk of the file.
-    ``at`` is the index of the form's first token, if known."""
+
+    ``at`` is the index of the form's first token, if known.
+    """
 
     def __init__(self, at: int = 0) -> None:
         super().__init__(at)

@@ -99,8 +99,8 @@ def normalize_process(value: Any) -> Any:
 def _split_key_and_value(value: Any) -> tuple[Any, Any]:
     """Return (key, value) for the "key in value" dialect, and (None, value) for any other value.
 
-    ``{:key x, :value 1}`` gives (x, 1), ``{:key x, :expected 1, :new 2}`` gives (x, (1, 2)),
-    and ``{:value 1}`` gives (None, 1).
+    ``{:key x, :value 1}`` gives (x, 1), ``{:key x, :expected 1, :new 2}`` gives (x, (1, 2)), and ``{:value 1}`` gives
+    (None, 1).
     """
     if not is_map(value):
         return None, value

@@ -55,7 +55,9 @@ class Layout:
     @classmethod
     def of(cls, line: str, key_field: str | None) -> Self | None:
         """Infer the layout from a line that holds one event.
-        Returns None if text substitution cannot convert the line."""
+
+        Returns None if text substitution cannot convert the line.
+        """
         if line[:1] != "{" or line[-1:] != "}" or '"' in line:
             return None
         names = {f":{name}": name for name in ("type", "f", "process", "value", "time", "index")}
@@ -91,7 +93,9 @@ class Layout:
 
     def events(self, text: str, names: FunctionNames) -> list[Event] | None:
         """Parse ``text``, which consists of whole lines, into events.
-        Returns None if any line has a different layout."""
+
+        Returns None if any line has a different layout.
+        """
         if '"' in text or "\\" in text:
             return None
         if not text.endswith("\n"):

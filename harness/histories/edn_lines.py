@@ -68,7 +68,9 @@ class LineReader:
     @classmethod
     def of(cls, text: bytes, task: ReadTask) -> Self | None:
         """Build a reader for the field order of the text's first map.
-        Returns None if that map needs the full parser."""
+
+        Returns None if that map needs the full parser.
+        """
         first = next((line for line in text.splitlines() if line.strip() and line.lstrip()[:1] != b";"), b"")
         line = first.decode(errors="replace")
         opened = re.match(_OPENING, line)

@@ -33,8 +33,10 @@ class FormatError(ValueError):
 
 
 class NeedsGeneralReader(ValueError):
-    """A fast path met a record that it cannot interpret. The file must be read again with
-    ``ReadTask.general_reader``."""
+    """A fast path met a record that it cannot interpret.
+
+    The file must be read again with ``ReadTask.general_reader``.
+    """
 
 
 def decode_utf8(data: bytes, path: Path | str, line: int = 1, hint: str = "") -> str:

@@ -63,7 +63,9 @@ ROLES: dict[str, str] = {
     "id": "id opid operationid requestid callid",
 }
 """Each role's field names, least ambiguous first.
-If a record has both ``end`` and ``return``, ``return`` is the result."""
+
+If a record has both ``end`` and ``return``, ``return`` is the result.
+"""
 ROLE_BY_NAME = {name: role for role, names in ROLES.items() for name in [role, *names.split()]} | {
     "start": "call",
     "found": "found",
@@ -110,7 +112,9 @@ _TYPE_SPELLINGS = {
 }
 EVENT_TYPES: dict[str, str] = {name: type_ for type_, names in _TYPE_SPELLINGS.items() for name in names.split()}
 """Maps an event type in the file to Jepsen's type.
-Errors map to ``info``, since the operation may have taken effect."""
+
+Errors map to ``info``, since the operation may have taken effect.
+"""
 
 
 class Fields(msgspec.Struct):
@@ -203,7 +207,9 @@ def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callabl
 
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
     """Parse ``a=b,c=d`` into a dict. In ``--fields``, the fields of a repeated role are joined by ``+``.
-    Raises ValueError."""
+
+    Raises ValueError.
+    """
     pairs: dict[str, str] = {}
     for pair in filter(None, map(str.strip, ",".join(texts).split(","))):
         left, _, right = map(str.strip, pair.partition("="))

@@ -96,8 +96,8 @@ def check_file(
     ``init``: the initial value of every key, or ``ANY`` if unknown. ``nothing``: the meaning of a nil read; by default
     as in the format's own tools. ``level``: an isolation or consistency level.
 
-    Raises FormatError or OSError for an unreadable file,
-    and ValueError for a model that is unknown or does not support the history's functions.
+    Raises FormatError or OSError for an unreadable file, and ValueError for a model that is unknown or does not support
+    the history's functions.
     """
     given = ReadOptions(
         format,
@@ -157,8 +157,7 @@ def _check_export(export: Export, stream: Stream, options: _CheckOptions) -> Che
 
 
 def _expect_same_verdict(stricter: Stream, options: _CheckOptions) -> None:
-    """Raise ValueError if the history fails once an unsuccessful compare-and-set is taken to have found another
-    value."""
+    """Raise ValueError if the history fails once a failed compare-and-set is taken to have found another value."""
     if _check_history(stricter.history(), stricter, options).verdict is Verdict.FAIL:
         raise ValueError(
             f"{stricter.stored.name}: the verdict depends on what an unsuccessful compare-and-set means. Choose one:\n"
@@ -170,7 +169,9 @@ def _expect_same_verdict(stricter: Stream, options: _CheckOptions) -> None:
 
 def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _CheckOptions) -> CheckResult | None:
     """Check only the key that the fast path rejected.
-    Returns FAIL, or None if the verdict may depend on the other keys."""
+
+    Returns FAIL, or None if the verdict may depend on the other keys.
+    """
     notes = list(illegal.part.notes)
     result = _check_history(illegal.part, stream, options, whole=False)
     # A new note or a "legal_if" hint comes from reinterpreting the history, which must hold for all keys at once.
@@ -188,7 +189,9 @@ def _check_history(
     history: History, stream: Stream, options: _CheckOptions, known: Model | None = None, *, whole: bool = True
 ) -> CheckResult:
     """Check a history. ``known``: the model, if the file names it.
-    ``whole``: False if this is only part of the file."""
+
+    ``whole``: False if this is only part of the file.
+    """
     init = options.init
     level = options.level
     requested = known.name if known else options.model

@@ -130,7 +130,9 @@ def _combine_transfer(row: Record) -> Record:
 
 def _unpack_arguments(rows: list[Record], name: str, names: FunctionNames) -> list[Record]:
     """Replace the argument list in field ``name`` by ``key`` and ``value``.
-    One surplus first argument is taken as the key."""
+
+    One surplus first argument is taken as the key.
+    """
     fields = {leaf(field): field for field in rows[0]}
     function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):

@@ -34,7 +34,9 @@ def legal_interpretations(
     history: History, model: Model, result: Result, *, init_given: bool, steps: int = 200_000
 ) -> list[str]:
     """Other interpretations under which an illegal history would be legal.
-    They are hints and do not change the verdict."""
+
+    They are hints and do not change the verdict.
+    """
     if model.consistency in WEAK:
         return []
     part = history.only(result.key) if model.keyed else history
@@ -102,7 +104,9 @@ def _observed_values(history: History) -> list[Any]:
 
 def unify_numbers_and_strings(history: History) -> History | None:
     """If integers are written but strings are read (1 and "1"), or the reverse, convert all to integers.
-    Otherwise None."""
+
+    Otherwise None.
+    """
     written_types = _item_types(op.value for op in history.ops if op.f != "read")
     read_types = _item_types(op.result for op in history.ops if op.f == "read")
     if (written_types, read_types) not in (({int}, {str}), ({str}, {int})):

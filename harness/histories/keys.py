@@ -14,8 +14,11 @@ _NO_VALUE = (None, (None, None))
 
 
 def values_have_keys(events: Sequence[Event]) -> bool:
-    """Whether the values must be ``[key value]``: all arguments are pairs, and reads have ``[key nil]``, or
-    compare-and-sets have ``[key [expected new]]`` or ``[key expected new]``."""
+    """Whether the values must be ``[key value]``.
+
+    They must if all arguments are pairs, and reads have ``[key nil]``, or compare-and-sets have ``[key [expected
+    new]]`` or ``[key expected new]``.
+    """
     invocations = [event for event in events if event.type == "invoke"]
     if not all(map(_may_have_key, invocations)):
         return False

@@ -23,7 +23,9 @@ _NOT_BLANK = re.compile(rb"\S")
 
 def expect_unpacked_size(name: Path | str, unpacked: int, stored: int) -> None:
     """Raise FormatError if a file of ``stored`` bytes unpacks to too much.
-    Converting an encoding may triple the size."""
+
+    Converting an encoding may triple the size.
+    """
     allowed = max(3 * stored, min(MAX_UNPACKED_BYTES, max(RATIO_APPLIES_ABOVE_BYTES, MAX_RATIO * stored)))
     if stored and unpacked > allowed:
         limit = f"{MAX_UNPACKED_BYTES // MB} MB, and {MAX_RATIO} times the packed size"
@@ -35,8 +37,8 @@ def expect_unpacked_size(name: Path | str, unpacked: int, stored: int) -> None:
 def expect_within_limits(text: BinaryIO, name: str, stored: int, *, bracketed: bool) -> None:
     """Raise FormatError at the first limit that the text exceeds.
 
-    In ``bracketed`` text (JSON or EDN) every record opens with a brace,
-    so the distance between braces measures a value's size.
+    In ``bracketed`` text (JSON or EDN) every record opens with a brace, so the distance between braces measures a
+    value's size.
     """
     nesting = Nesting()
     line = 1

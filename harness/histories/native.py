@@ -33,11 +33,15 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     key: Any = None
     value: Any = None
     """Invocation: the value to write, or [expected, new] for a cas.
-    Completion: the value read, or the invocation's value."""
+
+    Completion: the value read, or the invocation's value.
+    """
     index: int | None = None
     time_ns: int | None = None
     """When the request was first sent (invocation) or the reply was read (completion).
-    If absent, line order is used."""
+
+    If absent, line order is used.
+    """
     intended_ns: int | None = None
     """When the operation was scheduled."""
     error: str | None = None
@@ -45,7 +49,9 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     """The node that answered."""
     applied: bool | None = None
     """Whether a completed cas swapped.
-    A cas that found another value is ``ok``, with ``applied: false`` and ``seen``."""
+
+    A cas that found another value is ``ok``, with ``applied: false`` and ``seen``.
+    """
     seen: Any = msgspec.UNSET
     """The value that a failed cas found, or the length of the list after an append."""
     model: str | None = None

@@ -9,8 +9,11 @@ from harness.checkers.linearizability.history import Truth
 from harness.histories.fields import EVENT_TYPES, normalize_name
 
 Outcome = Literal["ok", "missing", "differed", "no", "fail", "info"]
-"""``missing``: it ran and found no such key. ``differed``: a compare-and-set ran and found another value. ``no``: it
-did not succeed, and the record does not say whether it may have taken effect. ``fail`` and ``info`` are Jepsen's."""
+"""How an operation ended.
+
+``missing``: it ran and found no such key. ``differed``: a compare-and-set ran and found another value. ``no``: it did
+not succeed, and the record does not say whether it may have taken effect. ``fail`` and ``info`` are Jepsen's.
+"""
 BY_SPECIFICITY: tuple[Outcome, ...] = ("ok", "no", "info", "fail", "missing", "differed")
 """If several fields of a record state an outcome, the most specific one is used, which is the one listed last here."""
 

@@ -224,7 +224,9 @@ class Pairing:
 
     def _split_lock_name(self, key: Any, value: Any) -> tuple[Any, Any]:
         """Return (key, value) with the lock's name as the key.
-        The name is a string value, or a map's ``lock`` or ``name``."""
+
+        The name is a string value, or a map's ``lock`` or ``name``.
+        """
         if key is not None or value is None or not self.reading.locks_by_name:
             return key, value
         if isinstance(value, str):

@@ -1,5 +1,7 @@
 """Records inside a program's log, such as ``12:00:01 INFO {"type": "invoke", …}``.
-The prefix of each line is dropped."""
+
+The prefix of each line is dropped.
+"""
 
 import io
 import re

@@ -219,7 +219,9 @@ class Stream:
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
         """Reread the file and sort its events.
-        ``wrong``, the first read's error, is raised again if sorting does not help."""
+
+        ``wrong``, the first read's error, is raised again if sorting does not help.
+        """
         tracker = OrderTracker()
         events = [event for block in tracker.watch(self.blocks()) for event in block.numbered_events()]
         if wrong is not None and not tracker.contradicts:

@@ -196,6 +196,8 @@ def _int_array(values: Iterable[Any], count: int) -> Ints:
 
 def _to_ids(values: list[Any]) -> tuple[Ints, dict[Any, int]]:
     """Assign an integer id to each distinct value.
-    Returns the values as an array of ids, and the map from value to id."""
+
+    Returns the values as an array of ids, and the map from value to id.
+    """
     ids = {value: number for number, value in enumerate(dict.fromkeys(values))}
     return _int_array(map(ids.__getitem__, values), len(values)), ids

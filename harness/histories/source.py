@@ -60,7 +60,9 @@ def is_history_folder(path: Path) -> bool:
 
 class HistorySource:
     """A context manager for the text files of the history at a path.
-    Raises FormatError if there is none, or several."""
+
+    Raises FormatError if there is none, or several.
+    """
 
     def __init__(self, path: Path, encoding: str | None = None) -> None:
         self.path = path

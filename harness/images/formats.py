@@ -182,9 +182,11 @@ def _platform(described: dict[str, Any]) -> str:
 
 
 def _runnable(entries: list[dict[str, Any]]) -> list[tuple[list[str], Any]]:
-    """Return (names, entry) for the entries of an index that run here. Of a tag's builds for this platform, only the
-    first with the lowest variant is kept: it runs on the most processors, so a plan gets the same image on every
-    machine."""
+    """Return (names, entry) for the entries of an index that run here.
+
+    Of a tag's builds for this platform, only the first with the lowest variant is kept: it runs on the most processors,
+    so a plan gets the same image on every machine.
+    """
     found = []
     tags_with_build = set()
     for entry in sorted(entries, key=lambda one: (one.get("platform") or {}).get("variant") or "v1"):

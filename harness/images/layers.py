@@ -40,7 +40,9 @@ class ImageError(UserError):
 
 class Budget:
     """The number of bytes that may still be unpacked from an image.
-    Sizes are charged before anything is read or written."""
+
+    Sizes are charged before anything is read or written.
+    """
 
     def __init__(self, archive_bytes: int | None = None) -> None:
         self._left = LIMIT_GB << 30
@@ -134,7 +136,9 @@ class _Hashing:
         self.hash = hashlib.new(algorithm)
         self._padding = bytes(2 * tarfile.BLOCKSIZE)
         """Zeros supplied at EOF, because `umoci insert` does not pad the last entry.
-        The digest still detects truncation."""
+
+        The digest still detects truncation.
+        """
 
     def read(self, size: int) -> bytes:
         data = self._stream.read(size)

@@ -17,7 +17,9 @@ Label = TypeVar("Label")
 
 class Children(Generic[Label]):
     """The children of a single-threaded supervisor, each with a label.
-    ``wake`` becomes readable when one may have exited."""
+
+    ``wake`` becomes readable when one may have exited.
+    """
 
     def __init__(self) -> None:
         self.labels: dict[int, Label] = {}
@@ -48,8 +50,10 @@ class Children(Generic[Label]):
         return pid
 
     def reap(self) -> Iterator[tuple[int, Label, int]]:
-        """Yield (pid, label, exit code or minus the signal) for each child that has exited. Call it when ``wake`` is
-        readable."""
+        """Yield (pid, label, exit code or minus the signal) for each child that has exited.
+
+        Call it when ``wake`` is readable.
+        """
         os.read(self.wake, 4096)
         while True:
             try:
@@ -81,7 +85,9 @@ def wait_or_kill(process: subprocess.Popen[bytes], within_s: float) -> None:
 
 def die_with_parent(parent: int) -> None:
     """Make the kernel kill this process, even if paused, when the thread that forked it ends.
-    Linux only, else OSError."""
+
+    Linux only, else OSError.
+    """
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is None or prctl(_PR_SET_PDEATHSIG, signal.SIGKILL):
         raise OSError(

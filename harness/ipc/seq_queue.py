@@ -44,7 +44,9 @@ class SeqQueue:
         space = sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) - KERNEL_BYTES - PIECE.size
         self.packet_bytes = min(MAX_PACKET_BYTES, space // 2)
         """Packets up to this size are whole items; longer ones are pieces of a split item.
-        Both ends compute the same value."""
+
+        Both ends compute the same value.
+        """
         self.send_packet = sock.send
         """Sends an item of at most ``packet_bytes``, without waiting; raises the errors of the socket."""
         self._buffer = memoryview(bytearray(PIECE.size + 2 * self.packet_bytes))
@@ -97,7 +99,9 @@ class SeqQueue:
 
     def packets(self, item: bytes) -> list[bytes]:
         """Split an item into packets. Pieces exceed ``packet_bytes``, which marks them as pieces.
-        ValueError if too long."""
+
+        ValueError if too long.
+        """
         length = len(item)
         whole = self.packet_bytes
         if length <= whole:
@@ -140,7 +144,9 @@ class SeqQueue:
 
     def _join(self, size: int) -> bytes | None:
         """Store the piece just received, and return the item if it is now complete.
-        An item with a missing piece is dropped."""
+
+        An item with a missing piece is dropped.
+        """
         number, index, count = PIECE.unpack_from(self._buffer)
         if index == 0:
             self._joining_number = number

@@ -47,6 +47,7 @@ class _Elf(ELFFile):
 
 def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
     """The line table of ``file``, which the process sees at ``path`` inside its root directory ``root``.
+
     Raises OSError.
 
     The table is empty if the file cannot be parsed, or if ``needs_debug`` and it has no debug information.
@@ -115,7 +116,9 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
 
 def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
     """The functions that ``own`` selects, with their lines.
-    Without debug information, each has only line 0, its entry."""
+
+    Without debug information, each has only line 0, its entry.
+    """
     all_routines = routines(elf, debug or elf, name)
     if debug is not None:
         with suppress(Exception):

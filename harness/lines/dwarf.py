@@ -36,8 +36,7 @@ END_SEQUENCE = 1
 SET_ADDRESS = 2
 
 INLINED_CALLS_BYTES = 3 << 20
-"""How much of a binary's debug information is searched for inlined calls. pyelftools needs seconds for each
-megabyte."""
+"""How much of a binary's debug information is searched for inlined calls. pyelftools needs seconds per megabyte."""
 
 
 def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], bool]) -> None:

@@ -113,7 +113,9 @@ def _string(data: bytes, offset: int) -> str:
 
 def _read_functions(data: bytes, tables: _Tables, count: int, text: int, path: Callable[[int], str]) -> list[_Function]:
     """``text`` is the base address for function offsets.
-    It is 0 before Go 1.18, which stored absolute 64-bit addresses."""
+
+    It is 0 before Go 1.18, which stored absolute 64-bit addresses.
+    """
     word = "I" if text else "Q"
     view = memoryview(data)
     functions = []

@@ -1,7 +1,7 @@
 """Follows a source line that an edit has moved, without the source.
 
-The lines of the old and the new function are aligned by the size of their compiled code,
-as a diff aligns lines by their text.
+The lines of the old and the new function are aligned by the size of their compiled code, as a diff aligns lines by
+their text.
 """
 
 from difflib import SequenceMatcher

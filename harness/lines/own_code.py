@@ -66,7 +66,9 @@ SMALL_GO_PROJECT = 500
 
 class OwnCode(NamedTuple):
     """Selects own code: the default rules, overridden by a system's ``include_code`` and ``exclude_code``.
-    ``include`` wins."""
+
+    ``include`` wins.
+    """
 
     include: str = ""
     exclude: str = ""
@@ -106,15 +108,20 @@ class OwnCode(NamedTuple):
 
 
 def is_generic(path: str) -> bool:
-    """Whether a path is general-purpose code. A ``CORE`` name makes an exception only if it comes after the generic
-    directory: /src/vendor/raft is not generic, but /src/raft/vendor/zlib is."""
+    """Whether a path is general-purpose code.
+
+    A ``CORE`` name makes an exception only if it comes after the generic directory: /src/vendor/raft is not generic,
+    but /src/raft/vendor/zlib is.
+    """
     match = GENERIC.search(path)
     return match is not None and (path.startswith("github.com") or not CORE.search(path, match.start()))
 
 
 def own_go_packages(packages: dict[str, int], main: list[str]) -> set[str]:
     """Select own packages. ``packages``: function count per package.
-    ``main``: import paths of the main package and module."""
+
+    ``main``: import paths of the main package and module.
+    """
     roots = tuple(f"{_repository(path)}/" for path in (*main, "main"))
     project = {package for package in packages if f"{package}/".startswith(roots)}
     libraries = {package for package in packages if "." in package.partition("/")[0] and not is_generic(package)}

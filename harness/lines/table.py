@@ -45,7 +45,9 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
     outline: Outline
     lines_at: dict[int, list[int]]
     """The lines that begin at each offset.
-    An inlined line has several offsets; in optimized code, lines can share one."""
+
+    An inlined line has several offsets; in optimized code, lines can share one.
+    """
     entries: dict[int, int]
     """The index of the function that begins at each offset."""
     original: dict[int, int]
@@ -77,7 +79,9 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
 
     def offsets(self, site: str) -> list[int]:
         """The offsets of an event such as ``line:FILE:N``.
-        A file or function may be named by any suffix; all matches count."""
+
+        A file or function may be named by any suffix; all matches count.
+        """
         if site in self.line_of_site:
             return self._offsets_of_line[self.line_of_site[site]]
         if site.startswith(FUNCTION):

@@ -72,7 +72,9 @@ def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callab
 
 def node_names(count: int | None, listed: Sequence[str], file: Path | None, note: Callable[[str], None]) -> list[str]:
     """The names from ``--node-count``, ``--nodes`` (comma-separated), ``--node`` and ``--nodes-file``.
-    Raises UserError."""
+
+    Raises UserError.
+    """
     if file is not None:
         listed = [*listed, file.read_text(encoding="utf-8-sig", errors="replace")]
     names = [name for text in listed for name in re.split(r"[,\s]+", text) if name]
@@ -94,8 +96,10 @@ def program_at(name: str) -> str:
 
 
 def command_at(name: str) -> tuple[str, ...]:
-    """The command that starts the program, ending in its absolute path. As in Maelstrom, a script without ``#!`` runs
-    in a shell. Raises ProgramError."""
+    """The command that starts the program, ending in its absolute path.
+
+    As in Maelstrom, a script without ``#!`` runs in a shell. Raises ProgramError.
+    """
     executable = shutil.which(name) or name
     path = Path(executable).absolute()
     if path.is_dir():

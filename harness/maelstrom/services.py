@@ -1,5 +1,7 @@
 """The services that Maelstrom nodes can use: ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``.
-No fault affects them."""
+
+No fault affects them.
+"""
 
 import json
 import random
@@ -46,7 +48,9 @@ def _identity(value: Any) -> str:
 
 def operate(held: Any, body: dict[str, Any], create: bool = True) -> tuple[dict[str, Any], Any]:
     """Apply a request to a key whose value is ``held`` or ABSENT. Returns (reply, new value or UNCHANGED).
-    Raises Refusal."""
+
+    Raises Refusal.
+    """
     kind = body.get("type")
     if kind == "read":
         if held is ABSENT:

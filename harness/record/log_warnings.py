@@ -10,7 +10,9 @@ from msgspec.structs import replace
 
 Kind = Literal["exception", "error", "network"]
 """From the most to the least remarkable.
-``network`` is a lost connection or a timeout, which faults are expected to cause."""
+
+``network`` is a lost connection or a timeout, which faults are expected to cause.
+"""
 MAX_WARNINGS = 200
 MAX_WITHOUT_FAULTS = 2000
 

@@ -90,8 +90,9 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def client_name(process: object) -> str:
-    """A process number of the history as reports show it: ``3`` is the third client of the first client process, ``3b``
-    of the second.
+    """A process number of the history as reports show it.
+
+    ``3`` is the third client of the first client process, ``3b`` of the second.
 
     This harness's numbers are ``address << 32 | serial``, with addresses from 1000; a client gets a new serial after an
     ``info``. Numbers of other tools stay as they are.
@@ -203,7 +204,9 @@ class FaultEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 def joint_evidence(events: Iterable[FaultEvent]) -> dict[str, Any]:
     """Merge the evidence of all events of one fault.
-    If a value changes, the later one is stored as ``<name>_at_end``."""
+
+    If a value changes, the later one is stored as ``<name>_at_end``.
+    """
     return reduce(_joined, (event.evidence for event in events), {})
 
 
@@ -272,7 +275,9 @@ class TornTail(msgspec.Struct, frozen=True):
     lost_bytes: int
     damaged: bool = False
     """False: the last block is incomplete because its writer was killed, and nothing that anybody relied on is lost.
-    True: a complete block does not match its checksum, so the file was changed afterwards."""
+
+    True: a complete block does not match its checksum, so the file was changed afterwards.
+    """
 
 
 def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:

@@ -42,7 +42,9 @@ def new_run_directory(store: Path, name: str, seed: int) -> Path:
 
 def ensure_writable(directory: Path, option: str = "--store") -> None:
     """Check that the directory is writable before starting long work.
-    Raises UserError, which names ``option``, if not."""
+
+    Raises UserError, which names ``option``, if not.
+    """
     with writing_to(directory, option):
         directory.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryFile(dir=directory) as file:
@@ -101,7 +103,9 @@ def _versions() -> dict[str, Any]:
 
 def find_run(path: Path) -> Path:
     """Resolve ``path`` to a run directory, or raise UserError.
-    ``latest`` is resolved too, because that link will change."""
+
+    ``latest`` is resolved too, because that link will change.
+    """
     if path.is_symlink():
         path = path.parent / path.readlink()
     if not path.exists():

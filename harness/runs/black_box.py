@@ -35,8 +35,10 @@ from nemesis.suggest import did_you_mean
 CLIENTS_START_NS = 30 * SECOND
 LISTEN_NS = 10 * SECOND
 SILENCE_FACTOR = 2
-"""A system that completes no operation for this multiple of its recovery time is considered dead. The margin is for
-busy machines, where even a healthy system recovers more slowly while faults are being injected."""
+"""A system that completes no operation for this multiple of its recovery time is considered dead.
+
+The margin is for busy machines, where even a healthy system recovers more slowly while faults are being injected.
+"""
 FIRST_SUCCESS_NS = 4 * SECOND
 """Without faults, an operation must succeed within this time plus one operation timeout."""
 
@@ -171,7 +173,9 @@ class BlackBoxProcedure:
 
     def should_end_early(self) -> bool:
         """Whether no operation has succeeded for too long.
-        That ends a generated plan early, but never a user's plan."""
+
+        That ends a generated plan early, but never a user's plan.
+        """
         if self._nothing_succeeds():
             self._run.abandoned = True
             return True
@@ -209,7 +213,9 @@ class BlackBoxProcedure:
 
     def verify(self) -> bool:
         """Check that the system works.
-        Runs before the final power cut, which would hide a stuck node, and again after it."""
+
+        Runs before the final power cut, which would hide a stuck node, and again after it.
+        """
         run, verification = self._run, self._run.scheduler.verification
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
             verification.start(range(len(run.names)))
@@ -219,8 +225,9 @@ class BlackBoxProcedure:
         return not verification.failed
 
     def before_load_stops(self) -> None:
-        """Cut the power while the load is still running, so that the cut closely follows an acknowledged write. Without
-        disks that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
+        """Cut the power while the load is still running, so that the cut closely follows an acknowledged write.
+
+        Without disks that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
         """
         run, backend = self._run, self._backend
         if run.ends_early and self._system.agreement:

@@ -19,7 +19,9 @@ from nemesis.plan import Plan
 NOTE = "ended_early"
 OFTEN, SELDOM = 1.05, 1.6
 """A check is repeated when the run has grown by this factor.
-Each reads the whole record, so this keeps the total linear."""
+
+Each reads the whole record, so this keeps the total linear.
+"""
 
 
 @dataclass
@@ -41,7 +43,9 @@ class EarlyChecks:
 
     def first_violation(self, plan: Plan, now_ns: int) -> Violation | None:
         """Run the checks that are due.
-        Call this when all of the plan's faults are over, and a verification has followed."""
+
+        Call this when all of the plan's faults are over, and a verification has followed.
+        """
         due = [check for check in self._checks if check.due_ns <= now_ns]
         if not due:
             return None

@@ -1,5 +1,7 @@
 """Run a plan on a named backend, check the record and write the report.
-All commands run their plans through this module."""
+
+All commands run their plans through this module.
+"""
 
 import shlex
 import shutil
@@ -21,7 +23,9 @@ class Execution(msgspec.Struct, frozen=True):
     directory: Path
     results: Results
     """``results.interrupted`` is set if the user stopped the run.
-    ``results.environment`` holds env.json, with the digest."""
+
+    ``results.environment`` holds env.json, with the digest.
+    """
     warnings: tuple[str, ...]
     """Files that could not be written. They never change the verdict."""
 

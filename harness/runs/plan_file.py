@@ -129,7 +129,9 @@ def _refuse_contradictions(written: PlanJson, asked: PlanOptions, where: str) ->
 
 def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
     """The requested system, or else the plan's.
-    The plan's workload is kept, and so are its settings for the same system."""
+
+    The plan's workload is kept, and so are its settings for the same system.
+    """
     if stored is None:
         return system_used(asked)
     old = named(_located(stored, folder)) if isinstance(stored, str) else msgspec.convert(stored, SystemUsed)

@@ -30,8 +30,10 @@ Progress = Callable[[Status], None]
 
 
 class ServedDuringFaults:
-    """Detects whether an operation has succeeded while a fault was active. Client reports lag, so a success counts only
-    after the same fault has been active for ``REPORT_DELAY_NS``."""
+    """Detects whether an operation has succeeded while a fault was active.
+
+    Client reports lag, so a success counts only after the same fault has been active for ``REPORT_DELAY_NS``.
+    """
 
     def __init__(self) -> None:
         self.seen = False

@@ -79,14 +79,18 @@ class Procedure(Protocol):
 
     def should_end_early(self) -> bool:
         """Called after each step of fault injection.
-        Returns True to end that phase, if more faults would reveal nothing."""
+
+        Returns True to end that phase, if more faults would reveal nothing.
+        """
 
     def verify(self) -> bool:
         """Wait until the healed system works again. Returns False if it has failed to."""
 
     def before_load_stops(self) -> None:
         """Act while the load is still running.
-        Called just before it stops, when every client has had time to make progress."""
+
+        Called just before it stops, when every client has had time to make progress.
+        """
 
     def converged(self) -> bool:
         """Whether all nodes have caught up, as far as can be seen."""
@@ -397,7 +401,9 @@ class Run:
 
     def wait_for_recovery(self, done: Callable[[], bool], limit_ns: int) -> tuple[bool, Evidence]:
         """Like ``wait_until``, but wait longer while nodes are starved.
-        Also returns ``Deadline.starvation`` at a timeout."""
+
+        Also returns ``Deadline.starvation`` at a timeout.
+        """
         deadline = Deadline(self.backend, limit_ns)
         while not done():
             left_ns = deadline.left_ns()

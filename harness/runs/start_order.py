@@ -24,7 +24,9 @@ from nemesis.port import Evidence
 
 LISTEN_NS = 5 * SECOND
 """How long a service waits for a started one to listen.
-Many files work only because Docker starts containers slowly."""
+
+Many files work only because Docker starts containers slowly.
+"""
 RETRY_NS = SECOND
 
 

@@ -176,7 +176,9 @@ def plan_for(asked: PlanOptions) -> Plan:
 
 def _storm(plan: Plan, asked: PlanOptions) -> Plan:
     """Configure a ``storm``, whose faults are generated during the run.
-    Options that the user left out vary with the seed."""
+
+    Options that the user left out vary with the seed.
+    """
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
     load_is_fixed = asked.rate is not None or asked.clients is not None  # a surge would exceed what the user chose

@@ -41,8 +41,10 @@ class Aborted(BaseException):
 
 
 class Watchdog:
-    """A context manager for the thread that carries out a run. While it is active, SIGINT and SIGTERM only ask the run
-    to stop; the third one raises KeyboardInterrupt."""
+    """A context manager for the thread that carries out a run.
+
+    While it is active, SIGINT and SIGTERM only ask the run to stop; the third one raises KeyboardInterrupt.
+    """
 
     def __init__(self, backend: Backend) -> None:
         self.interrupts = 0
@@ -145,7 +147,9 @@ class Watchdog:
 @contextmanager
 def deadline_after(interrupted_s: float | None) -> Iterator[None]:
     """In the main thread, raises Aborted in the block ``DEADLINE_S`` after an interrupt.
-    No effect if there was none."""
+
+    No effect if there was none.
+    """
     if interrupted_s is None or threading.current_thread() is not threading.main_thread():
         yield
         return

@@ -33,7 +33,9 @@ class Antietcd(System):
         "reads": ("replica", "leader"),
     }
     """With ``data=synced``, a script that Node.js preloads syncs the directory after each rename.
-    Otherwise a power cut can undo the rename."""
+
+    Otherwise a power cut can undo the rename.
+    """
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         members = ",".join(f"{peer.name}=http://{peer.address}:{PORT}" for peer in cluster.nodes)

@@ -9,8 +9,11 @@ from harness.systems.tcp_client import TcpClient
 
 PORT = 11300
 FILE_BYTES = {"half-full": 1_000_000, "full": 100_000, "tiny": 4096}
-"""The size of one log file. The emptier a file is, the more jobs beanstalkd's log compaction migrates on each request:
-about a hundred at the default size of 10 MB."""
+"""The size of one log file.
+
+The emptier a file is, the more jobs beanstalkd's log compaction migrates on each request: about a hundred at the
+default size of 10 MB.
+"""
 
 
 class Beanstalkd(System):
@@ -24,8 +27,10 @@ class Beanstalkd(System):
         "log": ("no", "usual", "always"),
         "files": tuple(FILE_BYTES),
     }
-    """``log=usual`` is ``-b``, which syncs at most every 50 ms; ``log=always`` syncs before each answer. ``files``
-    decides whether the log files fill up during a run; ``tiny`` ones do so many times a second."""
+    """``log=usual`` is ``-b``, which syncs at most every 50 ms; ``log=always`` syncs before each answer.
+
+    ``files`` decides whether the log files fill up during a run; ``tiny`` ones do so many times a second.
+    """
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         log = ["-b", str(node.folder), "-s", str(FILE_BYTES[self.setting("files")])]

@@ -152,8 +152,11 @@ class Container:
         return {path: path.lstrip("/") if len(outer) > 1 else "." for path in outer}
 
     def command(self, words: Sequence[str], search_path: str) -> tuple[str, ...]:
-        """Build the full command line from ``words``, the result of the system's ``command``. If ``words`` does not
-        begin with a program, it replaces the image's ``Cmd`` and is passed to the entrypoint as arguments."""
+        """Build the full command line from ``words``, the result of the system's ``command``.
+
+        If ``words`` does not begin with a program, it replaces the image's ``Cmd`` and is passed to the entrypoint as
+        arguments.
+        """
         if not words or not self._has_program(words[0], search_path):
             names_entrypoint = words and self._entrypoint and words[0] == posixpath.basename(self._entrypoint[0])
             if names_entrypoint:

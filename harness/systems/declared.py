@@ -40,8 +40,7 @@ def declared_by(system: System) -> Declared:
 
 
 def checker_name(checker: object) -> str:
-    """The checker's ``name``, or else its class or function name: ``NoGaps`` and ``no_gaps`` both become
-    ``no-gaps``."""
+    """The checker's ``name``, or else its class or function name: ``NoGaps`` and ``no_gaps`` become ``no-gaps``."""
     own = getattr(checker, "__name__", type(checker).__name__)
     derived = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|_", "-", own).strip("-<>").lower()
     return str(getattr(checker, "name", "") or derived)

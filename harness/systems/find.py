@@ -43,8 +43,10 @@ BUNDLED = (
 DEFAULT_SYSTEM = "multi-paxos"
 """The name of the built-in Paxos, which is tested if no system is named."""
 INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'", "pyraft": "--no-deps pyraft"}
-"""Import name -> the arguments of `pip install`, where they differ. pyraft pins old versions of redis and setuptools
-that its server does not use."""
+"""Import name -> the arguments of `pip install`, where they differ.
+
+pyraft pins old versions of redis and setuptools that its server does not use.
+"""
 _NAMED_AS = "__named_as__"
 SIMILARITY = 0.85
 """How similar a name must be to a known one to count as misspelt."""

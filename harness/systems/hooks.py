@@ -167,7 +167,9 @@ def _own_members(class_: type[System]) -> dict[str, Any]:
 
 def _referenced_names(class_: type[System]) -> set[str]:
     """The attribute names that the class's methods refer to.
-    A method's own name (a ``super()`` call) does not count."""
+
+    A method's own name (a ``super()`` call) does not count.
+    """
     used: set[str] = set()
     for name, member in _own_members(class_).items():
         function = getattr(member, "__func__", getattr(member, "fget", member))  # also in a class method or a property

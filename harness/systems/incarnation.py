@@ -67,9 +67,11 @@ def incarnation(
     inherited: Mapping[str, str] = os.environ,
     container: Container | None = None,
 ) -> Incarnation:
-    """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk`` is true at
-    the first start and after a wipe. ``inherited`` is the base environment, which the system and image extend. Raises
-    UserError."""
+    """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first.
+
+    ``empty_disk`` is true at the first start and after a wipe. ``inherited`` is the base environment, which the system
+    and image extend. Raises UserError.
+    """
     if container is not None and service_of(system, node).once:
         return _job(container, inherited)
     with as_system_mistake(system):

@@ -63,7 +63,9 @@ class Client:
 
     def _request(self, kind: str, *wanted: str, **fields: Any) -> Any:
         """Send a request; return the reply's field ``wanted``.
-        Raises Refused (definite error) or BadAnswer (malformed)."""
+
+        Raises Refused (definite error) or BadAnswer (malformed).
+        """
         msg_id = next(self._numbers)
         self._write(json.dumps({"type": kind, "msg_id": msg_id, **fields}).encode())
         while True:

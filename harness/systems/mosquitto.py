@@ -1,5 +1,7 @@
-"""Mosquitto: an MQTT broker in C, accessed through paho. A register is a retained message; a write waits for its
-acknowledgement."""
+"""Mosquitto: an MQTT broker in C, accessed through paho.
+
+A register is a retained message; a write waits for its acknowledgement.
+"""
 
 from __future__ import annotations
 

@@ -102,8 +102,10 @@ def _file_with(data: bytes) -> int:
 
 
 def _receive(received: dict[int, bytearray], status: int, timeout_s: float) -> bool:
-    """Read the descriptors until the program has ended, and return whether it did so in time. The streams may stay open
-    longer, if it has left a process in the background."""
+    """Read the descriptors until the program has ended, and return whether it did so in time.
+
+    The streams may stay open longer, if it has left a process in the background.
+    """
     deadline_s = time.monotonic() + timeout_s
     ended = False
     with selectors.PollSelector() as selector:

@@ -28,8 +28,11 @@ PACKET_BYTES = 1 << 16
 
 
 class Mailbox:
-    """The transport of the package's agents. Agent ``pid`` lives on node ``pid % nodes``. Each message between nodes is
-    one UDP packet, so link faults lose, delay, duplicate and reorder messages."""
+    """The transport of the package's agents.
+
+    Agent ``pid`` lives on node ``pid % nodes``. Each message between nodes is one UDP packet, so link faults lose,
+    delay, duplicate and reorder messages.
+    """
 
     def __init__(self, own: int, addresses: list[str]) -> None:
         self.own = own

@@ -44,7 +44,9 @@ def _instance(system: System | type[System]) -> System:
 
 def _is_loadable(kind: type[System], file: Path) -> bool:
     """Whether the class can be loaded by running its file.
-    A script would start its tests; a package module may fail."""
+
+    A script would start its tests; a package module may fail.
+    """
     module = inspect.getmodule(kind)
     is_test = file.name.startswith(("test_", "conftest"))
     if module is None or module.__name__ == "__main__" or module.__package__ or is_test:

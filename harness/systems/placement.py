@@ -1,5 +1,7 @@
 """Places a system's services on machines.
-Each job gets a machine of its own, which is not one of the cluster's nodes."""
+
+Each job gets a machine of its own, which is not one of the cluster's nodes.
+"""
 
 from collections.abc import Callable
 

@@ -106,7 +106,9 @@ class Client:
 
 class PrimaryClient(Client):
     """A client of a node that may be the primary.
-    A read writes the value back, so a deposed primary cannot answer it."""
+
+    A read writes the value back, so a deposed primary cannot answer it.
+    """
 
     def __init__(self, address: str) -> None:
         self._connection = self._reads = _connected(address)

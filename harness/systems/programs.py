@@ -16,8 +16,11 @@ def search_path() -> str:
 
 
 def find_program(name: str, *folders: str) -> str:
-    """The path of a program on ``PATH`` or else in one of ``folders``, which may have wildcards; the highest version
-    wins. Returns ``name`` if there is none, so that the run reports it as missing."""
+    """The path of a program on ``PATH`` or else in one of ``folders``.
+
+    These may have wildcards, and the highest version wins. Returns ``name`` if there is no such program, so that the
+    run reports it as missing.
+    """
     path = [search_path()]
     for pattern in folders:
         path += sorted(glob.glob(pattern), key=_version, reverse=True)  # noqa: PTH207

@@ -40,9 +40,12 @@ class RabbitMQ(System):
         "messages": ("persistent", "transient"),
         "flags": ("disk", "safe", "synced"),
     }
-    """``messages=transient`` is pika's default. ``flags=safe`` keeps the feature flags file, which the broker does not
-    sync, out of reach of power cuts; otherwise a broker may not start after one. ``flags=synced`` also syncs the
-    virtual host's file; otherwise a classic queue may not start."""
+    """``messages=transient`` is pika's default.
+
+    ``flags=safe`` keeps the feature flags file, which the broker does not sync, out of reach of power cuts; otherwise a
+    broker may not start after one. ``flags=synced`` also syncs the virtual host's file; otherwise a classic queue may
+    not start.
+    """
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         program = find_program("rabbitmq-server")
@@ -113,7 +116,9 @@ class Client:
 
     def enqueue(self, queue: str, value: str) -> None:
         """Return once the broker has confirmed the message.
-        Raises UnroutableError or NackError if the broker refuses it."""
+
+        Raises UnroutableError or NackError if the broker refuses it.
+        """
         import pika
 
         self.declare(queue)
@@ -121,8 +126,10 @@ class Client:
         self._channel.basic_publish("", queue, value.encode(), properties, mandatory=True)
 
     def dequeue(self, queue: str) -> str | None:
-        """AMQP does not confirm an acknowledgement, so after a crash the broker may deliver a message again. Such a
-        message is marked as redelivered, and is skipped here if it was already consumed."""
+        """AMQP does not confirm an acknowledgement, so after a crash the broker may deliver a message again.
+
+        Such a message is marked as redelivered, and is skipped here if it was already consumed.
+        """
         self.declare(queue)
         while True:
             method, _, body = self._channel.basic_get(queue, auto_ack=True)

@@ -38,10 +38,12 @@ class Redis(System):
         "log": ("no", "everysec", "always", "replicas"),
         "client": ("plain", "redis-py"),
     }
-    """``failover=none``: the first node is always the master. ``reads``: with ``replica`` each client reads at its own
-    node, and with ``last`` all read at the last node. ``log``: whether there is an append-only file, and how often it
-    is synced; with ``replicas`` the master has none, and the others sync each write. ``client=redis-py``: counters use
-    that package, which retries commands that got no answer."""
+    """``failover=none``: the first node is always the master.
+
+    ``reads``: with ``replica`` each client reads at its own node, and with ``last`` all read at the last node. ``log``:
+    whether there is an append-only file, and how often it is synced; with ``replicas`` the master has none, and the
+    others sync each write. ``client=redis-py``: counters use that package, which retries commands that got no answer.
+    """
 
     @property
     def failover_s(self) -> float:  # type: ignore[override]
@@ -78,7 +80,9 @@ class Redis(System):
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         """Connect to the master that this node's Sentinel reports.
-        Depending on ``reads``, reads may go to a replica."""
+
+        Depending on ``reads``, reads may go to a replica.
+        """
         master = cluster.nodes[0].address if self.setting("failover") == "none" else _master(node)
         if self.setting("client") == "redis-py":
             return RepeatingClient(master)

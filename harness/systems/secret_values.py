@@ -1,5 +1,7 @@
 """The variables that a plan's system uses, and which of their values are secrets.
-``harness/masking.py`` has the rule."""
+
+``harness/masking.py`` has the rule.
+"""
 
 import base64
 import os

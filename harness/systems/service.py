@@ -18,7 +18,9 @@ EXTENDED_FIELDS = ("env", "mounts", "files", "shared")
 
 class Service(msgspec.Struct, frozen=True):
     """An entry of ``System.services``.
-    A role has either one for each of its nodes, in order, or one for all of them."""
+
+    A role has either one for each of its nodes, in order, or one for all of them.
+    """
 
     name: str
     """It resolves to the node's address, on all nodes and clients."""

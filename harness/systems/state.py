@@ -34,8 +34,11 @@ class StateWatcher:
 
 
 def restore(system: System, changes: bytes, *, classes: bool) -> None:
-    """Apply the result of ``StateWatcher.changes``. Without ``classes``, class attributes are set on the object
-    instead, so that they cannot leak into later runs of this process."""
+    """Apply the result of ``StateWatcher.changes``.
+
+    Without ``classes``, class attributes are set on the object instead, so that they cannot leak into later runs of
+    this process.
+    """
     if not changes:
         return
     for (index, name), data in pickle.loads(changes).items():

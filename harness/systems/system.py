@@ -237,7 +237,9 @@ class System:
     def __init__(self, arguments: tuple[str, ...] = ()) -> None:
         self.arguments = arguments
         """The extra arguments from ``--system "etcd --unsafe-no-fsync"``.
-        They are appended to the command of every node."""
+
+        They are appended to the command of every node.
+        """
 
     def setting(self, name: str) -> str:
         """The value of one of ``settings`` in this run."""

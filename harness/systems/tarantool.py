@@ -21,8 +21,11 @@ class Tarantool(System):
     nodes = 2
     version_command = ("tarantool", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"wal": ("write", "fsync"), "start": ("usual", "synced")}
-    """``wal=fsync`` syncs the log before each reply. ``start=synced`` syncs a node's files once after startup; without
-    that, the node may fail to restart after an early power cut."""
+    """``wal=fsync`` syncs the log before each reply.
+
+    ``start=synced`` syncs a node's files once after startup; without that, the node may fail to restart after an early
+    power cut.
+    """
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return ["tarantool", str(node.folder / "node.lua")]

@@ -49,11 +49,13 @@ class ZooKeeper(System):
         "files": OneOf("usual", "tiny"),
         "catch_up": OneOf("usual", "snapshot"),
     }
-    """``sync=yes`` calls ``sync()`` before each read, which a deposed leader may still answer. ``sync=write`` writes
-    instead, which makes reads linearizable. ``snapshot=spared`` lets a server start without a snapshot, which is
-    necessary after an early power cut. ``files=tiny`` starts a new log file and a snapshot after 20 transactions,
-    instead of 100,000. ``catch_up=snapshot`` makes the leader always send a snapshot, which it otherwise sends only to
-    a follower that is far behind."""
+    """``sync=yes`` calls ``sync()`` before each read, which a deposed leader may still answer.
+
+    ``sync=write`` writes instead, which makes reads linearizable. ``snapshot=spared`` lets a server start without a
+    snapshot, which is necessary after an early power cut. ``files=tiny`` starts a new log file and a snapshot after 20
+    transactions, instead of 100,000. ``catch_up=snapshot`` makes the leader always send a snapshot, which it otherwise
+    sends only to a follower that is far behind.
+    """
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         options = ["-Xmx256m", "-XX:+UseSerialGC", *SHORT_LIVED, "-Dzookeeper.admin.enableServer=false"]

@@ -11,8 +11,10 @@ ABANDONED_SHARE = 0.15
 
 
 class Leases(Workload):
-    """Settings: ``ttl_ms`` is the time to live that the client asks for. A lease may end ``clock_error_ms`` early
-    (by default a tenth of ``ttl_ms``)."""
+    """Settings: ``ttl_ms`` is the time to live that the client asks for.
+
+    A lease may end ``clock_error_ms`` early (by default a tenth of ``ttl_ms``).
+    """
 
     name = "lease"
     about = "a lock with fencing tokens that expires"

@@ -7,11 +7,15 @@ from harness.workloads.workload import Request, Workload
 KEY = "queue"
 EXTRA_FINAL_DEQUEUES = 1000
 """How many more final dequeues than enqueued values to allow, since values may be duplicated.
-They stop at an empty queue."""
+
+They stop at an empty queue.
+"""
 SHORT_FINAL_DEQUEUES = 50
 PHASE_REQUESTS = 200
 """The length in requests of the alternating fill and drain phases.
-They ensure that the queue holds values at a crash."""
+
+They ensure that the queue holds values at a crash.
+"""
 ENQUEUE_SHARES = (0.75, 0.4)
 """The share of enqueues while filling and while emptying."""
 

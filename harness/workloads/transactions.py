@@ -106,7 +106,9 @@ class RegisterTransactions(_Transactions):
 
     def _step(self) -> list[Any]:
         """Some keys are written only once.
-        Under weak isolation, any other lost write looks as if it was overwritten."""
+
+        Under weak isolation, any other lost write looks as if it was overwritten.
+        """
         keys = self._write_once_keys
         is_enabled = self.generation > 1  # stored plans of generation 1 must replay with the same requests
         if is_enabled and len(keys) < MAX_WRITE_ONCE_KEYS and self.draw() < WRITE_ONCE_SHARE:

@@ -104,8 +104,7 @@ class Workload:
     level: ClassVar[str | None] = None
     """The isolation level of transactions, or the consistency level of registers and sets; None: the system's."""
     final_reads_agree: ClassVar[bool] = False
-    """Whether the system counts as converged only once all nodes give equal answers to the final requests
-    (``last``)."""
+    """Whether the system has converged only once all nodes give equal answers to the final requests (``last``)."""
     reads_may_lag: ClassVar[bool] = False
     """Whether the model accepts stale reads. The final reads are then repeated until all nodes agree."""
     has_consumers: ClassVar[bool] = False
@@ -117,12 +116,17 @@ class Workload:
     mix: ClassVar[dict[str, float]] = {}
     """Method -> its share of the requests; ``function`` picks methods with these weights. ``--mix`` overrides it."""
     stateless_clients: ClassVar[bool] = False
-    """True if a client holds no state, such as a lock or an offset, between requests. The harness may then add extra
-    clients (numbered from ``clients`` upwards) and replace a client that is still waiting for an answer."""
+    """True if a client holds no state, such as a lock or an offset, between requests.
+
+    The harness may then add extra clients (numbered from ``clients`` upwards) and replace a client that is still
+    waiting for an answer.
+    """
 
     def __init__(self, draw: Callable[[], float], writer: str = "", clients: int = 1) -> None:
         """``draw`` returns random floats in [0, 1).
-        ``writer`` is a prefix, unique in the run, for the values written."""
+
+        ``writer`` is a prefix, unique in the run, for the values written.
+        """
         self.draw = draw
         self.writer = writer
         self.clients = clients
@@ -163,7 +167,9 @@ class Workload:
 
     def delegate_reads(self) -> float:
         """Hand some reads over to per-node readers, which call ``probe``.
-        Returns those reads' share of all requests."""
+
+        Returns those reads' share of all requests.
+        """
         return 0.0
 
     def probe(self, node: int) -> Request | None:
@@ -172,7 +178,9 @@ class Workload:
 
     def with_key(self, request: Request, key: Any) -> Request:
         """The same request for another key, if the workload allows that.
-        Used to probe a node that owns only some keys."""
+
+        Used to probe a node that owns only some keys.
+        """
         return request
 
     def convert(self, request: Request, answer: Any) -> Any:

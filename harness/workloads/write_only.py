@@ -1,5 +1,7 @@
 """A load for systems whose clients cannot read.
-Only the logs, digests, assertions, crashes and recovery are checked."""
+
+Only the logs, digests, assertions, crashes and recovery are checked.
+"""
 
 from harness.workloads.register import KEYS
 from harness.workloads.workload import Request, Workload

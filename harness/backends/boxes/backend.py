@@ -179,7 +179,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def close(self) -> None:
         """Kill what is left and turn the disks into plain directories.
-        Idempotent, and quick even if a process is stuck."""
+
+        Idempotent, and quick even if a process is stuck.
+        """
         host = self._host
         self._host = None
         try:
@@ -231,7 +233,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper:
         """Start a process that calls ``function(queue, *arguments)``, which must be picklable.
-        It logs to clients-N.log."""
+
+        It logs to clients-N.log.
+        """
         assert self._host is not None
         helper = self._host.start_helper(call_in_context, (self.clients.context(os.environ), function, *arguments))
         if not self._wait(lambda: helper.pid is not None or not helper.alive(), START_S) or not helper.alive():
@@ -292,7 +296,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def restart(self, agents: list[int]) -> Evidence:
         """Start the nodes that are down, without waiting for readiness.
-        On a live node, restart its exited named processes."""
+
+        On a live node, restart its exited named processes.
+        """
         chosen = self._select(agents)
         still_stopping = [node.id for node in chosen if node.alive and node.expected_to_die]
         self.kill(still_stopping)

@@ -15,8 +15,10 @@ from harness.backends.boxes.private_files import DEVICES, bind, protect_host
 
 
 def confine(writable: Iterable[Path]) -> None:
-    """Move this process to a mount namespace in which it can write only below these directories, and can open only
-    harmless devices. Its later children inherit that. Raises OSError."""
+    """Move this process to a mount namespace in which it can write only below these directories.
+
+    It can open only harmless devices there. Its later children inherit both limits. Raises OSError.
+    """
     unshare(Space.MOUNTS)
     protect_host()
     directories = set(writable)

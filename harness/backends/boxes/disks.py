@@ -1,5 +1,7 @@
 """The disks of all nodes, as the harness controls them.
-Without FUSE there are none, and nodes use plain directories."""
+
+Without FUSE there are none, and nodes use plain directories.
+"""
 
 import socket
 import time
@@ -31,7 +33,9 @@ class Disks:
 
     def close(self) -> list[int]:
         """Fail all pending requests, so that killed programs can exit.
-        Returns the nodes whose disk did not close in time."""
+
+        Returns the nodes whose disk did not close in time.
+        """
         controls = self.controls
         self.controls = {}
         until = time.monotonic() + CLOSE_S

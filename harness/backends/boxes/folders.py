@@ -17,8 +17,10 @@ class Folders:
     ``data`` has spaces or other special characters, the nodes see their folders in a temporary directory instead."""
 
     def __init__(self, data: Path, own_disks: bool, images: bool = False) -> None:
-        """``own_disks``: each folder is the mount point of a simulated disk. ``images``: nodes run in images, where the
-        path of ``data`` could collide with a volume."""
+        """``own_disks``: each folder is the mount point of a simulated disk.
+
+        ``images``: nodes run in images, where the path of ``data`` could collide with a volume.
+        """
         self.data = data
         self._own_disks = own_disks
         self._names: list[str] = []

@@ -1,5 +1,7 @@
-"""The harness's view of the boxed processes: sends requests to the supervisor, and updates nodes and helpers from its
-notices."""
+"""The harness's view of the boxed processes.
+
+It sends requests to the supervisor, and updates nodes and helpers from the supervisor's notices.
+"""
 
 import pickle
 from collections.abc import Callable
@@ -105,7 +107,9 @@ class BoxHost:
 
     def _on_ended(self, node: BoxedNode, notice: messages.Ended) -> None:
         """Handle the exit of a program's initial process.
-        Its other processes may still be running (see ``exits.py``)."""
+
+        Its other processes may still be running (see ``exits.py``).
+        """
         target = node.target(notice.process)
         target.exit_code = notice.code
         unexpected = not target.expected_to_die and not node.expected_to_die

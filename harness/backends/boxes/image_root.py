@@ -128,7 +128,9 @@ def _stage_texts(root: Root) -> None:
 
 def _mount_run(top: Path, files: Path, volatile: Path) -> None:
     """Give /run a layer that lasts until the next boot.
-    If the image's /run is a link, its target shows the same files."""
+
+    If the image's /run is a link, its target shows the same files.
+    """
     run = _directory_without_links(top, "/run")
     in_image = files / "run"
     with suppress(OSError):  # a loop of links
@@ -150,7 +152,9 @@ def _mount_kernel_directories(top: Path, devices: Path, shared_memory: Path) -> 
 
 def mount_volumes(root: Root, folder: Path) -> None:
     """Call this after ``enter_image`` at each start, because a power cut replaces the disk's directories.
-    Raises OSError."""
+
+    Raises OSError.
+    """
     disk = resolve_in(ROOT, str(folder))
     for volume, place in root.volumes.items():
         bind(_directory(disk, place), _directory(ROOT, volume))
@@ -172,7 +176,9 @@ def _directory(top: Path, path: Path | str) -> Path:
 
 def _directory_without_links(top: Path, path: Path | str) -> Path:
     """Like ``_directory``, but replace any link or file on the way.
-    The harness relies on the paths of its own mounts."""
+
+    The harness relies on the paths of its own mounts.
+    """
     place = top
     for name in Path(path).relative_to(ROOT).parts:
         place /= name
@@ -193,8 +199,10 @@ def _mount_point(top: Path, path: str, like: Path) -> Path:
 
 
 def written_to_image(pid: int | None, scratch: Path) -> list[str]:
-    """Return up to ten files that a node has written outside its disk and its temporary directories. Power cuts do not
-    affect such files. ``pid`` is a process that can see ``scratch``."""
+    """Return up to ten files that a node has written outside its disk and its temporary directories.
+
+    Power cuts do not affect such files. ``pid`` is a process that can see ``scratch``.
+    """
     visible = Path(f"/proc/{pid}/root{scratch}")
     found = _data_files(visible / "layer/written", Path())
     with suppress(OSError):  # it has no writable mounts

@@ -12,8 +12,10 @@ _SET_ID = stat.S_ISUID | stat.S_ISGID
 
 
 def sanitize(folder: Path) -> None:
-    """Remove FIFOs, sockets, set-id bits and links that may lead out of ``folder``, and give the owner access to the
-    rest. Call it when no node runs any more."""
+    """Remove FIFOs, sockets, set-id bits and links that may lead out of ``folder``.
+
+    The owner gets access to the rest. Call it when no node runs any more.
+    """
     folder = folder.parent.resolve() / folder.name
     waiting = [folder]
     while waiting:

@@ -31,7 +31,9 @@ from nemesis.processes import ProcessFaults, Tree
 
 class NamedProcess(Member):
     """One process of a node that runs several.
-    ``incarnation`` counts the starts of this process, across node restarts."""
+
+    ``incarnation`` counts the starts of this process, across node restarts.
+    """
 
     def __init__(self, node: int, name: str) -> None:
         super().__init__(node, name, "process")
@@ -63,7 +65,9 @@ class BoxedNode(Member):
         """Why the node's program could not be started."""
         self.wiped = False
         """Whether the node's disk was wiped.
-        If so, the system's initial files are written again before the next start."""
+
+        If so, the system's initial files are written again before the next start.
+        """
         self.boots = 0
         """How many times the node's machine has rebooted."""
 
@@ -142,7 +146,9 @@ class BoxedNode(Member):
 
     def describe(self, empty_disk: bool) -> Incarnation:
         """Return how to start this incarnation.
-        Raises CannotRun, which ends the run as a user error even during a fault."""
+
+        Raises CannotRun, which ends the run as a user error even during a fault.
+        """
         try:
             inherited = {} if self.container else os.environ
             return incarnation(
@@ -157,8 +163,11 @@ class BoxedNode(Member):
             raise CannotRun(str(error)) from error
 
     def prepare_start(self, seed: int) -> Start:
-        """Begin the next incarnation and return its request. For the first incarnation, the system's files are already
-        on the disk, so that they are not counted as writes by the program."""
+        """Begin the next incarnation and return its request.
+
+        For the first incarnation, the system's files are already on the disk, so that they are not counted as writes by
+        the program.
+        """
         self.begin_incarnation()
         self.spec = replace(self.spec, incarnation=self.incarnation)
         described = self.describe(empty_disk=self.wiped or self.incarnation == 1)

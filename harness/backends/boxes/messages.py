@@ -112,7 +112,9 @@ class ResetNetwork(msgspec.Struct, frozen=True, tag=True):
 
 class StartHelper(msgspec.Struct, frozen=True, tag=True):
     """Run a function in the clients' box. The request carries the descriptor of its queue.
-    The answer is ``Started``."""
+
+    The answer is ``Started``.
+    """
 
     number: int
     function: bytes
@@ -159,8 +161,11 @@ class Started(msgspec.Struct, frozen=True, tag=True):
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True):
-    """Reports the exit of a program's initial process or, if the program has daemonized, a crash or the exit of its
-    last process. ``left`` is the number of processes that remain."""
+    """Reports the exit of a program's initial process.
+
+    If the program has daemonized, it reports a crash or the exit of the last process. ``left`` is the number of
+    processes that remain.
+    """
 
     number: int
     incarnation: int
@@ -171,7 +176,9 @@ class Ended(msgspec.Struct, frozen=True, tag=True):
 
 class Exited(msgspec.Struct, frozen=True, tag=True):
     """A child and all its descendants have exited.
-    ``code`` is its exit code, or the negated number of the fatal signal."""
+
+    ``code`` is its exit code, or the negated number of the fatal signal.
+    """
 
     role: Role
     number: int

@@ -107,8 +107,10 @@ def drop_host_capabilities() -> None:
 
 
 def keep_file_access() -> None:
-    """Let this process's programs use all files after they have switched users. An unpacked image has no owners, so
-    they could otherwise not write to their own directories. Raises OSError."""
+    """Let this process's programs use all files after they have switched users.
+
+    An unpacked image has no owners, so they could otherwise not write to their own directories. Raises OSError.
+    """
     header = struct.pack("Ii", _CAPABILITY_VERSION, 0)
     sets = (ctypes.c_uint32 * 6)()  # effective, permitted and inheritable, in two halves
     _check(_libc.capget(header, sets), "read the capabilities")
@@ -127,7 +129,9 @@ def adopt_orphans() -> None:
 
 def die_with_parent() -> None:
     """Have this process killed when its parent thread exits.
-    The caller must then check that the parent is still alive."""
+
+    The caller must then check that the parent is still alive.
+    """
     _check(_libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL), "set the parent-death signal")
 
 
@@ -137,8 +141,10 @@ def set_process_name(name: str) -> None:
 
 
 def unshare_all(subordinate_ids: bool = False) -> None:
-    """Move this process and its future children into new namespaces of every kind, with private mounts. For root this
-    works even where user namespaces are forbidden. Raises OSError."""
+    """Move this process and its future children into new namespaces of every kind, with private mounts.
+
+    For root this works even where user namespaces are forbidden. Raises OSError.
+    """
     try:
         enter_user_namespace(subordinate_ids)
     except OSError:
@@ -173,7 +179,9 @@ def enter_user_namespace(subordinate_ids: bool = False) -> None:
 
 def become_user(user: int, group: int) -> None:
     """Switch from root of a user namespace to an ordinary user, for programs that refuse to run as root.
-    Raises OSError."""
+
+    Raises OSError.
+    """
     unshare(Space.USERS)
     Path("/proc/self/setgroups").write_text("deny")
     Path("/proc/self/uid_map").write_text(f"{user} 0 1")

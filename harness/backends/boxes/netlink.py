@@ -87,7 +87,9 @@ def add_route(address: str, bits: int, device: str, table: int = MAIN_TABLE) -> 
 
 def add_rule(priority: int, table: int, from_device: str = "") -> None:
     """Route packets by this table, optionally only those from one device.
-    Rules with a lower priority number come first."""
+
+    Rules with a lower priority number come first.
+    """
     _request(_NEW_RULE, _rule(priority, table, from_device), _CREATE | _EXCLUSIVE, "cannot add a routing rule")
 
 

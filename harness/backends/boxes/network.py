@@ -1,5 +1,6 @@
-"""Creates the boxes' network. Each box is connected by a veth pair (its *cable*) to a *hub* namespace that routes
-packets.
+"""Creates the boxes' network.
+
+Each box is connected by a veth pair (its *cable*) to a *hub* namespace that routes packets.
 
     box n1 (net0) ──veth── hub ──veth── n2, n3, clients
                             └─ detour: a TUN device that the switch reads and writes
@@ -69,7 +70,9 @@ def _network_of(address: str) -> str:
 
 def make_hub(addresses: Collection[str] = ()) -> int:
     """Turn this process's network namespace, which must be new, into the hub. Returns the TUN descriptor.
-    Raises OSError."""
+
+    Raises OSError.
+    """
     settings = Path("/proc/sys/net/ipv4")
     (settings / "ip_forward").write_text("1")
     detour = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
@@ -97,7 +100,9 @@ def take_detour(on: bool) -> None:
 
 def make_box(address: str, peers: Collection[str] = ()) -> int:
     """Create a box and connect it to the hub, this process's network namespace. Returns the box's namespace.
-    Raises OSError."""
+
+    Raises OSError.
+    """
     hub = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
         unshare(Space.NETWORK)
@@ -154,7 +159,9 @@ def _veth_name(address: str) -> str:
 
 def _veth_index(address: str) -> int:
     """An index that no device in a box has.
-    If both ends have the same index, the link takes up to a second to come up."""
+
+    If both ends have the same index, the link takes up to a second to come up.
+    """
     if not address.startswith(f"{NETWORK}."):  # a static address, whose last number may be that of another node
         return int.from_bytes(socket.inet_aton(address)) % (1 << 30) + (1 << 30)
     return 1000 + int(address.rpartition(".")[2])

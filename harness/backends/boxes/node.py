@@ -104,7 +104,9 @@ def _enter_box(setup: Setup, request: Start, network: int) -> None:
 
 class _NamedPrograms:
     """The init of a node with named programs.
-    It lives until it is killed, because the harness may start any of them again."""
+
+    It lives until it is killed, because the harness may start any of them again.
+    """
 
     def __init__(self, request: Start, channel: socket.socket, notify: Notify) -> None:
         self._request = request

@@ -44,7 +44,9 @@ def run_in_node(setup: Setup, start: Start, init: int, channels: Channels) -> in
 
 def _supervise(setup: Setup, start: Start, channels: Channels) -> int:
     """Run the program and return its exit code.
-    This process is in the node's pid namespace, so it dies with the node."""
+
+    This process is in the node's pid namespace, so it dies with the node.
+    """
     request = channels.read_request()
     folder = setup.nodes[start.node].folder
     os.chdir(resolve_in(Path("/"), start.root.working_directory if start.root else folder))

@@ -49,7 +49,9 @@ This keeps starts fast.
 
 def mount_scratch(directory: Path) -> None:
     """Mount the memory file system that holds what the nodes of one run write to private directories.
-    Raises OSError."""
+
+    Raises OSError.
+    """
     mount("scratch", directory, "tmpfs", Mount.NO_SUID | Mount.NO_DEVICES, SCRATCH_OPTIONS)
 
 
@@ -149,7 +151,9 @@ def make_devices(devices: Path) -> None:
 
 class _PrivateMounts:
     """Mounts private directories over the host's.
-    ``source`` is a host path from ``pinned``; the node sees it at ``path``."""
+
+    ``source`` is a host path from ``pinned``; the node sees it at ``path``.
+    """
 
     def __init__(self, scratch: Path, mounts: dict[Path, str], left_out: list[Path]) -> None:
         self._scratch = scratch
@@ -158,7 +162,9 @@ class _PrivateMounts:
 
     def cover_directory(self, path: Path, source: Path, required: bool = False) -> None:
         """Make a directory private, or else read-only.
-        With ``required``, raise OSError instead of making it read-only."""
+
+        With ``required``, raise OSError instead of making it read-only.
+        """
         below = [other for other in self._mounts if path in other.parents]
         own = self._scratch / hashlib.sha256(os.fsencode(path)).hexdigest()[:16]
         try:
@@ -266,7 +272,9 @@ def bind_read_only(source: Path, target: Path) -> None:
 @contextmanager
 def pinned(path: Path) -> Iterator[Path]:
     """Yield a path to the same file that stays valid whatever is mounted over it later.
-    The file system is not accessed."""
+
+    The file system is not accessed.
+    """
     fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
     try:
         yield Path(f"/proc/self/fd/{fd}")

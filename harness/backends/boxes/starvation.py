@@ -34,8 +34,11 @@ class StarvationMeter:
 
 
 def starved_ns(before: ThreadTimes, nodes: list[ThreadTimes], elapsed_ns: int, processors: int) -> int:
-    """Return how long the most delayed node waited for a processor between two samples. The share of the processors
-    that the nodes used themselves is deducted, so that a system which spins is not excused by its own load."""
+    """Return how long the most delayed node waited for a processor between two samples.
+
+    The share of the processors that the nodes used themselves is deducted, so that a system which spins is not excused
+    by its own load.
+    """
     ran_ns = 0
     waited_ns = [0] * len(nodes)
     for index, node in enumerate(nodes):

@@ -12,7 +12,9 @@ from pathlib import Path
 
 def map_subordinate_ids(pid: int, kind: str, own_id: int) -> bool:
     """Map root of the process's namespace to ``own_id``, and the ids from 1 on to the caller's subordinate ids.
-    ``kind`` is ``uid`` or ``gid``. Returns False if this machine does not allow it."""
+
+    ``kind`` is ``uid`` or ``gid``. Returns False if this machine does not allow it.
+    """
     names = {str(os.getuid())}
     with suppress(KeyError):
         names.add(pwd.getpwuid(os.getuid()).pw_name)
@@ -30,7 +32,9 @@ def map_subordinate_ids(pid: int, kind: str, own_id: int) -> bool:
 
 def reclaim(folder: Path) -> None:
     """Give all files to root of this namespace.
-    Outside it, an ordinary user cannot delete those of subordinate users."""
+
+    Outside it, an ordinary user cannot delete those of subordinate users.
+    """
     for _, directories, files, fd in os.fwalk(folder):
         for name in (".", *directories, *files):
             with suppress(OSError):

@@ -28,7 +28,9 @@ _ADDRESSES = struct.Struct("!12xII")
 
 class Switch:
     """``control`` is the queue to the harness, ``detour`` the TUN device, and ``nodes`` maps addresses to node ids.
-    ``take_detour`` turns routing through the switch on or off, and ``cut_cable`` disconnects a machine."""
+
+    ``take_detour`` turns routing through the switch on or off, and ``cut_cable`` disconnects a machine.
+    """
 
     def __init__(
         self,

@@ -127,7 +127,9 @@ def sync_disk(disk: int) -> int:
 
 def _is_elsewhere(pid: int, fd: int, disk: int) -> bool:
     """Whether the process's ``fd`` is on another file system than ``disk``.
-    False if unknown: an extra sync is harmless."""
+
+    False if unknown: an extra sync is harmless.
+    """
     try:
         return Path(f"/proc/{pid}/fd/{fd}").stat().st_dev != os.fstat(disk).st_dev
     except OSError:

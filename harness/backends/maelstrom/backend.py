@@ -46,7 +46,9 @@ POLL_S = 0.25
 """The polling interval for programs that have not answered ``init``."""
 IDLE_MAX_S = 10.0
 """How long an idle program may take to answer ``init``.
-The original Maelstrom applies this limit even to busy programs."""
+
+The original Maelstrom applies this limit even to busy programs.
+"""
 START_MAX_S = 300.0
 """How long a busy program may take to answer ``init``: 25 JVMs on a small machine need minutes."""
 NO_DEVICE_FAULTS = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
@@ -130,7 +132,9 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     def _await_init(self) -> None:
         """Wait until all nodes are ready or one exits.
-        Raises BackendError if a node clearly will never answer ``init``."""
+
+        Raises BackendError if a node clearly will never answer ``init``.
+        """
         began_s = time.monotonic()
         detector = IdleDetector()
         diagnosed = False
@@ -163,7 +167,9 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
         """Heal, then wait for restarted nodes to be ready.
-        A node that never gets ready shows up as failed client requests."""
+
+        A node that never gets ready shows up as failed client requests.
+        """
         evidence = super().heal_everything(broken, faults)
         with suppress(BackendError):
             self._await_init()

@@ -59,7 +59,9 @@ class IdleDetector:
 
 def is_busy(pid: int) -> bool:
     """Whether any thread runs or waits for a CPU or a disk.
-    Check them all, since a JVM's first thread always sleeps."""
+
+    Check them all, since a JVM's first thread always sleeps.
+    """
     for thread in Path(f"/proc/{pid}/task").glob("*/stat"):
         with suppress(OSError):  # it has ended
             _, _, after_name = thread.read_text(errors="replace").rpartition(")")  # 4711 (java) S 1 …
@@ -87,8 +89,10 @@ def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: fl
 
 
 def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> str:
-    """Run a copy of the program, and return the diagnosis or "". ``starts_s`` is how long the original took to
-    start."""
+    """Run a copy of the program, and return the diagnosis or "".
+
+    ``starts_s`` is how long the original took to start.
+    """
     with subprocess.Popen(
         command,
         stdin=subprocess.PIPE,

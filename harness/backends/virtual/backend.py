@@ -1,5 +1,7 @@
-"""The harness's side of the backend `virtual`. It implements ``contract.BlackBoxBackend`` by calling a *tracer*, the
-process that runs all programs. Virtual time passes only in ``step``.
+"""The harness's side of the backend `virtual`.
+
+It implements ``contract.BlackBoxBackend`` by calling a *tracer*, the process that runs all programs. Virtual time
+passes only in ``step``.
 
 A *machine* is a node of the cluster, or the host of a job that runs once. The contract calls nodes *agents*.
 
@@ -289,7 +291,9 @@ class VirtualBackend:
 
     def survey_code(self, skip: Collection[str] | None) -> None:
         """Record when each node first runs each line of the system's own code, except those in ``skip``.
-        None stops this."""
+
+        None stops this.
+        """
         self._code.survey(skip)
 
     def code_hits(self) -> list[tuple[int, int, str]]:

@@ -188,8 +188,10 @@ class Breakpoints:
                 write_breakpoints(process, mapping, mapping.image.wanted(process.machine.number))
 
     def _scan(self, process: Process) -> list[Mapping]:
-        """Find the mapped binaries that get breakpoints; none if the executable itself is excluded. Files are opened
-        through /proc, because the node may have its own root directory."""
+        """Find the mapped binaries that get breakpoints; none if the executable itself is excluded.
+
+        Files are opened through /proc, because the node may have its own root directory.
+        """
         if not process.machine.is_node:
             return []
         proc = f"/proc/{process.threads[0].tid}"

@@ -32,7 +32,9 @@ RUN_DIRECTORY = f"/proc/self/fd/{_DIRECTORY_FD}"
 """The path of the run's directory inside a client process. It is the same in every run."""
 SHELL_STATE = ("_", "OLDPWD", "PWD", "SHLVL", "PYTEST_CURRENT_TEST")
 """Environment variables that vary between commands of one shell.
-They are dropped, as they would shift the clients' memory."""
+
+They are dropped, as they would shift the clients' memory.
+"""
 
 
 class ClientStarter:
@@ -71,7 +73,9 @@ class ClientStarter:
 
 def _serve(requests: socket.socket) -> NoReturn:
     """The starter's loop. It forks twice for each request, so that the client is orphaned and the tracer inherits it.
-    It answers with the client's id, and with one more byte once that has happened."""
+
+    It answers with the client's id, and with one more byte once that has happened.
+    """
     os.closerange(3, requests.fileno())
     os.closerange(requests.fileno() + 1, _MAX_FD)
     while True:

@@ -86,7 +86,9 @@ class ClockPages:
 
     def map_here(self, shared: bool) -> None:
         """Make this process read the virtual clock.
-        If ``shared`` is false, it reads a private copy that never advances."""
+
+        If ``shared`` is false, it reads a private copy that never advances.
+        """
         fd = os.open(self._path, os.O_RDWR)
         flags = FIXED_ADDRESS | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
         libc.mmap(ctypes.c_void_p(CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))

@@ -38,7 +38,9 @@ class Image:
 
 class Mapping(NamedTuple):
     """An image's code in a process, at the addresses ``start`` to ``end``.
-    An address is the file offset plus ``bias``."""
+
+    An address is the file offset plus ``bias``.
+    """
 
     start: int
     end: int

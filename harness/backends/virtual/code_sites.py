@@ -1,5 +1,6 @@
-"""The harness's side of breakpoints on source lines, used for triggers, coverage and *surveys* (finding candidate
-triggers).
+"""The harness's side of breakpoints on source lines.
+
+They are used for triggers, coverage and *surveys* (finding candidate triggers).
 
 The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about each binary when a node first maps it, and
 about each Java class when a JVM first loads it.
@@ -137,8 +138,7 @@ class CodeSites:
         return lines
 
     def validate_sites(self, plan: Plan) -> None:
-        """Raises UserError if a user-written fault is triggered by a source line that none of the running programs
-        contains."""
+        """Raises UserError if a user-written fault is triggered by a source line that no running program has."""
         if any(fault.kind == "upgrade" for fault in plan.faults):
             return  # the line may be in the upgraded program, which has not started yet
         tables = list(self._tables.values())
@@ -177,7 +177,9 @@ class CodeSites:
 
     def _to_cover(self, table: LineTable) -> list[int]:
         """Return the offsets that need coverage breakpoints.
-        Before the first fault, include lines seen only under faults."""
+
+        Before the first fault, include lines seen only under faults.
+        """
         if self._known is None:
             return []
         known = self._known.programs.get(table.key, ProgramCoverage(b""))
@@ -204,8 +206,10 @@ class CodeSites:
 
 
 def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
-    """Read a binary's line table. Returns None if neither the binary nor its libraries count as the system's own
-    code."""
+    """Read a binary's line table.
+
+    Returns None if neither the binary nor its libraries count as the system's own code.
+    """
     file, root = (tracer_root / path.lstrip("/") for path in (binary.file, binary.root))
     program = binary.program
     if not own.include and not own.has_program(program):

@@ -41,7 +41,9 @@ _SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for
 
 class CallPrinter:
     """Prints the given machines' signals, and their calls as they return.
-    ``?`` marks a result that the tracer did not see."""
+
+    ``?`` marks a result that the tracer did not see.
+    """
 
     def __init__(self, machines: tuple[str, ...], started_ns: Callable[[], int | None]) -> None:
         self._machines = machines

@@ -79,7 +79,9 @@ class RandomDevice(Description):
 
 class Output(Description):
     """A program's standard output or error.
-    The program sees a terminal or pipe, but the tracer captures writes directly."""
+
+    The program sees a terminal or pipe, but the tracer captures writes directly.
+    """
 
     def __init__(self, take: Callable[[bytes], None]) -> None:
         self.take = take

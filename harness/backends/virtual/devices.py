@@ -13,13 +13,17 @@ PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
 _HOME = os.fsencode(os.path.realpath(os.environ.get("HOME") or "/"))
 CHANGING = (*PRIVATE, b"/dev", b"/proc", b"/sys", *([_HOME] if _HOME != b"/" else []))
 """Directories whose content may differ between runs.
-All others hold only host files, whose stat results are constant."""
+
+All others hold only host files, whose stat results are constant.
+"""
 _FIRST_MINOR = 0x8000
 
 
 def stable_device(machine: Machine, device: int, path: bytes) -> int:
     """The device number that the node's programs see instead of ``device``.
-    ``path``: a file on it, as the tracer sees it."""
+
+    ``path``: a file on it, as the tracer sees it.
+    """
     if device not in machine.devices:
         may_differ = machine.image or _real_path(path, device).startswith(CHANGING)
         # File systems without a disk have major 0, and their minor numbers follow the order of mounting.
@@ -31,7 +35,9 @@ def stable_device(machine: Machine, device: int, path: bytes) -> int:
 
 def _real_path(path: bytes, device: int) -> bytes:
     """The resolved path, as the node sees it.
-    For a link, that is the link or its target, whichever is on the device."""
+
+    For a link, that is the link or its target, whichever is on the device.
+    """
     for flags in (os.O_PATH, os.O_PATH | os.O_NOFOLLOW):
         with suppress(OSError):
             fd = os.open(path, flags)

@@ -76,7 +76,9 @@ class Emulated(Stream):
 
     def notice_close(self) -> None:
         """Check now whether the program has closed its end.
-        Otherwise the tracer sees that only when the thread next waits."""
+
+        Otherwise the tracer sees that only when the thread next waits.
+        """
         if self.end is not None:
             poll = select.poll()
             poll.register(self.end, 0)
@@ -92,7 +94,9 @@ class Emulated(Stream):
 
 class Queue(Emulated):
     """An emulated object that is readable while it has items.
-    Bytes in the socket pair signal this to poll and epoll."""
+
+    Bytes in the socket pair signal this to poll and epoll.
+    """
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)

@@ -25,7 +25,9 @@ _STACK_CHECK = re.compile(rb"\x3b[\x61\x66]\x10(?P<branch>\x0f\x86(?P<distance>.
 """cmp rsp, [g + 16]; jbe morestack"""
 _PADDING = re.compile(rb"(?<!\xeb)\xcc{%d}" % x86_64.STUB_BYTES)
 """Matches the int3 padding between functions.
-A 0xcc after 0xeb is skipped, since it could be the offset of a short jump."""
+
+A 0xcc after 0xeb is skipped, since it could be the offset of a short jump.
+"""
 _GO_1_2 = 0xFB
 _GO_1_16 = 0xFA
 

@@ -72,8 +72,11 @@ def _sleep(thread: Thread, duration: int, *others: int) -> Result:
 
 
 def _monitor_sleep(thread: Thread) -> Waiting:
-    """Extend the monitor's sleep. The first sleep after a wake-up is skipped, because the monitor takes a processor
-    from a blocked thread only after seeing the thread blocked twice (or for 10 ms, if other processors are idle)."""
+    """Extend the monitor's sleep.
+
+    The first sleep after a wake-up is skipped, because the monitor takes a processor from a blocked thread only after
+    seeing the thread blocked twice (or for 10 ms, if other processors are idle).
+    """
     machine = thread.machine
     thread.short_sleeps += 1
     # ``Scheduler.wake_monitor`` resets the count, so a high one means that no thread has blocked since the last sleep.

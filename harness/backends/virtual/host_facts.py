@@ -38,7 +38,9 @@ _STABLE = re.compile(
     r"/proc/(version|filesystems|cmdline|sysvipc/.*|net/(dev|route|if_inet6|ipv6_route)|sys/(?!fs/.*(nr|state)$).*)"
 )
 """Files in /proc that are shown unchanged.
-Files that are neither listed here, replaced nor per-process appear empty."""
+
+Files that are neither listed here, replaced nor per-process appear empty.
+"""
 _PROCESS_DIRECTORY = re.compile(r"/proc/(self|thread-self|\d+)/")
 _PROCESS_FILE = re.compile(_PROCESS_DIRECTORY.pattern + r"(?:task/(\d+)/)?(\w+)")
 _OWN_NETWORK = re.compile(_PROCESS_DIRECTORY.pattern + "net/")

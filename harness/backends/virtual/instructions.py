@@ -1,5 +1,7 @@
 """Emulates rdtsc and cpuid, which would reveal the real time and CPU model.
-The kernel traps them by raising SIGSEGV."""
+
+The kernel traps them by raising SIGSEGV.
+"""
 
 import ctypes
 import mmap
@@ -33,8 +35,11 @@ def can_trap_cpuid() -> bool:
 
 
 class Instructions:
-    """Traps and emulates the instructions. They are trapped in the tracer too, because otherwise each context switch
-    between tracer and tracee would rewrite control registers, which is slow in a virtual machine."""
+    """Traps and emulates the instructions.
+
+    They are trapped in the tracer too, because otherwise each context switch between tracer and tracee would rewrite
+    control registers, which is slow in a virtual machine.
+    """
 
     def __init__(self) -> None:
         self.traps_cpuid = can_trap_cpuid()

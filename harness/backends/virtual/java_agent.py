@@ -154,8 +154,9 @@ def _is_java_launcher(process: Process) -> bool:
 def _insert_first_argument(thread: Thread, argument: bytes) -> None:
     """Rewrite the initial stack: argc, argv, the environment and the auxiliary vector.
 
-    ``JAVA_TOOL_OPTIONS`` would be simpler, but the JVM then prints a notice,
-    which breaks scripts that parse its version."""
+    ``JAVA_TOOL_OPTIONS`` would be simpler, but the JVM then prints a notice, which breaks scripts that parse its
+    version.
+    """
     thread.load_registers()
     stack = thread.registers[STACK]
     words = _words(thread, stack + 8)  # after argc come two lists of pointers, each ended by a null

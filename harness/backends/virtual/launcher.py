@@ -1,5 +1,7 @@
 """The harness's handle on a tracer.
-Tracers are forked by a launcher process (``tracer.py``) that exits with the harness."""
+
+Tracers are forked by a launcher process (``tracer.py``) that exits with the harness.
+"""
 
 from __future__ import annotations
 
@@ -109,7 +111,9 @@ def remote_simulation(send: Callable[[Request], Any]) -> RemoteSimulation:
 
 class Tracer:
     """Call ``begin`` once, and then the methods of ``simulation``.
-    ``packages``: the modules that the clients import."""
+
+    ``packages``: the modules that the clients import.
+    """
 
     def __init__(self, packages: tuple[str, ...]) -> None:
         self._socket, far = socket.socketpair()
@@ -133,7 +137,9 @@ class Tracer:
 
     def begin(self, setup: Setup) -> None:
         """Wait for the tracer to start, and send it the setup.
-        Like all calls, this may raise CannotRun or BackendError."""
+
+        Like all calls, this may raise CannotRun or BackendError.
+        """
         # A new launcher first imports the clients' packages, which can take long.
         while not wait([self._socket], 1) and self.heartbeats < LAUNCH_S:
             self.heartbeats += 1

@@ -1,4 +1,5 @@
 """Writes through shared mappings of a node's files.
+
 The tracer does not see them, so it compares each mapped file with a copy.
 
 The copy holds the content that the disk model has recorded. Pages that differ from it are recorded as unsynced writes
@@ -114,7 +115,9 @@ class Mappings:
 
     def _chunks(self, inode: Inode, start: int, end: int) -> Iterator[tuple[int, bytes]]:
         """The offsets and bytes of these pages, without large holes.
-        Yields nothing for a file that is permanently deleted."""
+
+        Yields nothing for a file that is permanently deleted.
+        """
         if _is_deleted(inode):
             return
         # Round outwards to whole pages.

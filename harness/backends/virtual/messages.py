@@ -119,9 +119,11 @@ class Binary(NamedTuple):
 
 
 class BreakpointOffsets(NamedTuple):
-    """Breakpoint locations in a binary, as file offsets. ``original`` maps every possible location to its original
-    byte; ``loader``, ``cover``, ``survey`` and ``watch`` are those needed now. ``table`` is the key of the binary's
-    line table."""
+    """Breakpoint locations in a binary, as file offsets.
+
+    ``original`` maps every possible location to its original byte; ``loader``, ``cover``, ``survey`` and ``watch`` are
+    those needed now. ``table`` is the key of the binary's line table.
+    """
 
     table: str
     original: dict[int, int]
@@ -166,5 +168,7 @@ class Unsupported(Exception):
 
 
 class LimitExceeded(Exception):
-    """A node has exceeded a limit. Only the user can decide whether the limit is too low or the program uses too
-    much."""
+    """A node has exceeded a limit.
+
+    Only the user can decide whether the limit is too low or the program uses too much.
+    """

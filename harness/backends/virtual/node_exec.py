@@ -1,5 +1,8 @@
-"""``Node.exec`` in virtual time. A client asks the tracer for it with a system call that Linux does not implement, so
-the program starts at the same virtual moment in every replay."""
+"""``Node.exec`` in virtual time.
+
+A client asks the tracer for it with a system call that Linux does not implement, so the program starts at the same
+virtual moment in every replay.
+"""
 
 import os
 import select

@@ -38,7 +38,9 @@ INHERITED = re.compile(
     r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"
 )
 """The environment variables that nodes inherit from the harness.
-Any other would make a replay depend on the user's shell."""
+
+Any other would make a replay depend on the user's shell.
+"""
 FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", "LSAN_OPTIONS": "detect_leaks=0", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
 """Variables that every node gets. LeakSanitizer is off because it needs ptrace for itself."""
 FOR_CLIENTS = {"PYTHONDONTWRITEBYTECODE": "1", "JAVA_TOOL_OPTIONS": "-XX:+PerfDisableSharedMem"}
@@ -54,7 +56,9 @@ def inherited_environment() -> dict[str, str]:
 
 def padded_path(path: str) -> str:
     """Pad PATH to a fixed length with a missing directory.
-    Its length affects a program's memory layout, and so the run."""
+
+    Its length affects a program's memory layout, and so the run.
+    """
     return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
 
 
@@ -223,8 +227,7 @@ class MachineControl:
             program.kept_down = bool(process)
 
     def on_process_end(self, ended: Ended, note: Note) -> None:
-        """Raises CannotRun if the likely cause of the exit is an unsupported system call or a disk that is too
-        small."""
+        """Raises CannotRun if the exit's likely cause is an unsupported system call or too small a disk."""
         program = self.programs[ended.program]
         program.alive = bool(ended.processes_left)
         program.exit_code = program.exit_code or ended.code

@@ -31,7 +31,9 @@ _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "
 
 def prepare(directory: Path, processors: int) -> None:
     """Set up the mounts of the tracer, which is PID 1 of its namespace. ``directory`` is the run directory.
-    Raises OSError."""
+
+    Raises OSError.
+    """
     mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     socket.sethostname("clients")
     _replace_run(directory)
@@ -92,8 +94,10 @@ def _home(name: str) -> Path:
 
 
 class Box:
-    """The namespaces of one node. Its network interface carries no packets: it only lets programs see the node's
-    address."""
+    """The namespaces of one node.
+
+    Its network interface carries no packets: it only lets programs see the node's address.
+    """
 
     def __init__(self, name: str, address: str, image: Root | None = None) -> None:
         """Call this after ``make_disk`` for this node, and before ``mount_disk`` for any node."""

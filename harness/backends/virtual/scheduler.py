@@ -30,7 +30,9 @@ MAX_STALE_TIMERS = 20_000
 _NANOSLEEP = NUMBERS["nanosleep"]
 _IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
 """The calls in which Go's idle threads wait.
-If other code makes them, their handlers wake Go's monitor thread (sysmon)."""
+
+If other code makes them, their handlers wake Go's monitor thread (sysmon).
+"""
 
 _Timer = tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]
 """(time, serial number, action, arguments); a plain tuple, because nearly every wait makes one.
@@ -48,7 +50,9 @@ class Scheduler:
         self.runnable: list[Thread] = []
         self.events: list[tuple[int, str]] = []
         """(node, kind) of each watched event that the harness has not fetched yet.
-        No thread runs until the list is empty."""
+
+        No thread runs until the list is empty.
+        """
         self.watched: frozenset[str] = frozenset()
         self.sites = SiteWatcher()
         self.suspended: Thread | None = None

@@ -130,7 +130,9 @@ def _if_among(values: Collection[int], then: _Instruction, otherwise: _Instructi
 
 def install(program: bytes) -> int:
     """Filter this process and its descendants; returns the listener.
-    Raises OSError, for example on kernels before 5.19."""
+
+    Raises OSError, for example on kernels before 5.19.
+    """
     table = ctypes.create_string_buffer(program)
     header = struct.pack("HP", len(program) // 8, ctypes.addressof(table))
     libc.prctl(_NO_NEW_PRIVILEGES, 1, 0, 0, 0)

@@ -113,8 +113,8 @@ def complete_deferred(thread: Thread) -> int:
 def socket_module_patches() -> list[tuple[int, bytes]]:
     """(address, bytes) patches that make Python's socket module use the shortcuts, by overwriting its pointers to libc.
 
-    The launcher caches the result: a client's memory map differs between runs,
-    so reading it would change the client's heap.
+    The launcher caches the result: a client's memory map differs between runs, so reading it would change the client's
+    heap.
     """
     module = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe"))
     patches = []

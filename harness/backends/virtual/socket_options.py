@@ -39,7 +39,9 @@ _UNCHECKED = {
     (IPPROTO_IPV6, 17),  # IPV6_MULTICAST_IF
 }
 """Options that name an interface, a packet filter or a descriptor of the node.
-The tracer's socket cannot validate them."""
+
+The tracer's socket cannot validate them.
+"""
 _FIRST_FIREWALL_OPTION = 64
 
 

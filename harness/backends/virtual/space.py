@@ -20,7 +20,9 @@ class Space:
         """This many bytes can certainly be written before the space has to be counted again."""
         self.ran_out = False
         """Whether a call has failed because of ``size``, and not because of a fault.
-        Reset when half of the disk is free."""
+
+        Reset when half of the disk is free.
+        """
 
     def occupied(self) -> int:
         """The bytes in use. Removed files count until their removal is durable."""
@@ -44,7 +46,9 @@ class Space:
 
     def take(self, inode: Inode | None, start: int, length: int) -> int:
         """Return how many bytes of a write fit on the disk, or raise ENOSPC if none do.
-        ``inode`` is None for unnamed files."""
+
+        ``inode`` is None for unnamed files.
+        """
         self.credit -= length + 2 * PAGE  # an upper bound: each end of the write may begin a page
         if self.credit >= 0:
             return length

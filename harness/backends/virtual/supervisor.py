@@ -102,7 +102,9 @@ class Supervisor:
 
     def spawn(self, machine: Machine, program: str, fork: Callable[[int], int]) -> Process | None:
         """Start and trace a process; None if its setup fails.
-        ``fork`` receives the pipe that ``become_tracee`` waits on."""
+
+        ``fork`` receives the pipe that ``become_tracee`` waits on.
+        """
         wait_for_tracer, release = os.pipe()
         pid = fork(wait_for_tracer)
         seized = ptrace(tracee.SEIZE, pid, None, tracee.OPTIONS) == 0
@@ -233,7 +235,9 @@ class Supervisor:
 
     def before_death(self, process: Process) -> None:
         """Record the binaries that the process has loaded. If it is multithreaded, keep its files open until ``reap``.
-        Threads die in any order, so epoll could otherwise report the closed files either before or after the exit."""
+
+        Threads die in any order, so epoll could otherwise report the closed files either before or after the exit.
+        """
         if len(process.threads) > 1:
             fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
             process.last_files = [own_fd for own_fd in map(process.borrow, fds) if own_fd >= 0]

@@ -246,7 +246,9 @@ class TcpSocket(InetSocket):
 
     def offer_shortcuts(self, thread: Thread, fd: int) -> int:
         """The shortcuts (see ``shortcuts.py``) allowed now.
-        Direct reads need no revoking: the tracer handles their errors."""
+
+        Direct reads need no revoking: the tracer handles their errors.
+        """
         if self.state != OPEN:
             return 0
         reads = not self._received.unread and self._received.low_water_bytes <= 1 and not self.blocks(thread, fd, 0)

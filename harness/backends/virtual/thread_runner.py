@@ -49,8 +49,11 @@ UNLOGGED_BEFORE_YIELD = 50_000
 NO_STOP = 0
 """In place of a wait status: the thread has no ptrace stop to handle. The ioctl that receives a call returns it too."""
 FIRST_EXAMINED_S = 0.5
-"""A thread is examined for a spin only after computing this long. A loop that counts in memory looks like a spin but
-ends by itself, and stopping it would make the run depend on real time."""
+"""A thread is examined for a spin only after computing this long.
+
+A loop that counts in memory looks like a spin but ends by itself, and stopping it would make the run depend on real
+time.
+"""
 EXAMINED_PER_S = 4000
 """The longest spin loop to look for, in instructions per second that the thread has been computing."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
@@ -82,8 +85,10 @@ class ThreadRunner:
         self.breakpoints = breakpoints
         self._on_stop = on_stop
         self._published_machine: Machine | None = None
-        """The machine whose clock offsets are in the shared page. None if they must be written again, as those of a
-        drifting clock always must."""
+        """The machine whose clock offsets are in the shared page.
+
+        None if they must be written again, as those of a drifting clock always must.
+        """
         self._response = bytearray(RESPONSE.size)
         self._received = bytearray(NOTIFICATION.size)
 
@@ -225,7 +230,9 @@ class ThreadRunner:
     @staticmethod
     def _error_result(thread: Thread, error: OSError) -> int:
         """Turn a handler's error into the system call's result.
-        Re-raise it if the kernel has already executed the call."""
+
+        Re-raise it if the kernel has already executed the call.
+        """
         if thread.notification is None or not error.errno:
             raise error
         return -error.errno
@@ -254,8 +261,11 @@ class ThreadRunner:
         words[WALL_OFFSET] = clock.wall_offset_ns
 
     def _wait(self, thread: Thread) -> int:
-        """The slow way to wait for a running thread. Returns the status of its next ptrace stop, ``spinning.SPINS``, or
-        ``NO_STOP`` with its next call in ``_received``."""
+        """The slow way to wait for a running thread.
+
+        Returns the status of its next ptrace stop, ``spinning.SPINS``, or ``NO_STOP`` with its next call in
+        ``_received``.
+        """
         watchdog = self.watchdog
         while True:
             watchdog.child_changed = False

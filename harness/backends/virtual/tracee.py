@@ -82,7 +82,9 @@ class _Signed(dict[int, int]):
 
 signed = _Signed({small: small for small in range(1024)}).__getitem__
 """Decode a system call argument of type int, ignoring the register's upper half.
-Small values are a fast dict lookup."""
+
+Small values are a fast dict lookup.
+"""
 
 
 def ptrace_event(status: int) -> int:
@@ -305,7 +307,9 @@ class Thread:
 
     def wait_until_asleep(self) -> None:
         """Wait until the thread sleeps again.
-        A signal wakes it briefly, and kernels before 6.17 drop an answer sent then."""
+
+        A signal wakes it briefly, and kernels before 6.17 drop an answer sent then.
+        """
         while DROPS_EARLY_ANSWERS and self.state() == "R":
             os.sched_yield()
 

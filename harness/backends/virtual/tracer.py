@@ -50,8 +50,10 @@ _EXIT = b"."
 
 
 def launch_tracers(requests: socket.socket, packages: list[str], began_s: float) -> None:
-    """Fork a tracer for each request, until the harness exits. A request is three descriptors: for remote calls, for
-    heartbeats, and for the output of ``--trace``."""
+    """Fork a tracer for each request, until the harness exits.
+
+    A request is three descriptors: for remote calls, for heartbeats, and for the output of ``--trace``.
+    """
     set_process_name("torture-launch")
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the client process will report the import error
@@ -110,8 +112,10 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
 
 
 def _pin_to_core(claim: socket.socket, starter: int) -> None:
-    """Pin the tracer to one core, which is fastest because it takes turns with its tracees. Binding ``claim`` to a name
-    tells other runs that the core is in use."""
+    """Pin the tracer to one core, which is fastest because it takes turns with its tracees.
+
+    Binding ``claim`` to a name tells other runs that the core is in use.
+    """
     cores = sorted(os.sched_getaffinity(0))
     with open("/proc/self/stat", "rb") as status:  # noqa: PTH123
         _, _, after_name = status.read().rpartition(b")")

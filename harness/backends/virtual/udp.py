@@ -166,7 +166,9 @@ class UdpSocket(InetSocket):
         self, thread: Thread, fd: int, spans: Spans, flags: int, name: int, size_at: int, header: int = 0
     ) -> Waiting:
         """``name``, ``size_at``: where the sender's address and its size go. ``header``: the struct msghdr.
-        Each may be 0."""
+
+        Each may be 0.
+        """
         if flags & socket.MSG_ERRQUEUE:
             return -errno.EAGAIN
         error = yield from self.until_item(thread, fd, flags)

@@ -1,5 +1,6 @@
-"""How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for. Signals end all of
-these.
+"""How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for.
+
+Signals end all of these.
 
 Each wait is a generator. It checks its condition, blocks the thread in the scheduler, yields, and checks again when it
 is woken. ``thread.signalled`` is a cheap hint that saves most calls of ``takes_signal``, which reads /proc.
@@ -47,7 +48,9 @@ def raise_sigpipe(thread: Thread, flags: int) -> None:
 
 def takes_signal(thread: Thread, mask: int | None = None) -> bool:
     """Whether a signal ends the wait; it is delivered when the call returns.
-    ``mask`` is the call's signal mask, if any."""
+
+    ``mask`` is the call's signal mask, if any.
+    """
     state = thread.signal_state()
     thread.signalled = bool(state.pending)
     ignored = state.ignored | (IGNORED_BY_DEFAULT & ~state.caught)
@@ -59,8 +62,10 @@ def takes_signal(thread: Thread, mask: int | None = None) -> bool:
 
 
 def end_short_sleeps(process: Process) -> None:
-    """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk. They
-    may be watching for blocked threads, as Go's sysmon does so that other goroutines can run."""
+    """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk.
+
+    They may be watching for blocked threads, as Go's sysmon does so that other goroutines can run.
+    """
     for thread in process.threads:
         if thread.short_sleeps and thread.syscall in _SLEEPS:
             process.machine.scheduler.wake(thread)
@@ -84,8 +89,8 @@ def until_ready(
 ) -> Waiting:
     """Wait for poll events on the thread's descriptors. After READY, a call that would wait for them returns at once.
 
-    With ``hang_ups``, POLLHUP and POLLERR end the wait even if they were not requested,
-    as in poll but not in select."""
+    With ``hang_ups``, POLLHUP and POLLERR end the wait even if they were not requested, as in poll but not in select.
+    """
     borrowed: dict[int, int] = {}
     try:
         for fd, events in wanted.items():

@@ -72,8 +72,11 @@ class Watchdog:
                 os.write(self._heartbeats, b"!")
 
     def check(self, thread: Thread) -> float:
-        """Call this whenever a wait for the thread is interrupted. At doubling intervals it returns the seconds for
-        which the thread has been computing, and otherwise 0. Raises Unsupported if the thread is stuck."""
+        """Call this whenever a wait for the thread is interrupted.
+
+        At doubling intervals it returns the seconds for which the thread has been computing, and otherwise 0. Raises
+        Unsupported if the thread is stuck.
+        """
         if self._checked_at == self._ticks:
             return 0
         self._checked_at = self._ticks

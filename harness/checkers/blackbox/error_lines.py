@@ -139,7 +139,9 @@ def _structured_error(fields: dict[str, Any]) -> str:
 
 def _text_error(line: str) -> str:
     """The text after the line's level, if that is an error.
-    Only the first level counts, as a message may quote another."""
+
+    Only the first level counts, as a message may quote another.
+    """
     if redis := _REDIS_ERROR.match(line):
         return redis["text"]
     level = _TEXT_LEVEL.search(line)

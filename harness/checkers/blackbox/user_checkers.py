@@ -22,7 +22,9 @@ from harness.systems.secret_values import secrets_of
 
 def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
     """Run the checkers under names that are not in ``taken``.
-    Loads the user's code only if the run recorded any checkers."""
+
+    Loads the user's code only if the run recorded any checkers.
+    """
     names = declared(case).checkers
     if not names:
         return

@@ -81,7 +81,9 @@ def _title(level: str) -> str:
 
 def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]]:
     """Map ``id(op)`` to its session.
-    A client's session ends after an unknown outcome, or an operation in ``breaks``."""
+
+    A client's session ends after an unknown outcome, or an operation in ``breaks``.
+    """
     names = {}
     count = dict[Any, int]()
     broken = set(map(id, breaks))

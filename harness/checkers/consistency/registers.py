@@ -38,7 +38,9 @@ class _Rank(NamedTuple):
 
 class RegisterHistory:
     """``ops`` are in call order, and each session lists indexes into ``ops``.
-    Checks raise RuleViolation or OutOfSteps."""
+
+    Checks raise RuleViolation or OutOfSteps.
+    """
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: Any, steps: int) -> None:
         self.ops = ops
@@ -101,8 +103,8 @@ class RegisterHistory:
     def check_reads(self, *, fresh: bool) -> None:
         """Check that every read has a source.
 
-        With ``fresh``, the source must have begun before the read ended,
-        and not have been replaced when the read began.
+        With ``fresh``, the source must have begun before the read ended, and not have been replaced when the read
+        began.
         """
         ops = self.ops
         done = sorted((ops[write] for write in self._writes[1:] if not ops[write].pending), key=lambda op: op.ret)
@@ -154,7 +156,9 @@ class RegisterHistory:
 
     def search(self, test: Callable[[Sources], None]) -> None:
         """Find a source for every read such that ``test`` passes.
-        ``test`` must accept every subset of a valid assignment."""
+
+        ``test`` must accept every subset of a valid assignment.
+        """
         choices: list[Iterator[Sources]] = [iter([{}])]
         first: RuleViolation | None = None
         while choices:
@@ -253,8 +257,10 @@ class RegisterHistory:
         return rank
 
     def check_sequential(self, sources: Sources) -> None:
-        """Check sequential consistency: compare-and-sets link writes into chains, which all sessions must see in one
-        order."""
+        """Check sequential consistency.
+
+        Compare-and-sets link writes into chains, which all sessions must see in one order.
+        """
         rank = self._ranks(sources)
         # before[b][a]: two consecutive operations of a session that put chain a before chain b
         before: dict[int, dict[int, tuple[int, int]]] = {}
@@ -275,7 +281,9 @@ class RegisterHistory:
 
     def check_sessions(self, sources: Sources) -> None:
         """Check the session guarantees.
-        Each session orders the writes itself: each as late as possible, after its causes."""
+
+        Each session orders the writes itself: each as late as possible, after its causes.
+        """
         sessions = self._sessions(sources)
         causes = {read: {write} for read, write in sources.items()}
         for earlier, later in chain.from_iterable(map(pairwise, sessions)):

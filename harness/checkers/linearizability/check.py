@@ -180,8 +180,10 @@ def zones_apply(model: Model) -> bool:
 
 
 def _check_zones(ops: list[Op], model: Model) -> tuple[Encoded, Zones]:
-    """Run the zones engine. Skip a key whose violation may vanish if its unknown initial value was also written
-    later."""
+    """Run the zones engine.
+
+    Skip a key whose violation may vanish if its unknown initial value was also written later.
+    """
     doubtful: set[Any] = set()
     while True:
         encoded = encode(

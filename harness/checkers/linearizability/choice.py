@@ -36,7 +36,9 @@ _LOG_FUNCTIONS = frozenset({"send", "poll"})
 
 def guess_model(history: History) -> str:
     """Infer the model from the history's functions and results, or raise ValueError.
-    See also ``compare_other_models``."""
+
+    See also ``compare_other_models``.
+    """
     ops = [*history.ops, *history.failed]
     used = {op.f for op in ops}
     for name, f in _OWN_FUNCTION.items():
@@ -218,7 +220,9 @@ class _Alternative(msgspec.Struct, frozen=True):
     name: str
     after_verdict: bool
     """Try this model only if the inferred model's ``Result.legal`` has this value.
-    Otherwise the two cannot disagree."""
+
+    Otherwise the two cannot disagree.
+    """
     guarantee: str = ""
     """Its stronger or weaker guarantee; empty if it models another kind of object."""
 

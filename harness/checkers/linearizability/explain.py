@@ -105,7 +105,9 @@ def zones_violation(
 
 def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
     """Explain two groups of operations that each precede the other.
-    A group is a value with its appends or compare-and-sets."""
+
+    A group is a value with its appends or compare-and-sets.
+    """
     ends = [(_op_at(encoded, source), _op_at(encoded, target)) for source, target, _ in finding.edges]
     first_a, first_b = ends[0]
     last_b, last_a = ends[-1]

@@ -101,6 +101,7 @@ def fifo_applies(ops: Sequence[Op]) -> bool:
 
 def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
     """Assign the values that must have been removed to pending dequeues, earliest deadline first.
+
     Drop the unused dequeues.
 
     If ``check_fifo`` accepts the result, the original is legal. If not, another guess might still be.

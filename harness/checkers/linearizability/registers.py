@@ -106,8 +106,11 @@ class KeyValue(CasRegister):
 
 
 class VersionedRegister(Model):
-    """A register that counts its changes. Values are ``(version, value)``, or ``(version, (expected, new))`` for a
-    compare-and-set. A change carries the version that it created, or None if that is unknown."""
+    """A register that counts its changes.
+
+    Values are ``(version, value)``, or ``(version, (expected, new))`` for a compare-and-set. A change carries the
+    version that it created, or None if that is unknown.
+    """
 
     name = "versioned-register"
     about = "a register with a version: read [version value], write [version value], cas [version [expected new]]"

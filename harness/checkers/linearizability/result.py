@@ -27,7 +27,9 @@ class Result(msgspec.Struct):
     """If requested: a legal order, per key, of the operations that took effect."""
     mistake: str = ""
     """A hint that names the failure that was probably a timeout.
-    Set if the history is legal when failures count as unknown."""
+
+    Set if the history is legal when failures count as unknown.
+    """
     stats: dict[str, Any] = {}
 
     @staticmethod

@@ -29,7 +29,9 @@ WINDOW_STEPS = 100_000
 """Windows are tried after this many backtracking steps, and again after each doubling."""
 MAX_CACHED_STATES = 10_000
 """Above this size, the state table is freed once nothing is in flight.
-The states of a growing list would exhaust memory."""
+
+The states of a growing list would exhaust memory.
+"""
 
 
 class SearchResult(msgspec.Struct):

@@ -36,7 +36,9 @@ class Model:
     """Whether ``init`` may be UNKNOWN, so that the first results reveal it."""
     uses_process: ClassVar[bool] = True
     """Whether ``step`` may use ``op.process``.
-    If not, the search treats equal operations of different clients as one."""
+
+    If not, the search treats equal operations of different clients as one.
+    """
     init: State = None
     consistency: str = LINEARIZABLE
     """The level that a register or a set must satisfy."""
@@ -50,7 +52,9 @@ class Model:
 
     def check_history(self, history: History) -> Result | None:
         """Check a whole history without the search, if the model has a faster or different test.
-        None defers to the search."""
+
+        None defers to the search.
+        """
         return None
 
     def prepare(self, ops: list[Op]) -> list[Op]:

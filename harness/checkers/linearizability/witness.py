@@ -8,8 +8,8 @@ operation has a *position* in the columns, and a *place* in the log. The engine 
 4. *local* reads, which bypass the log (leases, followers), fit in. Each gets the lowest place that real time, its value
    and earlier reads allow, which is optimal because one read's place only sets lower bounds for the others.
 
-A pass proves linearizability. A failure shows only that the log is not a witness;
-``zones`` decides whether clients could notice.
+A pass proves linearizability. A failure shows only that the log is not a witness; ``zones`` decides whether clients
+could notice.
 """
 
 import heapq

@@ -1,7 +1,7 @@
 """The zones engine: linearizability of registers in O(n log n), if each value of a key is produced at most once.
 
-The method is by Gibbons and Korach (SIAM J. Comput. 26(4), 1997),
-extended here to pending operations and compare-and-set:
+The method is by Gibbons and Korach (SIAM J. Comput. 26(4), 1997), extended here to pending operations and
+compare-and-set:
 
 * The *cluster* of a value is its producer (a write, a delete or a successful compare-and-set) and all reads of it. The
   initial value has a virtual producer before everything. A cluster's operations are adjacent in every legal order.

@@ -52,8 +52,7 @@ def fault_results(case: Case) -> tuple[FaultResult, ...]:
 
 
 def _mark_overshadowed(result: FaultResult, results: list[FaultResult]) -> FaultResult:
-    """Add ``overshadowed_by`` to the evidence if other faults had disabled all its targets or dropped all its
-    messages."""
+    """Add ``overshadowed_by`` if other faults had disabled all the fault's targets or dropped all its messages."""
     if result.begin_ns is None or any(key in result.evidence for key in NOT_LANDED):
         return result
     dropped_by = result.evidence.get("taken_by")

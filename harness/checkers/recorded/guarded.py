@@ -12,7 +12,9 @@ from harness.workloads.guarded import GUARDED
 
 class Guarded(Model):
     """``op.key`` names the group of store keys that the command uses.
-    A state is those keys and their values as JSON."""
+
+    A state is those keys and their values as JSON.
+    """
 
     name = GUARDED
     keyed = True

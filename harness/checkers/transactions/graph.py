@@ -56,8 +56,10 @@ class Graph:
             self._all_to_all_others(sources, kind, targets)
 
     def _all_to_all_others(self, sources: Sequence[int], kind: int, targets: Sequence[int]) -> None:
-        """One chain of joints leads to all targets before an index, and another to all after it, so that a source which
-        is also a target can skip itself."""
+        """One chain of joints leads to all targets before an index, and another to all after it.
+
+        That way, a source which is also a target can skip itself.
+        """
         index_of = {target: at for at, target in enumerate(targets)}
         up_to = [self.joint() for _ in targets]
         from_on = [self.joint() for _ in targets]

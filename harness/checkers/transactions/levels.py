@@ -70,6 +70,7 @@ def check_levels(
     steps: int = DEFAULT_STEPS,
 ) -> LevelResults:
     """Check transactions (``txn``, ``read`` or ``write`` with steps) at every level.
+
     ``first``: the initial values of keys.
 
     The search budget is ``steps`` for the level ``wanted``, and a twentieth of that for the other levels.
@@ -138,8 +139,10 @@ def _decide(level: Level, known: Dependencies, steps: int) -> bool | Anomaly | N
 
 
 def _reads_have_sources(known: Dependencies) -> bool | Anomaly | None:
-    """Read committed for registers with repeated values: commit each transaction once everything it read is
-    committed."""
+    """Read committed for registers with repeated values.
+
+    Each transaction commits once everything it read is committed.
+    """
     keys = known.observed.keys.values()
     if any(key.is_list or key.ambiguous == MIXED or key.first is UNKNOWN for key in keys):
         return None

@@ -134,7 +134,9 @@ def _write(number: int, key: Key, view: _View, value: Any, append: bool) -> None
 
 def _read(number: int, key: Key, view: _View, version: Any) -> str:
     """Record every read, since a later one can be dirty too.
-    Returns any conflict with the transaction's earlier steps."""
+
+    Returns any conflict with the transaction's earlier steps.
+    """
     if version == () and version not in key.writer:
         version = None
     own = view.own

@@ -1,2 +1,4 @@
 """Stores, renders and rechecks the kill matrix (planted-bug detection results).
-``harness.paxos.mutation`` runs the trials."""
+
+``harness.paxos.mutation`` runs the trials.
+"""

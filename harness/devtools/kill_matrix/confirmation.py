@@ -99,7 +99,9 @@ def why_not_in_real_time(ids: str) -> str:
 
 def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan, str]:
     """Find a plan whose violation is detectable in real time, or else use the trial's.
-    Returns (shrunk, original, rule)."""
+
+    Returns (shrunk, original, rule).
+    """
     parts = plant(find(trial.mutant))
     for seed in range(trial.seed, trial.seed + RECORDED_SCHEDULES):
         original = killing_plan(replace(trial, seed=seed))

@@ -20,7 +20,9 @@ from paxos_impl.mutants.registry import all_mutants, find
 
 GATE_FACTOR = 13
 """The budget, as a multiple of the expected number of runs.
-That number is roughly geometric, so a miss has chance e^-13."""
+
+That number is roughly geometric, so a miss has chance e^-13.
+"""
 GATE_PRIOR = 20
 """A prior for the expected number of runs.
 

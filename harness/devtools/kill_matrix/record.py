@@ -20,7 +20,9 @@ class Recorded(msgspec.Struct, frozen=True):
 
 def write_recorded(result: MatrixResult, path: Path, before: Recorded | None = None) -> None:
     """Write the matrix to ``path``.
-    Rows of ``before`` are kept, unless ``result`` has one for the same strategy and bug."""
+
+    Rows of ``before`` are kept, unless ``result`` has one for the same strategy and bug.
+    """
     earlier = before.rows if before else ()
     rows = {(row.strategy, row.mutant): row for row in earlier + result.rows}
     ordered = sorted(rows.values(), key=lambda row: (row.strategy != "portfolio", row.strategy, row.mutant))

@@ -24,9 +24,11 @@ SEEDS_PER_TRIAL = 1000
 class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     id: str
     kind: Literal["limitation", "weak promise", "bug", "new", "planted", "control"]
-    """``limitation`` (formerly ``weak promise``): documented, or evidently by design. ``bug``: publicly known. ``new``:
-    found here, with no known public report. ``planted``: in the example Raft server. ``control``: must raise no
-    alarm."""
+    """What a row is expected to show.
+
+    ``limitation`` (formerly ``weak promise``): documented, or evidently by design. ``bug``: publicly known. ``new``:
+    found here, with no known public report. ``planted``: in the example Raft server. ``control``: must raise no alarm.
+    """
     system: str
     """The value of ``--system``."""
     settings: dict[str, str] = {}

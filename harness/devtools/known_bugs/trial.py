@@ -33,8 +33,11 @@ from nemesis.plan import load_plan
 from reports.wording import count
 
 REAL_TIME_RUNS = 10
-"""The maximum number of runs in a real-time trial of a bug. Only one in three generated runs can lose the files of a
-node's first start, which several bugs need, so a trial must have room for more than one such run."""
+"""The maximum number of runs in a real-time trial of a bug.
+
+Only one in three generated runs can lose the files of a node's first start, which several bugs need, so a trial must
+have room for more than one such run.
+"""
 BUDGET = 40
 BUDGET_S = 2400
 """The limits of a shrink in real time: runs, and seconds of load."""
@@ -174,6 +177,7 @@ def find_smallest(
     row: Row, seed: int, run: Path | None, progress: Callable[[str], None], deadline: float = math.inf
 ) -> Smallest | None:
     """Shrink ``run``, or else repeat trial ``seed`` and shrink its last run.
+
     Returns None if that does not reproduce the row.
 
     Raises OutOfTime if ``deadline`` cuts the shrink short.

@@ -1,5 +1,4 @@
-"""The line table (``table.py``) and the probed classes (``probes.py``) of a *library*: a jar, or a directory of
-classes.
+"""The line table (``table.py``) and probed classes (``probes.py``) of a *library*: a jar or a directory of classes.
 
 The JVM does not say where a class came from, so the finder looks for its size and checksum in the libraries that the
 JVM has opened. The first hit puts probes into the whole library. In the table, a probe's number takes the place of an

@@ -24,8 +24,7 @@ class Role(NamedTuple):
 
 
 def group_into_roles(services: Sequence[Translation]) -> list[Role]:
-    """Services are equal if they use an image in the same way, and either their names or their settings differ only in
-    numbers."""
+    """Equal services use an image in the same way, and their names or their settings differ only in numbers."""
 
     taken = {service.name for service in services}
     roles = []

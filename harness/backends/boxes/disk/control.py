@@ -131,16 +131,22 @@ class DiskControl:
         self.ask("set_full", on)
 
     def sync_error(self, on: bool) -> None:
-        """The next sync fails with EIO, and its pages are not written. Every other descriptor that is open on the file
-        gets the error at its next sync; later syncs succeed. See ``failed_pages.py``."""
+        """The next sync fails with EIO, and its pages are not written.
+
+        Every other descriptor that is open on the file gets the error at its next sync; later syncs succeed. See
+        ``failed_pages.py``.
+        """
         self.ask("sync_error", on)
 
     def slow_sync(self, delay_ns: int) -> None:
         self.ask("slow_sync", delay_ns)
 
     def counts(self) -> dict[str, int]:
-        """Return the totals of writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed and
-        holds_expired, and the current unsynced_bytes and unsynced_names."""
+        """Return the disk's counters.
+
+        The totals are writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed and holds_expired. The
+        current values are unsynced_bytes and unsynced_names.
+        """
         return dict(self.ask("counts"))
 
     def close(self, within_s: float = CLOSE_S) -> bool:

@@ -13,8 +13,11 @@ DEVICE = "/dev/fuse"
 
 
 def mount(folder: Path) -> int:
-    """Mount a disk, and return the descriptor for ``server.serve``. Close your copy after passing it on: the kernel
-    fails pending requests only when the last copy is closed. Raises OSError."""
+    """Mount a disk, and return the descriptor for ``server.serve``.
+
+    Close your copy after passing it on: the kernel fails pending requests only when the last copy is closed. Raises
+    OSError.
+    """
     fuse_fd = os.open(DEVICE, os.O_RDWR | os.O_CLOEXEC)
     users = f"user_id={os.getuid()},group_id={os.getgid()},default_permissions,allow_other"
     options = f"fd={fuse_fd},rootmode=40000,{users}"

@@ -18,7 +18,9 @@ STORE = ".torture-disk"
 
 def import_folder(folder: Path, uid: int, gid: int) -> Volume:
     """Import the folder as synced data.
-    Raises FileExistsError if a killed server never exported its files from ``STORE``."""
+
+    Raises FileExistsError if a killed server never exported its files from ``STORE``.
+    """
     store = folder / STORE
     if store.exists():
         raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or use another directory")

@@ -20,7 +20,9 @@ WRITE_BYTES_MAX = 1 << 20
 PAGES_MAX = 256
 VALID_S = 1 << 20
 """How long the kernel may cache names and attributes.
-A power cut, which changes them, invalidates the cache explicitly."""
+
+A power cut, which changes them, invalidates the cache explicitly.
+"""
 _ABILITIES = sum(Ability) - Ability.ASYNC_DIO
 """ASYNC_DIO is off.
 

@@ -73,8 +73,11 @@ def _context(thread: Thread, number: int) -> Context:
 
 @handles("io_setup")
 def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
-    """Libraries treat the context id as the address of the kernel's event ring, and fall back to a system call if they
-    do not find the ring's magic number there. So any readable address works as an id."""
+    """Any readable address works as a context id.
+
+    Libraries treat the id as the address of the kernel's event ring, and fall back to a system call if they do not find
+    the ring's magic number there.
+    """
     if signed(capacity) <= 0 or any(thread.read(address, 8)):
         return -errno.EINVAL
     if signed(capacity) > MAX_REQUESTS:

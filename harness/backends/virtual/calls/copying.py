@@ -1,5 +1,6 @@
-"""sendfile, splice and copy_file_range. If the target descriptor is simulated, the tracer copies the data, not the
-kernel.
+"""sendfile, splice and copy_file_range.
+
+If the target descriptor is simulated, the tracer copies the data, not the kernel.
 
 If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
 

@@ -1,5 +1,8 @@
-"""stat, statx and statfs. The kernel executes the call, and the tracer overwrites what would differ between runs:
-timestamps, device and inode numbers, and free space. ``table.py`` explains the handlers' arguments and results."""
+"""stat, statx and statfs.
+
+The kernel executes the call, and the tracer overwrites what would differ between runs: timestamps, device and inode
+numbers, and free space. ``table.py`` explains the handlers' arguments and results.
+"""
 
 import os
 import stat

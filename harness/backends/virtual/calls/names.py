@@ -1,4 +1,5 @@
 """Calls that create, rename and remove files.
+
 The kernel executes them; those on the node's disk also update the disk model.
 
 If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
@@ -41,7 +42,9 @@ class Entry(NamedTuple):
 
 def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Entry | None:
     """Find a path's entry in the disk model.
-    For a path outside the disk, mark its directory as modified and return None."""
+
+    For a path outside the disk, mark its directory as modified and return None.
+    """
     machine = thread.machine
     above, name = split_resolved(thread, directory, path.rstrip(b"/"), follow)
     try:
@@ -104,7 +107,9 @@ def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
 
 def bind_to_path(thread: Thread, address: int, size: int) -> Result:
     """Handle bind(2) on a real (not simulated) socket.
-    Binding a Unix socket creates a file, which can survive a power cut."""
+
+    Binding a Unix socket creates a file, which can survive a power cut.
+    """
     if size <= 2:
         return None
     data = thread.read(address, min(size, 110))  # struct sockaddr_un
@@ -157,7 +162,9 @@ def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes) -> Non
 
 def _is_project_bytecode(path: bytes) -> bool:
     """Whether to hide this .pyc file.
-    A project's cache varies between runs, and compiling changes Python's clock reads."""
+
+    A project's cache varies between runs, and compiling changes Python's clock reads.
+    """
     return path.endswith(b".pyc") and b"/__pycache__/" in path and b"/lib/python" not in path and b"/lib64/" not in path
 
 

@@ -58,7 +58,9 @@ def split_resolved(thread: Thread, directory: int, path: bytes, follow: bool) ->
 
 def resolved_path(thread: Thread, directory: int, path: bytes, follow: bool = True) -> bytes:
     """Like ``tracer_path``, but links are resolved within the node's root.
-    An empty path means the descriptor itself."""
+
+    An empty path means the descriptor itself.
+    """
     if not path:
         return tracer_path(thread, directory, path)
     return b"/".join(split_resolved(thread, directory, path, follow))

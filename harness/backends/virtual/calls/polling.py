@@ -79,7 +79,9 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
 
 def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
     """Whether the first descriptor is a writable TCP socket.
-    This is a fast path for clients that poll before each send."""
+
+    This is a fast path for clients that poll before each send.
+    """
     if not asked:
         return False
     fd, events = asked[0][:2]

@@ -151,10 +151,11 @@ def wait_for_child(thread: Thread, *arguments: int) -> Waiting:
 
 @handles("sched_yield")
 def yield_processor(thread: Thread, *_: int) -> Waiting:
-    """Spin locks often yield a fixed number of times before they sleep, and on Linux a thousand yields take a
-    millisecond. So the first few yields back off, which ends most waits cheaply, but the following ones take little
-    virtual time. The injected clock code also calls this when a thread that polls the clock has used up its time
-    slice."""
+    """The first few yields back off, which ends most waits cheaply; the following ones take little virtual time.
+
+    Spin locks often yield a fixed number of times before they sleep, and on Linux a thousand yields take a millisecond.
+    The injected clock code also calls this when a thread that polls the clock has used up its time slice.
+    """
     machine = thread.machine
     words = machine.supervisor.pages.words
     if FIRST_YIELDS <= thread.yield_streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:

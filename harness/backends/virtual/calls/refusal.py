@@ -1,5 +1,7 @@
 """System calls that this backend cannot simulate.
-They fail, and are recorded to help explain a later exit of the program."""
+
+They fail, and are recorded to help explain a later exit of the program.
+"""
 
 import errno
 

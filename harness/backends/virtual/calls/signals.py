@@ -37,9 +37,11 @@ _FROM_TIMER = -2  # SI_TIMER
 
 
 class SignalFile(Queue):
-    """Emulates signalfd(2). A real signalfd is readable only in the process whose signal is pending, so the tracer
-    cannot poll it. The signals stay in the kernel's queue; an item in this queue only means that a signal may be
-    pending."""
+    """Emulates signalfd(2).
+
+    A real signalfd is readable only in the process whose signal is pending, so the tracer cannot poll it. The signals
+    stay in the kernel's queue; an item in this queue only means that a signal may be pending.
+    """
 
     mask = 0
 
@@ -115,7 +117,9 @@ def signal_sent(process: Process, number: int, to: Thread | None = None) -> None
 
 def report_state(process: Process, option: int, number: int) -> None:
     """Record a stop or continue for the parent's wait call.
-    The tracer emulates these, so the kernel cannot report them."""
+
+    The tracer emulates these, so the kernel cannot report them.
+    """
     process.unreported = StateChange(option, number)
     wake_waiting_parents(process.machine)
 
@@ -136,7 +140,9 @@ def send_signal(process: Process, number: int) -> None:
 
 def send_timer_signal(process: Process, number: int, tid: int, timer: int, value: int) -> bool:
     """Send a POSIX timer's signal to thread ``tid`` (0: the process).
-    Returns False if the previous one is still pending."""
+
+    Returns False if the previous one is still pending.
+    """
     target = next((thread for thread in process.threads if thread.tid == tid), None)
     if (tid and target is None) or (target or process.threads[0]).signal_state().pending & bit(number):
         return False

@@ -40,15 +40,21 @@ PASSED = frozenset(
     """.split()  # noqa: SIM905
 )
 """Calls that the kernel executes without the tracer.
-They cannot block, and their results depend on nothing outside the run."""
+
+They cannot block, and their results depend on nothing outside the run.
+"""
 ABSENT = frozenset({"clone3", "rseq", "openat2", "futex_waitv", "cachestat", "statmount", "listmount"})
 """Calls that fail with ENOSYS as on an older kernel. Every runtime and library has a fallback for them."""
 HANDLERS: dict[int, Handler] = {}
-"""The handlers of modelled calls. A call that is not listed anywhere is refused: it fails with ENOSYS and is
-recorded."""
+"""The handlers of modelled calls.
+
+A call that is not listed anywhere is refused: it fails with ENOSYS and is recorded.
+"""
 CONDITIONS: dict[str, When] = {}
 """Modelled calls that reach the tracer only for certain arguments.
-Otherwise the seccomp filter passes them to the kernel."""
+
+Otherwise the seccomp filter passes them to the kernel.
+"""
 
 
 def handles(*names: str, when: When | None = None) -> Callable[[AnyHandler], AnyHandler]:

@@ -43,7 +43,9 @@ _TICK_US = 10_000
 
 def processor_ns(machine: Machine) -> int:
     """Return the simulated CPU time.
-    Computing takes no virtual time, so this is derived from the node's system call count."""
+
+    Computing takes no virtual time, so this is derived from the node's system call count.
+    """
     return machine.calls * CALL_NS
 
 
@@ -135,7 +137,9 @@ def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining:
 
 class Timer:
     """A timer that calls ``expire`` with the number of elapsed periods.
-    It is cancelled once ``alive()`` returns false."""
+
+    It is cancelled once ``alive()`` returns false.
+    """
 
     def __init__(
         self, machine: Machine, clock: int, expire: Callable[[int], object], alive: Callable[[], object]
@@ -210,7 +214,9 @@ class Timer:
 
 def _interval_timer(thread: Thread, which: int) -> Timer:
     """Return the process's setitimer(2) timer.
-    CPU-time timers never expire, because computing takes no virtual time."""
+
+    CPU-time timers never expire, because computing takes no virtual time.
+    """
     process = thread.process
     which = signed(which)
     if not 0 <= which <= 2:

@@ -18,7 +18,9 @@ def permits(op: Op) -> int:
 
 class Semaphore(Model):
     """No more permits are held than exist, and any client may release them.
-    Without ``--init``, their number is inferred."""
+
+    Without ``--init``, their number is inferred.
+    """
 
     name = "semaphore"
     about = "acquire and release (of one permit, or of a number of them); --init gives the number of permits"

@@ -11,8 +11,10 @@ amount = Counter.amount
 
 
 class StaleCounter(InvariantModel):
-    """Each client's last read after all changes must equal the sum of the acknowledged changes plus some pending
-    ones."""
+    """Check each client's last read after all changes.
+
+    It must equal the sum of the acknowledged changes plus some pending ones.
+    """
 
     name = "stale-counter"
     about = "an eventually consistent counter: each client's final read must return the sum"

@@ -52,7 +52,9 @@ def stable_latencies(late_ns: list[int], elements: int) -> dict[str, float]:
 
 def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> dict[Any, tuple[int, Op]]:
     """Element -> (time, operation) at which it became known.
-    Raises RuleViolation for an element that cannot be in the set."""
+
+    Raises RuleViolation for an element that cannot be in the set.
+    """
     known: dict[Any, tuple[int, Op]] = {}
     added = {op.value for op in adds}
     for op in adds:
