@@ -141,14 +141,15 @@ class Grouping(Generic[Run]):
             if finding.status == KNOWN:
                 continue
             same = [one for one in new if _signature(one).has_symptom(finding.symptoms[0])]
-            if group.signatures:
+            has_cause = bool(group.signatures) and finding.variations_failed > 1  # one failure may be luck
+            if has_cause:
                 same = [one for one in same if not _are_distinct(one, finding)]
             if not same:
                 new.append(finding)
                 continue
             listed = same[0]
             listed.count += finding.count
-            if group.signatures and finding.variations_failed:
+            if has_cause:
                 listed.other_plans += (finding.plan,)
             else:
                 listed.unsorted += finding.count

@@ -256,3 +256,14 @@ def test_failure_that_cannot_be_shrunk_does_not_keep_later_ones_from_being_recog
     first, second = (Member(Failure(LOST, ""), cause, run) for run in range(2))
     grouping.close(grouping.add(first), Signature((LOST,), cause), is_minimal=False)
     assert not Triage._is_repeat(SimpleNamespace(grouping=grouping), grouping.add(second))
+
+
+@pytest.mark.parametrize(("failed", "unsorted"), [(1, [1]), (3, [0, 0])])
+def test_plan_that_failed_only_once_more_is_no_evidence_of_a_second_bug(failed, unsorted):
+    grouping = Grouping()
+    for kind, failures in (("sync_error", failed), ("kill", 10)):
+        cause = (Step(kind),)
+        group = grouping.add(Member(Failure(LOST, ""), cause, kind))
+        grouping.close(group, Signature((LOST,), cause), is_minimal=True)
+        group.finding.variations, group.finding.variations_failed = 12, failures
+    assert [finding.unsorted for finding in grouping.findings()] == unsorted
