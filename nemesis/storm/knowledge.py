@@ -48,7 +48,7 @@ class Knowledge:
         """Pick the option chosen least often relative to its weight. Unlike a random choice, this starves no option."""
 
         def due(option: str) -> float:
-            return (self.count(f"{decision}: {option}") + draw()) / weights[option]
+            return (self.count(f"{decision}: {option}") + tuning.CHOICE_OFFSET + draw()) / weights[option]
 
         chosen = min((option for option, weight in weights.items() if weight), key=due)
         self.note(f"{decision}: {chosen}")

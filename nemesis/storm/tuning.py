@@ -19,6 +19,10 @@ CENTRAL = 4.5
 ALL_ACTIONS = 7.5  # divided among the operator actions
 ONE_ACTION = 3.0  # at most
 
+CHOICE_OFFSET = 0.1
+"""Added to the count of every option. Each choice draws anew, which would otherwise let the lightest options win far too
+early. A much larger offset starves them, because most decisions are made only a few times."""
+
 # Factors on a weight.
 NEVER = 0.0
 FAR_LESS = 0.1
