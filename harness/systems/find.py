@@ -12,6 +12,7 @@ import hashlib
 import importlib.util
 import inspect
 import linecache
+import os
 import shlex
 import sys
 import traceback
@@ -72,8 +73,15 @@ def parse_settings(settings: Sequence[str]) -> dict[str, str]:
     return chosen
 
 
+def _has_no_arguments(text: str) -> bool:
+    """Whether the text is just FILE or FILE:CLASS. The file's name may then contain spaces without quotes."""
+    file, colon, class_name = text.rpartition(":")
+    is_class = bool(colon) and class_name.isidentifier()
+    return os.path.isfile(file if is_class else text)  # noqa: PTH113 (Path raises an error for a long name)
+
+
 def _named(text: str) -> SystemUsed:
-    words = [text] if Path(text.rpartition(":")[0] or text).is_file() else _words(text)
+    words = [text] if _has_no_arguments(text) else _words(text)
     if not words:
         raise SystemMistake("--system is empty; `torture list systems` lists the bundled ones")
     name, *arguments = words
@@ -219,6 +227,7 @@ def _module(file: Path, text: str | None, path_here: Path) -> ModuleType:
     except (Exception, SystemExit) as error:
         del sys.modules[name]
         package = (error.name or "").partition(".")[0] if isinstance(error, ModuleNotFoundError) else ""
+        package = INSTALLED_AS.get(package, package)
         advice = f"; install it where torture runs: {sys.executable} -m pip install {package}" if package else ""
         raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{advice}") from error
     finally:

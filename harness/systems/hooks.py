@@ -117,7 +117,11 @@ def node_roles(system: System, nodes: int) -> list[str]:
 
 
 def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
-    return tuple(node for node in cluster.nodes if node.role in system.client_roles) or cluster.nodes
+    return tuple(node for node in cluster.nodes if node.role in _client_roles(system)) or cluster.nodes
+
+
+def _client_roles(system: System) -> tuple[str, ...]:
+    return (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles
 
 
 def invalid_members(system: System) -> Iterator[str]:
@@ -132,8 +136,7 @@ def invalid_members(system: System) -> Iterator[str]:
         yield f"consistency is {system.consistency!r}, but the levels are {', '.join(levels)}"
     if "roles" in unused and system.roles and not roles_of(system):
         yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
-    wanted = (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles
-    for role in wanted:
+    for role in _client_roles(system):
         if role not in roles_of(system):
             yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
     if "image" in unused and system.image and not images_of(system):

@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 import textwrap
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.systems.find import load
+from harness.systems.find import _named, load
 from harness.systems.hooks import client_nodes, default_nodes, has_hook, misspelt_hooks
 from harness.systems.incarnation import incarnation, make_cluster
 from harness.systems.programs import find_program
@@ -104,3 +105,16 @@ def test_programs_are_found_on_the_path_first_and_else_in_the_newest_folder(
     assert find_program("my-server", f"{tmp_path}/[0-9]*") == str(tmp_path / "15" / "my-server")
     monkeypatch.setenv("PATH", f"{tmp_path / 'own'}:{os.environ['PATH']}")
     assert find_program("my-server", f"{tmp_path}/[0-9]*") == str(tmp_path / "own" / "my-server")
+
+
+def test_one_client_role_as_a_string_selects_no_role_that_it_contains():
+    nodes = (SimpleNamespace(role="store"), SimpleNamespace(role="store-proxy"))
+    assert client_nodes(SimpleNamespace(client_roles="store-proxy"), SimpleNamespace(nodes=nodes)) == nodes[1:]
+
+
+@pytest.mark.parametrize(("suffix", "argument"), [(":Second", "--flag"), ("", "-" + "x" * 300)])
+def test_system_file_takes_arguments_after_a_class_and_of_any_length(tmp_path, suffix, argument):
+    (tmp_path / "store.py").touch()
+    name = f"{tmp_path}/store.py{suffix}"
+    used = _named(f"{name} {argument}")
+    assert (used.name, used.arguments) == (name, (argument,))
