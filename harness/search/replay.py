@@ -84,6 +84,8 @@ class ReplayResult(msgspec.Struct, frozen=True):
             return 70
         if self.recorded_rule is None:
             return {Verdict.FAIL: 1, Verdict.INCONCLUSIVE: 3}.get(self.verdict, 0)
+        if self.verdict is Verdict.INCONCLUSIVE and self.recorded_digest is None:
+            return 3  # breaking no rule does not repeat a pass if too little was checked
         return 0 if self.reproduced and (self.recorded_digest is None or self.exact) else 3
 
 
