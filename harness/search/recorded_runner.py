@@ -21,6 +21,7 @@ from harness.search.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first
 from harness.search.shrinking.anchors import Trail
 from harness.search.shrinking.tactics import BlackBoxTactics
 from nemesis.plan import Plan, load_plan
+from nemesis.port import UNPLANNED
 from nemesis.reproducer import SourceLine, Symptom
 
 MISMATCH_TRIES = 3
@@ -43,6 +44,7 @@ class RecordedRunner:
         self._wanted = wanted
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
+        """``limit_s`` is not needed here: every recorded run has a watchdog."""
         if scratch is None:
             with tempfile.TemporaryDirectory(prefix="torture-") as temporary:
                 return replace(self.attempt(plan, Path(temporary), generated=generated), directory="")
@@ -56,9 +58,15 @@ class RecordedRunner:
         )
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
+        """The system runs in other processes, so no plan can hang or kill this one."""
         return None
 
     def read(self, results: Results, directory: Path) -> Attempt:
+        """Summarize a checked run. All times count from the start of the load.
+
+        A violation is *detectable* once the last operation of its proof has ended, and a rule at its earliest such
+        time. ``cause_ns`` is instead the end of the proof's first operation, such as the write that was lost.
+        """
         found = results.violations if self._wanted is None else self._wanted(results, directory)
         detectable_ns: dict[str, int] = {}
         for one in found:
@@ -67,7 +75,8 @@ class RecordedRunner:
         violations = tuple(replace(one, time_ns=detectable_ns[one.rule]) for one in first_of_each_rule(found))
         first = violations[0] if violations else Violation("", results.sentence)
         rows = RecordedRun(directory).faults() if found else []
-        final_cuts_ns = (row.time_ns - results.started_ns for row in rows if row.fault < 0 and row.edge == "begin")
+        unplanned = [row for row in rows if row.fault == UNPLANNED]  # of these, only the final cut has a beginning
+        final_cuts_ns = (row.time_ns - results.started_ns for row in unplanned if row.edge == "begin")
         symptoms = self.symptoms(found, directory, results.started_ns)
         trail = Trail(directory, results.started_ns) if found else None
         return Attempt(

@@ -1,5 +1,7 @@
 """Records which nodes reach which sites in each context, and notices what no earlier episode has reached.
 
+A *context* is a situation, such as an election or the time after a crash. The package's docstring defines episodes.
+
 A source line costs a breakpoint each time that it is recorded. Rare lines are therefore recorded all the time, but the
 full set of a context only at its 1st, 4th, 16th… recording.
 """
@@ -18,9 +20,11 @@ from nemesis.storm.tuning import COMMON_EPISODES, FALSE_ELECTION_VOTES
 
 @runtime_checkable
 class CodeHost(Protocol):
-    def survey_code(self, skip: Collection[str] | None) -> None: ...
+    def survey_code(self, skip: Collection[str] | None) -> None:
+        """Replace the last survey: report each node's next visit of every line not in ``skip``. None ends it."""
 
-    def code_hits(self) -> list[tuple[int, int, str]]: ...
+    def code_hits(self) -> list[tuple[int, int, str]]:
+        """The time, node and site of those visits since the last call."""
 
 
 class Survey:
@@ -118,7 +122,10 @@ class Survey:
         return [*sightings, *dict.fromkeys(Sighting(node, site, 1) for _, node, site in hits)]
 
     def _vote_on_election(self, sites: Mapping[str, Roles]) -> None:
-        """A log line marks an election if only the new leader prints it, and at most twice."""
+        """A log line marks an election if only the new leader prints it, and at most twice.
+
+        Votes add up in the memory. An election that a line does not mark gives it negative ones.
+        """
         votes = dict.fromkeys(self._knowledge.known.election_votes, FALSE_ELECTION_VOTES)
         for site, roles in sites.items():
             if site.startswith(LOG):
