@@ -36,7 +36,7 @@ _QUIETLY = DONT_WAIT | int(socket.MSG_NOSIGNAL)
 
 
 class _Socket(Protocol):
-    """What the buffers use of ``tcp.TcpSocket``."""
+    """The part of ``tcp.TcpSocket`` that the buffers use."""
 
     machine: Machine
     state: int

@@ -18,7 +18,7 @@ KEEPALIVE_PROBES = 9
 
 
 class _Socket(Protocol):
-    """What keepalive uses of ``tcp.TcpSocket``."""
+    """The part of ``tcp.TcpSocket`` that keepalive uses."""
 
     machine: Machine
     state: int

@@ -20,7 +20,7 @@ MAX_RETRY_NS = 120 * 10**9
 
 
 class _Socket(Protocol):
-    """What a transmitter uses of ``tcp.TcpSocket``."""
+    """The part of ``tcp.TcpSocket`` that a transmitter uses."""
 
     machine: Machine
     target: Machine
