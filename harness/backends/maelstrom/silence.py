@@ -62,9 +62,13 @@ def is_busy(pid: int) -> bool:
 
     Check them all, since a JVM's first thread always sleeps.
     """
-    for thread in Path(f"/proc/{pid}/task").glob("*/stat"):
-        with suppress(OSError):  # it has ended
-            _, _, after_name = thread.read_text(errors="replace").rpartition(")")  # 4711 (java) S 1 …
+    try:
+        threads = list(Path(f"/proc/{pid}/task").iterdir())
+    except (FileNotFoundError, ProcessLookupError):  # the process has exited
+        return False
+    for thread in threads:
+        with suppress(OSError):  # the thread has ended
+            _, _, after_name = (thread / "stat").read_text(errors="replace").rpartition(")")  # 4711 (java) S 1 …
             state, *_ = after_name.split()
             if state in ("R", "D"):
                 return True

@@ -56,6 +56,24 @@ def test_starting_node_is_detected_as_busy_if_any_of_its_threads_is_running(prog
             running.kill()
 
 
+def test_process_that_exits_just_before_its_threads_are_listed_is_not_busy(monkeypatch):
+    with subprocess.Popen(["sleep", "60"]) as helper:
+
+        def after_exit(list_directory):
+            def listing(path):
+                helper.kill()
+                helper.wait()
+                return list_directory(path)
+
+            return listing
+
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "scandir", after_exit(os.scandir))
+            patch.setattr(os, "listdir", after_exit(os.listdir))
+            assert not is_busy(helper.pid)
+        assert helper.returncode is not None
+
+
 def test_messages_to_a_node_are_held_until_it_has_read_init() -> None:
     """Their messages would overtake the name of the node where threads handle them."""
     host = object.__new__(Host)
