@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from nemesis.aliases import LEADER
 from nemesis.storm import tuning
-from nemesis.storm.episode import STRUCK, WHOLE_EPISODE, Opening
+from nemesis.storm.episode import FOLLOW_UP, STRUCK, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, DEGRADING, ERRORS, OUTAGES
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Part, Trait
@@ -33,19 +33,24 @@ from nemesis.storm.tuning import (
     USUALLY,
     WITHIN_FAILOVER,
 )
+from nemesis.triggers import FAULT
 
 Background = Part[Callable[[Script, Opening], None]]
 
 
 def lagging_minority(script: Script, opening: Opening) -> None:
-    """A minority is unavailable during the stimulus, and sometimes before. It returns when the strike hits."""
+    """A minority is unavailable during the stimulus, and sometimes before. It returns when the strike hits.
+
+    A disk error does its damage after it hits, so then the minority waits for the follow-up that changes the quorum.
+    """
     dice = script.dice
     at_ns = max(0, opening.strike_ns - dice.failover_ns)
     if Trait.FAULTLESS in script.scene.traits or dice.chance(SOMETIMES):
         lead_ns = dice.time(MEDIUM)
         at_ns -= lead_ns
         script.light_writes(LEADER, lead_ns, at_ns=at_ns)
-    script.take_away(group(script.cluster.minority), WHOLE_EPISODE, at_ns=at_ns, until=STRUCK)
+    returns_on = FAULT + FOLLOW_UP if script.scene.traits >= {Trait.ERROR, Trait.NEW_QUORUM} else STRUCK
+    script.take_away(group(script.cluster.minority), WHOLE_EPISODE, at_ns=at_ns, until=returns_on)
 
 
 def isolated_leader(script: Script, opening: Opening) -> None:
@@ -100,6 +105,7 @@ def failing_disk(script: Script, opening: Opening) -> None:
     node = opening.subject or script.scene.node()
     at_ns = opening.strike_ns - dice.time(BRIEF)
     script.add(script.scene.kind(*ERRORS), node, dice.short_ns, at_ns=at_ns)
+    script.writes_during_error(dice.short_ns, at_ns=at_ns)
     if dice.chance(EVENLY):
         script.crash(node, FLASH, at_ns=at_ns + dice.short_ns + dice.time(SHORT))
 
@@ -170,7 +176,13 @@ BACKGROUNDS: dict[str, Background] = {
     "": Part(
         lambda script, opening: None,
         CENTRAL,
-        affinity={Trait.INTRICATE: MORE, Trait.MINORITY_DOWN: MORE, Trait.STALL: MORE, Trait.UNSTRUCK: LESS},
+        affinity={
+            Trait.INTRICATE: MORE,
+            Trait.MINORITY_DOWN: MORE,
+            Trait.STALL: MORE,
+            Trait.UNSTRUCK: LESS,
+            Trait.DEPOSES: MORE,
+        },
     ),
     "lagging minority": Part(
         build=lagging_minority,

@@ -74,7 +74,11 @@ def restart_it(stages: Stages, hit: Hit) -> None:
 def rely_on_it(stages: Stages, hit: Hit) -> None:
     """Make the other up-to-date nodes unavailable, so that the cluster depends on what the struck node has kept."""
     script = stages.at_strike
-    after_ns = script.dice.time(SHORT) if hit.kind in ERRORS else 0
+    after_ns = 0
+    if hit.kind in ERRORS:
+        after_ns = script.dice.time(SHORT)
+        if script.dice.chance(USUALLY):  # outlast the error: a node may acknowledge only after a later sync succeeds
+            after_ns += script.dice.short_ns
     if class_of(hit.kind) != Trait.CRASH and script.dice.chance(USUALLY):
         script.crash("it", on=hit.event, after_ns=after_ns)
     script.do_without(_others(script.scene), SHORT, on=hit.event, after_ns=after_ns)
@@ -134,7 +138,14 @@ FOLLOW_UPS: dict[str, FollowUp] = {
         OUTAGES,
         SMALLEST_CLUSTER,
         _NEW_QUORUM,
-        {Trait.CRASH: MORE, Trait.DURABILITY: MORE, Trait.REPEATED: LESS, Trait.OUTAGE: LESS, Trait.STALL: LESS},
+        {
+            Trait.CRASH: MORE,
+            Trait.ERROR: MORE,
+            Trait.DURABILITY: MORE,
+            Trait.REPEATED: LESS,
+            Trait.OUTAGE: LESS,
+            Trait.STALL: LESS,
+        },
     ),
     "go on without it": Part(
         go_on_without_it,

@@ -5,6 +5,7 @@ finished plan therefore repeats the run on a deterministic backend.
 """
 
 from collections.abc import Iterable, Sequence
+from typing import Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
@@ -13,11 +14,17 @@ from nemesis.chained_scheduler import EXPIRE, GRID_NS, ChainedScheduler
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
-from nemesis.port import FaultHost
+from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Record
 
 SOON_NS = 1000
 """A change takes effect this long after it is made, so that a replay applies it at the same point among events."""
+
+
+@runtime_checkable
+class TrafficHost(Protocol):
+    def network(self) -> Evidence:
+        """Counters of the traffic so far."""
 
 
 class LivePlan(ChainedScheduler):
@@ -51,6 +58,11 @@ class LivePlan(ChainedScheduler):
     def operations(self) -> int:
         """How many operations the clients have invoked."""
         return self._client_totals().get("invoke", 0)
+
+    def bytes_sent(self) -> int:
+        """How much the network has carried, or 0 if the backend does not count that."""
+        counters = self.backend.network() if isinstance(self.backend, TrafficHost) else {}
+        return int(counters.get("bytes", 0))
 
     def last_until(self, time_ns: int) -> None:
         if time_ns > self.plan.duration_ns:

@@ -8,6 +8,7 @@ from nemesis.sites import CODE
 from nemesis.storm import corpus, tuning
 from nemesis.storm.avoidance import causes_in, site_of
 from nemesis.storm.episode import Episode, is_strike
+from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import BRED, FRESH, Discovery, EpisodeRecord, Memory, Totals
 from nemesis.storm.scene import Scene
 
@@ -24,13 +25,15 @@ class Outcome:
     struck_sites: list[tuple[str, str]] = field(default_factory=list)
     restarts: int = 0
     operations: int = 0
+    bytes_sent: int = 0
     duration_ns: int = 0
 
     @property
     def cost(self) -> int:
         """An estimate of the processor time. A measured time would make campaigns unrepeatable."""
         idling = self.duration_ns // tuning.IDLE_NS_PER_OPERATION
-        return self.operations + idling + self.restarts * tuning.RESTART_COST
+        copying = self.bytes_sent // tuning.BYTES_PER_OPERATION
+        return self.operations + idling + copying + self.restarts * tuning.RESTART_COST
 
 
 def record_of(episode: Episode, outcome: Outcome, discoveries: Sequence[Discovery]) -> EpisodeRecord:
@@ -57,7 +60,7 @@ def record_of(episode: Episode, outcome: Outcome, discoveries: Sequence[Discover
 def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequence[Discovery]) -> None:
     """Credit the episode's parts with its cost and yield, and offer it to the corpus."""
     knowledge = scene.knowledge
-    if episode.stimulus and not episode.parent:
+    if episode.stimulus and not episode.parent and not _has_added_action(episode):
         knowledge.note_cost(episode.stimulus, outcome.cost)
     if outcome.is_routine:
         return
@@ -66,6 +69,12 @@ def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequenc
     played = _as_played(episode, outcome)
     if not causes_in(knowledge.known, played):
         corpus.keep(scene, corpus.key_of(outcome.seed, outcome.scenario), played, discoveries, outcome.cost)
+
+
+def _has_added_action(episode: Episode) -> bool:
+    """Whether it runs an operator action that is not its stimulus, and whose cost must not be charged to that."""
+    actions = {f"{ACTION} {fault.params['name']}" for fault in episode.all_faults if fault.kind == ACTION}
+    return bool(actions - {episode.stimulus})
 
 
 def _as_played(episode: Episode, outcome: Outcome) -> Episode:

@@ -44,6 +44,7 @@ class Player:
         is_routine = episode.stimulus not in scene.knowledge.known.observed
         self._outcome = Outcome(live.plan.seed, f"{number}: {' + '.join(parts)}", is_routine)
         self._operations_before = live.operations()
+        self._bytes_before = live.bytes_sent()
         self._unverified = False
         """Whether a fault has begun since the last verification."""
         self._recorded = False
@@ -142,6 +143,7 @@ class Player:
         discoveries = self._survey.finish_episode()
         if completed:
             self._outcome.operations = max(0, self._live.operations() - self._operations_before)
+            self._outcome.bytes_sent = self._live.bytes_sent() - self._bytes_before
             learn(self._scene, self._episode, self._outcome, discoveries)
         self._knowledge.add(Memory(episodes=1))
         self._knowledge.learned.records.append(record_of(self._episode, self._outcome, discoveries))

@@ -13,7 +13,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import LINES_KNOWN
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Part
-from nemesis.storm.tuning import MARGINAL, MINOR, NORMAL, SOMETIMES
+from nemesis.storm.tuning import HIGH_COST, MARGINAL, MINOR, NORMAL, SOMETIMES
 from nemesis.triggers import FAILOVER, SAID
 
 _ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
@@ -113,9 +113,13 @@ class Scene:
         """The weight of each operator action.
 
         Pairs such as "remove" and "add" get less. The first costs a second episode to undo it, and the scheduler runs the
-        second anyway when it is due.
+        second anyway when it is due. Expensive actions, such as a bulk load, get less too.
         """
         if not self.has(ACTION):
             return {}
         paired = dict.fromkeys(self.offer.undoes.values(), MINOR) | dict.fromkeys(self.offer.undoes, MARGINAL)
-        return {name: paired.get(name, NORMAL) for name in self.offer.actions}
+        weights = {}
+        for name in self.offer.actions:
+            excess = max(1, self.knowledge.cost(f"{ACTION} {name}") / HIGH_COST)
+            weights[name] = paired.get(name, NORMAL) / excess
+        return weights

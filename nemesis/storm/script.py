@@ -161,6 +161,18 @@ class Script:
         """Add a light write load, so that even a short interval contains several writes."""
         self.surge(target, min(length_ns, SECOND), params=tuning.LIGHT_WRITES, **when)
 
+    def writes_during_error(self, length_ns: int, **when: Any) -> None:
+        """A disk error harms only what is written while it lasts. Often write several pages, because the next write to
+        a partly filled page repairs it."""
+        if self.dice.chance(EVENLY):
+            self.pile_up(min(length_ns, tuning.SHORTEST_BACKLOG_NS), **when)
+        else:
+            self.light_writes(LEADER, length_ns, **when)
+
+    def writes_in_flight(self) -> None:
+        """Start writes just before the stimulus. Under the usual light load, it would mostly find the nodes idle."""
+        self.surge(LEADER, IN_FLIGHT_NS, at_ns=-IN_FLIGHT_NS)
+
     def add_uncommitted(self, target: str, *, early: bool) -> None:
         """Give a node that is being cut off many uncommitted writes, possibly more than fit into one batch.
 

@@ -84,7 +84,7 @@ def election(script: Script) -> Opening:
         kind = scene.crash_kind()
         script.take_away(LEADER, BRIEF if kind else dice.failover_ns, kind)
         return Opening(subject=LEADER, window_ns=window_ns, grace_ns=window_ns)
-    kind = scene.prefer("pause", SOMETIMES, *OUTAGES)
+    kind = _deposing_kind(scene)
     paused = kind == "pause"
     linger_ns = dice.time(MEDIUM)
     script.depose(LEADER, linger_ns, kind)
@@ -99,6 +99,14 @@ def election(script: Script) -> Opening:
             script.delay_replies(LEADER)
     _probe_after_election(script, linger_ns)
     return script.opening(subject=LEADER, window_ns=window_ns)
+
+
+def _deposing_kind(scene: Scene) -> str | None:
+    """Without a strike, an election tests the deposed leader itself, which must therefore keep its memory."""
+    gentle = [kind for kind in OUTAGES if kind not in CRASHES and scene.has(kind)]
+    if gentle and Trait.UNSTRUCK in scene.traits:
+        return scene.choose("outage", dict.fromkeys(gentle, NORMAL))
+    return scene.prefer("pause", SOMETIMES, *OUTAGES)
 
 
 def _probe_after_election(script: Script, linger_ns: int) -> None:
@@ -212,6 +220,7 @@ def restart(script: Script) -> Opening:
     node = script.dice.pick((LEADER, script.cluster.follower))
     down_ns = script.dice.downtime()
     script.crash(node, down_ns)
+    script.writes_in_flight()
     grace_ns = script.opening().grace_ns + script.scene.knowledge.restart_ns
     return script.opening(subject=node, strike_ns=down_ns, grace_ns=grace_ns)
 
@@ -220,6 +229,7 @@ def blackout(script: Script) -> Opening:
     """All nodes crash at once, and the leader tends to return last."""
     kind = script.scene.crash_kind()
     script.add(kind, LEADER, ANY_LENGTH)
+    script.writes_in_flight()
     for node in script.cluster.followers:
         script.add(kind, node, script.dice.downtime())
     return Opening(window_ns=script.dice.failover_ns, grace_ns=script.dice.failover_ns)

@@ -105,7 +105,10 @@ def strike_at(script: Script, aim: Aim, triggers: Sequence[str]) -> Hit:
         site = event_of(trigger)
         when: dict[str, Any] = {"on": trigger, "at_ns": at_ns, "after_ns": _delay_ns(scene, kind, site)}
         script.add(kind, target, length_ns, process=process, params=_parameters(scene, kind, site), **when)
-    return Hit(kind, FAULT + script.name)
+    event = FAULT + script.name
+    if kind in ERRORS:
+        script.writes_during_error(length_ns, on=event)
+    return Hit(kind, event)
 
 
 def _target(scene: Scene, aim: Aim, triggers: Sequence[str]) -> str:
@@ -148,6 +151,8 @@ def _delay_ns(scene: Scene, kind: str, site: str) -> int:
 def _parameters(scene: Scene, kind: str, site: str) -> Parameters:
     if kind == "partition" and (Trait.FOLLOWED in scene.traits or scene.dice.chance(USUALLY)):
         return {"shape": "one_way"} if scene.dice.chance(SOMETIMES) else ISOLATE
+    if kind == ACTION:
+        return {"name": scene.choose("striking action", scene.action_weights())}
     if kind == "power" and risk_of(site):
         return {"unsynced": "lost"}
     if kind == "power" and site.startswith(f"{FILE}write "):  # tearing needs a recent write
@@ -230,7 +235,9 @@ def at_first_sign(script: Script, aim: Aim) -> Hit:
     sites = aiming.telltale_sites(scene)
     if not sites:
         return strike_at(script, aim, ())
-    target = scene.choose("interrupted", {LEADER: MORE, "it": NORMAL})
+    targets = {LEADER: MORE, "it": NORMAL}
+    targets.setdefault(aim.opening.subject or LEADER, MORE)
+    target = scene.choose("interrupted", targets)
     brief = Trait.FOLLOWED in scene.traits and aim.kind in CRASHES  # a brief partition would only delay the work
     length_ns = _length_ns(scene, aim.kind, brief=brief)
     when: dict[str, Any] = {"at_ns": aim.opening.strike_ns}
@@ -283,7 +290,7 @@ STRIKES: dict[str, Strike] = {
         lambda script, aim: Hit(),
         LESS,
         traits=(Trait.UNSTRUCK,),
-        affinity={Trait.FAULTLESS: FAR_LESS, Trait.INTRICATE: FAR_MORE, Trait.OPERATOR: CENTRAL},
+        affinity={Trait.FAULTLESS: FAR_LESS, Trait.INTRICATE: FAR_MORE, Trait.OPERATOR: CENTRAL, Trait.DEPOSES: MORE},
     ),
     "at a site": Part(at_any_site),
     "cut off at the first sign": Part(

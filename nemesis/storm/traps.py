@@ -78,6 +78,8 @@ def _rare_risks(scene: Scene) -> list[str]:
 
 def _risks_of_faults(episode: Episode, scene: Scene) -> list[str]:
     """Those that the episode's own faults may cause. They match any file, so even their first occurrence is tested."""
+    if Trait.ERROR in episode.traits and Trait.NEW_QUORUM in episode.traits:
+        return []  # after an early restart, the peers would repair the node before the follow-up relies on it
     sites = []
     for risk, kinds in _RISKS_AFTER.items():
         site = _at_any_file(risk)

@@ -124,6 +124,8 @@ OVERDUE_EPISODES = 100  # from then on, the weight of a kind that has never stru
 # Cost, in client operations.
 USUAL_COST = 100
 RESTART_COST = 40
+HIGH_COST = 400  # an operator action whose episodes cost more is used less, in proportion
+BYTES_PER_OPERATION = 30_000
 IDLE_NS_PER_OPERATION = 30 * MILLISECOND
 
 # Yield and the corpus.

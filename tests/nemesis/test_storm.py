@@ -15,6 +15,7 @@ from nemesis.port import AgentView, LinkRule
 from nemesis.sites import SiteWatcher
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS
 from nemesis.storm.follow_ups import FOLLOW_UPS
+from nemesis.storm.kinds import ERRORS
 from nemesis.storm.memory import Memory
 from nemesis.storm.mutations import MUTATIONS
 from nemesis.storm.offer import Offer
@@ -477,7 +478,8 @@ def test_follow_up_fault_spares_the_triggering_node_and_the_lagging_minority(cam
                 lagging = next(
                     begun[one][4]
                     for one in episode
-                    if plan.faults[one].until == "fault:strike" and plan.faults[one].name == "background"
+                    if plan.faults[one].until in ("fault:strike", "fault:follow-up")
+                    and plan.faults[one].name == "background"
                 )
                 assert not {*lagging, begun[index][5]["triggered_by"]} & set(begun[index][4])
                 checked += 1
@@ -559,3 +561,19 @@ def test_fixed_scenarios_strategy_crashes_the_same_node_that_it_isolated() -> No
 def test_invalid_chained_fault_gives_a_specific_error(fields: dict[str, Any], named: str) -> None:
     with pytest.raises(PlanError, match=named):
         validate(plan_of(faults=(Fault("kill", **{"at_ns": 0, "duration_ns": 1, **fields}),)))
+
+
+def test_cluster_comes_to_rely_on_writes_that_a_node_took_during_a_disk_error(campaign):
+    """Only the node and one peer get them: the lagging node returns after the error, when that peer leaves."""
+    reached = 0
+    for model, plan in zip(*campaign[1:], strict=True):
+        episodes = defaultdict(list)
+        for _time, step, index, kind, *_ in model.rows:
+            fault = plan.faults[index]
+            is_condition = fault.name == "background" and not fault.until
+            if {"rely on it", "lagging minority"} <= set(parts_of(fault)) and not is_condition:
+                episodes[fault.scenario].append(f"{step} {'error' if kind in ERRORS else fault.name}")
+        wanted = ("begin error", "begin load", "end error", "begin follow-up", "end background")
+        for steps in map(iter, episodes.values()):
+            reached += all(step in steps for step in wanted)  # in this order
+    assert reached

@@ -169,3 +169,17 @@ def test_crashes_during_recovery_prefer_untested_sites(scene):
     scene.knowledge.note_trapped(SYNC, "power")
     sites = Counter(fault.trigger for one in episodes(scene) for fault in one.during_verification)
     assert sites[WRITE] > 3 * sites[SYNC] > 0
+
+
+def test_action_that_moves_much_data_becomes_rare(scene):
+    kinds = (*KINDS, "action")
+    scene = replace(scene, offer=Offer(kinds, actions=("import", "compact")), kinds=dict.fromkeys(kinds, 1.0))
+    used = Counter()
+    for number in range(300):
+        episode = next_episode(scene)
+        actions = {fault.params["name"] for fault in episode.all_faults if fault.kind == "action"}
+        used.update(actions)
+        sent = 200_000_000 if "import" in actions else 100_000
+        learn(scene, episode, Outcome(7, str(number), is_routine=False, operations=100, bytes_sent=sent), [])
+    assert 0 < used["import"] < used["compact"] / 4
+    assert all(scene.knowledge.cost(name) < 200 for name in STIMULI), "the action was charged to another stimulus"
