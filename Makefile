@@ -36,7 +36,7 @@ torture: set-up ## test the built-in Paxos on real processes and in the simulato
 test: set-up ## run the tests (limit: five minutes on two cores)
 	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)"
 
-test-slow: set-up ## run the slow tests (thousands of simulated runs)
+test-slow: set-up ## run the slow tests (whole clusters, and thousands of simulated runs)
 	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m slow
 
 check: set-up ## check formatting, lint and types

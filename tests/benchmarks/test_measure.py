@@ -82,6 +82,7 @@ def test_child_processes_are_killed_on_leaving_the_context(tmp_path: Path) -> No
     assert process.returncode == -9
 
 
+@pytest.mark.slow
 def test_command_lists_benchmarks_and_rejects_unknown_names() -> None:
     listed = subprocess.run(
         [sys.executable, "-m", "benchmarks", "--list"], capture_output=True, text=True, check=True, cwd=ROOT

@@ -588,6 +588,7 @@ def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path, number
     assert psutil.wait_procs(workers, timeout=20)[1] == []
 
 
+@pytest.mark.slow
 def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
     with _started(
         [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"], tmp_path
@@ -598,6 +599,7 @@ def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
         assert json.loads(campaign.stdout.read())["interrupted"] is True
 
 
+@pytest.mark.slow
 def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
     """Whoever presses Ctrl-C twice is not left with a program that waits for its workers."""
     with _started(
@@ -621,6 +623,7 @@ def test_matrix_warns_if_its_state_file_is_from_another_version(call: Call, tmp_
     assert "warning: some trials in state.jsonl" in again.err and again.code == 0
 
 
+@pytest.mark.slow
 def test_interrupted_matrix_does_not_wait_for_running_trials(tmp_path: Path) -> None:
     with _started([*TORTURE, "matrix", "--ids", "EQ2", "--budget", "100000", "--jobs", "2"], tmp_path) as matrix:
         matrix.send_signal(signal.SIGINT)
@@ -865,6 +868,7 @@ def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
         assert told.code == 2 or {"loaded", "talk", "shell"} <= set(told.err.split("\n"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("value", "coloured"), [("1", False), ("", True)])
 def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path: Path) -> None:
     """https://no-color.org: any value but none."""

@@ -355,6 +355,7 @@ def test_an_action_is_undone_on_the_same_node(campaign):
     assert undone > removals * 0.6 > 3  # a run may end first
 
 
+@pytest.mark.slow
 def test_some_runs_of_five_nodes_keep_two_removed_and_cut_them_off_with_the_leader():
     memory = Memory(tried={"removed nodes: 0": 8, "removed nodes: 1": 8})  # so runs that remove two are due
     together = 0
@@ -380,6 +381,7 @@ def test_actions_also_start_during_other_stimuli(campaign):
     assert len(scenarios & set(STIMULI)) > 4
 
 
+@pytest.mark.slow
 def test_action_is_interrupted_once_at_the_first_line_that_it_logs():
     class Logging(Model):
         pending = ()
@@ -411,6 +413,7 @@ def test_action_is_interrupted_once_at_the_first_line_that_it_logs():
     assert ["log:compaction begins"] in fired
 
 
+@pytest.mark.slow
 def test_state_transfer_is_interrupted_at_several_steps_of_the_receiver_and_the_sender():
     class Transferring(Model):
         """After each restart, the leader announces a snapshot, and the restarted node stores it in two steps."""
@@ -446,6 +449,7 @@ def test_state_transfer_is_interrupted_at_several_steps_of_the_receiver_and_the_
     assert again.rows == model.rows
 
 
+@pytest.mark.slow
 def test_stalls_at_source_lines_are_staggered_and_the_node_then_crashes():
     class Compiled(Model):
         def survey_code(self, skip):
@@ -522,6 +526,7 @@ def test_the_wait_for_a_failover_is_bounded() -> None:
     assert not model.failovers()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("names_leader", [True, False])
 def test_later_faults_are_long_enough_for_a_slow_system(names_leader: bool) -> None:
     models = [Model(failover_ns=6 * SECOND, names_leader=names_leader) for _ in range(3)]

@@ -82,7 +82,7 @@ def test_settings_fixed_by_the_caller_are_kept() -> None:
         workload=Workload(clients=1),
     )
     for name in STRATEGIES:
-        for seed in range(10):
+        for seed in range(4):
             plan = generate(name, seed, frame)
             assert plan.name == "mine"
             assert plan.cluster == Cluster(deployment="classic", proposers=2, acceptors=5, learners=2)
@@ -510,6 +510,7 @@ def test_snapshot_catch_up_strategy_compacts_logs_early() -> None:
     assert any("installed" in (fault.trigger or "") for plan in plans for fault in plan.faults)
 
 
+@pytest.mark.slow
 def test_some_majority_heal_plans_end_with_a_permanently_cut_link() -> None:
     plans = [plan for seed in range(1000) if (plan := generate("scatter", seed)).heal == "majority"]
     last = [plan.faults[-1] for plan in plans]

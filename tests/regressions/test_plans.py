@@ -91,7 +91,8 @@ WHAT_WENT_WRONG = {
     ),
     "one-slot-a-page-and-a-slow-disk": "A checker did not allow a learner the syncs between its pages.",
 }
-MARKS = dict.fromkeys(("values-kept-for-a-peer-that-asks-no-more", "copies-of-promises-multiply"), pytest.mark.slow)
+SLOW = ("values-kept-for-a-peer-that-asks-no-more", "copies-of-promises-multiply", "no-checksum-in-a-replicas-turn")
+MARKS = dict.fromkeys(SLOW, pytest.mark.slow)
 PLANS = sorted(Path(__file__).parent.glob("*.json"))
 
 

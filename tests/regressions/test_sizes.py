@@ -37,7 +37,8 @@ MENDED = {
     ),
 }
 """Plan -> what went wrong."""
-MARKS = dict.fromkeys(("phase-1-after-a-learner-died", "sessions-that-keep-lists"), pytest.mark.slow)
+SLOW = ("phase-1-after-a-learner-died", "sessions-that-keep-lists", "copies-of-pages-fill-the-link")
+MARKS = dict.fromkeys(SLOW, pytest.mark.slow)
 FORGOTTEN = {
     "a-lost-disk-votes-again": "A replica that had lost its disk voted again, for other values.",
     "a-damaged-vote-is-cast-again": (

@@ -167,6 +167,7 @@ def test_old_and_new_name_import_the_same_module() -> None:
         assert not module.__name__.startswith(tuple(f"{old}." for old in MODULES)), "a second copy was loaded"
 
 
+@pytest.mark.slow
 def test_old_names_work_in_a_fresh_interpreter() -> None:
     for command in (
         ["-m", "harness.time_limit"],

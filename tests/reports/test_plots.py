@@ -34,6 +34,7 @@ def _chunks(png: bytes) -> dict[str, bytes]:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PICTURES)
 def test_the_same_run_gives_the_same_bytes_and_no_metadata(make_run: MakeRun, name: str) -> None:
     run = make_run("agreement", operations=300)
@@ -45,6 +46,7 @@ def test_the_same_run_gives_the_same_bytes_and_no_metadata(make_run: MakeRun, na
     assert int.from_bytes(chunks["IHDR"][:4], "big") >= 1000
 
 
+@pytest.mark.slow
 def test_png_palette_reduction_preserves_every_outcome_colour(make_run: MakeRun) -> None:
     picture = PICTURES["timeline.png"](load(make_run("pass", operations=2_000)))
     assert picture is not None

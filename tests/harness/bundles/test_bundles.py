@@ -103,6 +103,7 @@ def test_failure_replays_elsewhere_without_its_secrets(tmp_path, monkeypatch, ca
     assert files_with_secrets(tmp_path / "cache") == []
 
 
+@pytest.mark.slow
 def test_bundle_of_the_built_in_paxos_prefers_the_shrunk_plan(capsys):
     run = harness.run(backend="simulator", faults="none", duration="200ms", rate=30, seed=1)
     assert read_plan(Path(harness.bundle(run))) == run.plan

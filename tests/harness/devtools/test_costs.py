@@ -36,6 +36,7 @@ def test_fitted_costs_are_never_negative() -> None:
     assert found["coding_ns_per_kb"] == 0 and min(found.values()) == 0 and found["command_ns"] > 30_000
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="agents need Linux")
 def test_costs_of_a_real_node_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(costs, "MANY_KEYS", 500)

@@ -236,6 +236,7 @@ def test_image_configuration_errors_are_explained(tmp_path, options, message):
         described(tmp_path, options)
 
 
+@pytest.mark.slow
 def test_a_library_inside_an_image_has_line_coverage(tmp_path):
     (tmp_path / "raft.c").write_text("int term;\n__attribute__((constructor)) void elect(void) {\n    term++;\n}\n")
     library = tmp_path / "libraft.so"

@@ -60,6 +60,7 @@ def test_request_forwarded_to_a_service_is_legal(tmp_path: Path) -> None:
     assert (said["verdict"], said["maelstrom"]["verdict"]) == ("PASS", "valid"), said
 
 
+@pytest.mark.slow
 def test_spurious_error_reply_is_an_ordinary_failure_in_maelstrom_mode(tmp_path: Path) -> None:
     handler = """
     if count % 3 == 0 and body["type"] != "write":

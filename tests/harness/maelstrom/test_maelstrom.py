@@ -57,6 +57,7 @@ def test_echo_node_passes(tmp_path: Path) -> None:
     assert asked == answered == said["counts"]["by_type"]["ok"]
 
 
+@pytest.mark.slow
 def test_partition_has_no_effect_on_nodes_that_exchange_no_messages(tmp_path: Path) -> None:
     said = maelstrom(tmp_path, "unique-ids", "--nemesis", "partition", "--time-limit", "1.5")
     assert (said["verdict"], said["available"], said["maelstrom"]["verdict"]) == ("PASS", True, "valid"), said

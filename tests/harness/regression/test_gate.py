@@ -155,6 +155,7 @@ def test_same_code_with_other_seeds_is_no_regression(plans: list[Plan], measured
     assert found.notes == (f"0 of {PLAN_COUNT} plans ran exactly as in the base",)
 
 
+@pytest.mark.slow
 def test_violation_exits_with_1_and_its_run_is_saved(stored: tuple[Path, Path], tmp_path: Path) -> None:
     result = gate(*stored, store=tmp_path / "store", mutant=Plant("P01", hash_of(find("P01"))))
     assert result.exit_code == 1

@@ -71,6 +71,7 @@ def test_markdown_table_escapes_user_text(worse: GateResult, broken: GateResult)
     assert "<b>" not in text + markdown(broken)
 
 
+@pytest.mark.slow
 def test_picture_is_self_contained_and_deterministic(worse: GateResult, broken: GateResult) -> None:
     picture = compare_png(worse)
     assert picture == compare_png(worse)

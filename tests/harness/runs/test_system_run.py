@@ -165,6 +165,7 @@ def test_faults_stop_when_the_program_does_not_recover(tmp_path: Path) -> None:
     assert [fault.begin_ns is None for fault in results.faults] == [False, True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("told", "not_replaced"), [("", None), ("raise OSError('no quorum')", "OSError: no quorum")])
 def test_wiped_node_is_replaced_through_the_replace_hook(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: str, not_replaced: str | None
@@ -234,6 +235,7 @@ def test_program_that_never_listens_is_reported(not_ready: Callable[..., str]) -
     assert "listens on no TCP port" in told
 
 
+@pytest.mark.slow
 def test_listening_on_localhost_is_reported_with_the_right_address(not_ready: Callable[..., str]) -> None:
     told = not_ready(f"{SERVER}\nserve('127.0.0.1')", seen=lambda set_up: set_up.backend.listening("n1"))
     assert "listens on 127.0.0.1:7000, where no client can reach it" in told
@@ -251,12 +253,14 @@ def test_daemonizing_is_named_as_the_cause_if_the_program_is_not_ready(not_ready
     assert "went into the background" in not_ready(program, seen=lambda set_up: set_up.background)
 
 
+@pytest.mark.slow
 def test_writing_outside_the_data_folder_is_reported_as_evading_power_cuts(tmp_path: Path) -> None:
     program = f"log = open({str(tmp_path / 'elsewhere')!r}, 'w')\n{FINE}"
     results = run(tmp_path, program, faults=(Fault("power", "all", at_ns=990 * MILLISECOND),))
     assert "elsewhere but not to node.folder" in said(results, "set-up")
 
 
+@pytest.mark.slow
 def test_excessive_output_is_truncated_and_reported(tmp_path: Path) -> None:
     flood = f"for _ in range(40_000): print('x' * 1000)\n{FINE}"
     results = run(tmp_path, flood)

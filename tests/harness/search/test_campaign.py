@@ -140,6 +140,7 @@ def test_campaign_stores_one_row_per_run_and_a_summary(tmp_path: Path) -> None:
     assert (tmp_path / "campaign" / "latest").resolve() == Path(result.directory)
 
 
+@pytest.mark.slow
 def test_campaign_counts_the_runs_that_reach_each_coverage_point(tmp_path: Path) -> None:
     result = run_campaign(seeds("portfolio", 0, 6, LIGHT), store=tmp_path, jobs=1)
     assert list(result.situations) == list(SITUATIONS)
@@ -187,6 +188,7 @@ def test_failures_are_grouped_by_rule_and_the_first_of_each_group_is_saved_and_c
     assert cluster.rule in {violation.rule for check in judged.checks for violation in check.violations}
 
 
+@pytest.mark.slow
 def test_worker_crash_is_a_failure_and_other_results_are_preserved(
     tmp_path: Path, planted: Callable[[str], Plant]
 ) -> None:

@@ -179,6 +179,7 @@ def test_chance_of_a_lucky_pass_is_the_average_over_plausible_failure_rates():
     assert chance_of_passing(Reproducer((), "", 10, 10, 6), 22) == pytest.approx(expected, rel=1e-3)
 
 
+@pytest.mark.slow
 def test_paxos_bug_is_shrunk_known_and_retested(tmp_path, torture):
     plan = Plan(
         duration_ns=500 * MILLISECOND,

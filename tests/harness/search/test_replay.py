@@ -142,6 +142,7 @@ def test_run_that_killed_a_worker_is_replayed_in_a_separate_process(tmp_path: Pa
         assert (result.exit_code, result.reproduced) == (0, 1)
 
 
+@pytest.mark.slow
 def test_real_time_replay_is_compared_by_violated_rule_instead_of_digest(tmp_path: Path) -> None:
     timing = Timing(
         heartbeat_ns=30 * MILLISECOND,

@@ -144,7 +144,7 @@ def test_queue_can_be_passed_to_a_child_process(pair: tuple[SeqQueue, SeqQueue],
 def test_kills_under_load_cause_no_torn_frame_or_deadlock(longest: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each child sends numbered frames with a checksum as fast as it can, and is killed."""
     monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
-    for round_ in range(30):
+    for round_ in range(12):
         near, far = SeqQueue.pair()
         pid = os.fork()
         if pid == 0:

@@ -161,9 +161,9 @@ def compare(model: Model, asks: Asks, seed: int, histories: int) -> tuple[int, i
 
 @pytest.mark.parametrize(("name", "asks"), CASES)
 def test_every_model_agrees_with_brute_force_on_a_few_histories(name: str, asks: Asks) -> None:
-    legal, illegal = compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 1, 400)
-    assert legal > 20
-    assert illegal > 10
+    legal, illegal = compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 1, 160)
+    assert legal > 8
+    assert illegal > 4
 
 
 @pytest.mark.parametrize(

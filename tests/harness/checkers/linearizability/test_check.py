@@ -430,6 +430,7 @@ def test_budget_exhausted_at_the_last_event_is_reported(monkeypatch: pytest.Monk
     assert check(History(ops), Register(), engine="search", configurations=100).legal is True
 
 
+@pytest.mark.slow
 def test_stale_read_under_high_concurrency_is_found_without_deep_backtracking(monkeypatch: pytest.MonkeyPatch) -> None:
     """Of clients that never pause: something is always in flight, and so the search could go back to the very start."""
     draw = random.Random(0)

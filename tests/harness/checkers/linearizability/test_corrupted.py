@@ -192,6 +192,7 @@ operations = st.builds(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(st.lists(operations, max_size=6, unique_by=lambda op: op.index))
 def test_any_small_history_agrees_with_brute_force(ops: list[Op]) -> None:

@@ -78,6 +78,7 @@ def columns_of(ops: list[Op], place: list[int]) -> tuple[Encoded, np.typing.NDAr
     return encoded, np.array([place[op.index] for op in encoded.ops], np.int64)
 
 
+@pytest.mark.slow
 def test_small_logs_agree_with_brute_force() -> None:
     draw = random.Random(5)
     tally = {True: 0, False: 0}

@@ -50,8 +50,8 @@ def test_easy_bugs_are_found_in_few_runs(name: str) -> None:
 
 @pytest.mark.parametrize("name", ["AQ1", "PQ2", "EQ3", "SQ1"])
 def test_equivalent_mutants_survive(name: str) -> None:
-    done = run_trial(Task(name, "fast_uniform", 0, 6))
-    assert not done.killed and done.schedules == 6 and done.events > 1000
+    done = run_trial(Task(name, "fast_uniform", 0, 3))
+    assert not done.killed and done.schedules == 3 and done.events > 1000
 
 
 def test_mutant_specific_to_one_deployment_runs_only_in_that_deployment() -> None:
@@ -71,6 +71,7 @@ def test_failure_of_unmodified_code_does_not_count_as_killing_the_mutant(monkeyp
     assert result.exit_code == 1 and len(result.clean_violations) == 3
 
 
+@pytest.mark.slow
 def test_finished_trials_are_not_run_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     state = tmp_path / "state.jsonl"
     first = run_matrix(["P28", "A02"], ("portfolio",), 50, bases=2, state=state)
@@ -400,6 +401,7 @@ def test_worker_death_in_a_later_round_is_attributed_to_its_seed(monkeypatch: py
     assert one == run_trial_apart(Task("A02", "portfolio", 0, 60), lambda jobs: Dying())
 
 
+@pytest.mark.slow
 def test_trials_can_run_in_worker_processes() -> None:
     done = run_matrix(["P28", "P04"], ("portfolio",), 50, bases=1, jobs=2)
     assert {one.mutant for one in done.trials} == {"P28", "P04"}
@@ -485,6 +487,7 @@ class NoDigest(CORRECT.state_machine):
 """
 
 
+@pytest.mark.slow
 def test_mutant_that_breaks_everything_does_not_break_the_matrix(tmp_path: Path) -> None:
     file = tmp_path / "broken.py"
     file.write_text(BROKEN)

@@ -96,6 +96,7 @@ def test_many_planted_bugs_have_their_results_compared_with_the_original_method(
     assert {"A05", "P01", "E20", "N03", "C07"} <= set(ASKED) and len(ASKED) > 20
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ASKED)
 def test_comparing_with_the_original_method_has_no_side_effects(name: str) -> None:
     mutants = find(name)

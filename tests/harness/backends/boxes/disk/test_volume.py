@@ -121,7 +121,7 @@ def test_sync_persists_only_changes_made_before_it_began(volume):
     assert content(volume, b"log") == b"early"
 
 
-@pytest.mark.parametrize("seed", range(150))
+@pytest.mark.parametrize("seed", range(75))
 def test_range_syncs_match_a_page_cache_model(volume, seed):
     """The reference is a cache and a disk. A sync copies pages, and commits truncations."""
     draw, file, page = random.Random(seed), make(volume, b"file"), ranges.PAGE

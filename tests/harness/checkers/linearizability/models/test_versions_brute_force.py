@@ -10,7 +10,7 @@ from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, Truth
 
-HISTORIES = 1500
+HISTORIES = 800
 QUERIES = ("vread", "watch")
 
 

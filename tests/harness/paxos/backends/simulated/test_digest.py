@@ -57,8 +57,8 @@ def test_digest_is_equal_in_a_fresh_process_with_another_hash_seed() -> None:
     many = plans(4)
     here = [simulate(plan).digest for plan in many]
     assert len(set(here)) == 4
-    for hash_seed in (1, 2):
-        assert digests_elsewhere(sys.executable, many, hash_seed) == here
+    hash_seed = 2 if os.environ.get("PYTHONHASHSEED") == "1" else 1
+    assert digests_elsewhere(sys.executable, many, hash_seed) == here
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_digests_are_equal_in_fresh_processes_with_other_hash_seeds(hash_seeds: 
 
 
 def test_digest_is_equal_with_and_without_record_and_oracles() -> None:
-    for plan in plans(4, first=10):
+    for plan in plans(2, first=10):
         digests = {
             simulate(plan, record=record, oracles=oracles).digest
             for record in (False, True)

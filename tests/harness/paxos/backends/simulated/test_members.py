@@ -40,6 +40,7 @@ def test_member_change_works_in_lockstep() -> None:
     assert run_in_lockstep(replacement()).digest == simulate(replacement()).digest
 
 
+@pytest.mark.slow
 def test_plans_with_membership_changes_pass() -> None:
     for seed in range(4):
         assert simulate(generate("members", seed)).violations == []

@@ -88,6 +88,7 @@ def test_no_trial_restart_late_in_a_run_or_on_a_damaged_disk() -> None:
     assert damaged.observer.trial_restarts.made == 0
 
 
+@pytest.mark.slow
 def test_shrinking_removes_the_would_forget_trigger_from_the_plan() -> None:
     result = shrink(with_bug(BASE, "N09"))
     assert result.rule == "snapshot/forgotten"
