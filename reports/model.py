@@ -203,6 +203,16 @@ class RunModel:
         return str(self.plan.get("name", self.directory.name))
 
 
+def run_time(model: RunModel, time_ns: int) -> int:
+    """Convert a violation's time to time since the run began.
+
+    Some checkers have done that already, and others report raw timestamps. A real clock has normally run for longer
+    than the run lasts, so a time at or after the run's raw start can only be raw.
+    """
+    is_raw = model.started_ns > model.duration_ns and time_ns >= model.started_ns
+    return time_ns - model.started_ns if is_raw else time_ns
+
+
 def fault_name(fault: FaultResult) -> str:
     """Kind and targets: ``delay of a0``."""
     return f"{fault.kind} of {joined(fault.targets[:8])}" if fault.targets else fault.kind

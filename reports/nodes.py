@@ -6,6 +6,7 @@ Each comes with the first lines that the node printed afterwards.
 from bisect import bisect_left
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import NamedTuple
 
 from harness.record.rows import FaultEvent
 from reports.model import RunModel
@@ -32,24 +33,33 @@ class Moment:
     left_out: int
 
 
+class _Event(NamedTuple):
+    time_ns: int
+    what: str
+
+
 def moments(model: RunModel) -> tuple[Moment, ...]:
     """The run's events in time order. Empty for the built-in Paxos, whose report shows a trace instead."""
     if not model.is_black_box:
         return ()
     lines = [Line(line.time_ns, line.source, line.text) for line in model.logs.lines]
-    times = [line.time_ns for line in lines]
-    rows = [row for row in model.fault_rows if _event_text(row)]
-    event_times = [row.time_ns - model.started_ns for row in rows]
-    start_ns = min([0, *times[:1], *event_times[:1]])
-    events = [(start_ns, "start"), *zip(event_times, map(_event_text, rows), strict=True)]
-    moments: list[Moment] = []
-    end = 0
-    for (time_ns, what), (until_ns, _) in pairwise([*events, (model.duration_ns + 1, "")]):
-        first = bisect_left(times, time_ns, end)
-        end = bisect_left(times, until_ns, first)
-        kept = lines[first : min(end, first + MAX_LINES)]
-        moments.append(Moment(time_ns, what, tuple(kept), end - first - len(kept)))
-    return tuple(moments[:MAX_MOMENTS])
+    line_times = [line.time_ns for line in lines]
+    events = [_Event(row.time_ns - model.started_ns, _event_text(row)) for row in model.fault_rows if _event_text(row)]
+    # Time 0 is the start of the load. The nodes start earlier, so their first lines and events have negative times.
+    first_line_ns = line_times[0] if lines else 0
+    first_event_ns = events[0].time_ns if events else 0
+    start = _Event(min(0, first_line_ns, first_event_ns), "start")
+    after_the_run = _Event(model.duration_ns + 1, "")
+
+    found = []
+    next_line = 0
+    for event, next_event in pairwise([start, *events, after_the_run]):
+        first_line = bisect_left(line_times, event.time_ns, lo=next_line)
+        next_line = bisect_left(line_times, next_event.time_ns, lo=first_line)
+        printed = lines[first_line:next_line]
+        shown = tuple(printed[:MAX_LINES])
+        found.append(Moment(event.time_ns, event.what, shown, left_out=len(printed) - len(shown)))
+    return tuple(found[:MAX_MOMENTS])
 
 
 def _event_text(row: FaultEvent) -> str:

@@ -19,11 +19,10 @@ from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
 from reports.agreement import log_grids, slots
 from reports.baseline import compare_runs
-from reports.counterexample import run_time
 from reports.leaders import leaders
 from reports.loading import load
 from reports.log_view import LogView, log_view
-from reports.model import RunModel, fault_name
+from reports.model import RunModel, fault_name, run_time
 from reports.nodes import moments
 from reports.operations import OperationDiagram, operation_diagram
 from reports.spacetime import diagram

@@ -15,9 +15,11 @@ from typing import NamedTuple, TypeVar
 
 from harness.record.results import Violation
 from harness.record.rows import Ballot
-from reports.counterexample import SLOT_KINDS, SentAt, counterexample
+from reports.commitments import SentAt
+from reports.counterexample import counterexample
 from reports.explain import FAULT, NO_SLOT, VERDICT, Commitment, Letters, Remark, promise_text, votes_recovered
 from reports.model import ProtocolEvent, RunModel
+from reports.relevant_steps import SLOT_KINDS
 from reports.spacetime_layout import (
     LETTER_WIDTH,
     LOST_ARROW_SHARE,

@@ -8,9 +8,8 @@ from collections.abc import Iterator, Sequence
 
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, FaultResult, Verdict, Violation
-from reports.counterexample import run_time
 from reports.log_warnings import frequency
-from reports.model import RunModel
+from reports.model import RunModel, run_time
 from reports.page import headline, reproduce
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.tables import evidence_text

@@ -14,13 +14,13 @@ syncs and log lines.
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from typing import Any
 
 import msgspec
 
 from harness.record.results import Violation
 from reports.log_view import classify_lines, value_pattern
 from reports.model import RunModel
-from reports.operations import operation_rows
 from reports.spacetime_layout import (
     LETTER_WIDTH,
     LOST_ARROW_SHARE,
@@ -37,6 +37,9 @@ from reports.wording import count, shown, span
 FILE = "trace/wire.jsonl"
 CLIENTS = "clients"
 RIGHT_MARGIN = 260
+_MAX_LOG_EVENTS = 6
+_CONTEXT_KINDS = ("fault", "leader")
+"""These events of a violation are context. The others (operations, log lines and exits) are its *evidence*."""
 NEAR_NS = 50_000_000
 """Anything within this time before an event counts as near it."""
 
@@ -76,7 +79,7 @@ class _Item:
 
 @dataclass(frozen=True)
 class _Focus:
-    """The time and the node of one of the violation's events."""
+    """The time and the node of a piece of evidence. The diagram shows what happened near it."""
 
     begin_ns: int
     end_ns: int
@@ -101,7 +104,8 @@ def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     """None if the run recorded no traffic, or the violation has no time."""
     if not violation.time_ns or not (model.directory / FILE).is_file():
         return None
-    required, foci = _violation_rows(model, violation)
+    required = _violation_items(model, violation)
+    foci = _foci(model, violation)
 
     def near(time_ns: int) -> bool:
         return any(focus.is_near(time_ns) for focus in foci)
@@ -117,57 +121,64 @@ def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     return _build_diagram(model, items, len(required) + len(optional))
 
 
-def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item], list[_Focus]]:
-    """Rows for the violation's own events, of which the last is marked as the conflict, and their times and nodes."""
-    items: list[_Item] = []
-    foci: list[_Focus] = []
-    rows = operation_rows(model, violation)
+def _violation_items(model: RunModel, violation: Violation) -> list[_Item]:
+    """The violation's own events. The last piece of evidence is highlighted, or else an item for the violation."""
+    items = [_event_item(model, event) for event in violation.events]
+    evidence_indexes = [index for index, item in enumerate(items) if item.notable]
+    if evidence_indexes:
+        last = evidence_indexes[-1]
+        items[last] = replace(items[last], conflict=True)
+        return items
+    verdict = _Item(
+        violation.time_ns,
+        _lane_of(violation),
+        mark="burst",
+        label="violation",
+        sentence=violation.sentence,
+        notable=True,
+        conflict=True,
+    )
+    return [*items, verdict]
+
+
+def _event_item(model: RunModel, event: dict[str, Any]) -> _Item:
+    """The item for one of ``Violation.events``."""
+    time_ns = event["time_ns"]
+    node = event["node"]
+    text = event["text"]
+    match event["kind"]:
+        case "fault":
+            targets = next((fault.targets for fault in model.all_faults if fault.index == event["fault"]), ())
+            lane = targets[0] if targets else CLIENTS
+            return _Item(time_ns, lane, mark="bolt", label=text, sentence=f"Fault: {text}.")
+        case "leader":
+            return _Item(time_ns, node, mark="star", label=text, sentence=f"{node} {text}")
+        case "operation":
+            sentence = f"{node or 'The cluster'} completes {text}."
+            return _Item(time_ns, CLIENTS, mark="circle", label=text, sentence=sentence, notable=True)
+        case "log":
+            return _Item(time_ns, node, mark="diamond", label=text, sentence=f"{node} logs: {text}", notable=True)
+        case _:
+            return _Item(time_ns, node, mark="cross", label=text, sentence=f"{node} {text}", notable=True)
+
+
+def _foci(model: RunModel, violation: Violation) -> list[_Focus]:
+    """A focus for each piece of evidence, or else one for the violation. An operation's begins at its invocation."""
+    foci = []
     for event in violation.events:
-        time_ns = event["time_ns"]
-        node = event["node"]
-        text = event["text"]
-        kind = event["kind"]
-        if kind == "fault":
-            hit = next((fault.targets for fault in model.all_faults if fault.index == event["fault"]), ())
-            items.append(_Item(time_ns, hit[0] if hit else CLIENTS, "bolt", text, f"Fault: {text}."))
-        elif kind == "operation":
+        if event["kind"] in _CONTEXT_KINDS:
+            continue
+        begin_ns = end_ns = event["time_ns"]
+        if event["kind"] == "operation":
             row = model.commands.get((event["process"], event["seq"]))
-            begin_ns = int(model.operations["invoke_ns"][row]) if row in rows else time_ns
-            items.append(
-                _Item(
-                    time_ns,
-                    CLIENTS,
-                    mark="circle",
-                    label=text,
-                    sentence=f"{node or 'The cluster'} completes {text}.",
-                    notable=True,
-                )
-            )
-            foci.append(_Focus(begin_ns, time_ns, node))
-        elif kind == "leader":
-            items.append(_Item(time_ns, node, "star", text, sentence=f"{node} {text}"))
-        else:
-            mark = "diamond" if kind == "log" else "cross"
-            sentence = f"{node} logs: {text}" if kind == "log" else f"{node} {text}"
-            items.append(_Item(time_ns, node, mark, text, sentence, notable=True))
-            foci.append(_Focus(time_ns, time_ns, node))
-    last = max((index for index, item in enumerate(items) if item.notable), default=None)
-    if last is None:
-        node = violation.agents[0] if violation.agents else CLIENTS
-        items.append(
-            _Item(
-                violation.time_ns,
-                node,
-                mark="burst",
-                label="violation",
-                sentence=violation.sentence,
-                notable=True,
-                conflict=True,
-            )
-        )
-        return items, [_Focus(violation.time_ns, violation.time_ns, node)]
-    items[last] = replace(items[last], conflict=True)
-    return items, foci
+            if row is not None:
+                begin_ns = int(model.operations["invoke_ns"][row])
+        foci.append(_Focus(begin_ns, end_ns, event["node"]))
+    return foci or [_Focus(violation.time_ns, violation.time_ns, _lane_of(violation))]
+
+
+def _lane_of(violation: Violation) -> str:
+    return violation.agents[0] if violation.agents else CLIENTS
 
 
 def _traffic(model: RunModel, near: Callable[[int], bool], mentioned: re.Pattern[str]) -> Iterator[_Item]:
@@ -225,7 +236,7 @@ def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int
     """The first lines that match ``log_events`` in the gaps between the violation's events."""
     lines = (line for matches in model.log_events.values() for line in matches)
     between = {line for line in lines if begin_ns <= line.time_ns <= end_ns and not near(line.time_ns)}
-    first = sorted(between, key=lambda line: (line.time_ns, line.source))[:6]
+    first = sorted(between, key=lambda line: (line.time_ns, line.source))[:_MAX_LOG_EVENTS]
     return [_Item(line.time_ns, line.node, "diamond", line.text, f"{line.source} logs: {line.text}") for line in first]
 
 

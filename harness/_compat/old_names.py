@@ -582,7 +582,8 @@ NAMES: dict[str, dict[str, str]] = {
     "harness.paxos.checkers.end_of_run": {"judge": "check_end_of_run"},
     "harness.paxos.checkers.liveness": {
         "NOT_TAKEN": "ALL_REFUSED",
-        "SLOTS_ON_THE_WAY": "SLOTS_IN_FLIGHT",
+        "LARGE_STATE_BYTES": "harness.paxos.checkers.log_growth:LARGE_STATE_BYTES",
+        "SLOTS_ON_THE_WAY": "harness.paxos.checkers.log_growth:SLOTS_IN_FLIGHT",
     },
     "harness.paxos.checkers.memory_damage": {
         "CURED": "REPAIRS",
@@ -1042,15 +1043,15 @@ NAMES: dict[str, dict[str, str]] = {
         "LANE_HIGHEST": "reports.spacetime_layout:MAX_LANE_WIDTH",
         "LANE_LOWEST": "reports.spacetime_layout:MIN_LANE_WIDTH",
         "MESSAGES_AT_MOST": "MAX_MESSAGES",
-        "SLOTS_AT_MOST": "reports.counterexample:MAX_SLOTS",
+        "SLOTS_AT_MOST": "reports.relevant_steps:MAX_SLOTS",
         "STEPS_AT_MOST": "MAX_STEPS",
         "Band": "reports.spacetime_layout:Band",
-        "CONTEXT_STEPS": "reports.counterexample:CONTEXT_STEPS",
+        "CONTEXT_STEPS": "reports.relevant_steps:CONTEXT_STEPS",
         "GUTTER": "reports.spacetime_layout:GUTTER",
         "HEAD": "reports.spacetime_layout:HEAD",
         "PAUSE_ROOM": "reports.spacetime_layout:PAUSE_ROOM",
         "ROW": "reports.spacetime_layout:ROW",
-        "run_time": "reports.counterexample:run_time",
+        "run_time": "reports.model:run_time",
     },
     "reports.spacetime_plot": {"CONFLICTS_AT_MOST": "MAX_CONFLICTS"},
     "reports.summary": {

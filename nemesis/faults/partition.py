@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import permutations, product
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -107,20 +108,19 @@ def partition(
     ids = sorted(view.id for view in agents)
     if shape in ("isolate", "one_way"):
         return _cut_off(sorted(set(targets)), ids, shape, direction, clients)
-    shuffled = sample(draw, sorted(view.id for view in voters(agents)), len(agents))
+    voter_ids = sorted(view.id for view in voters(agents))
+    shuffled = sample(draw, voter_ids, len(voter_ids))
     # The first voter becomes the bridge, so the leader must neither be that voter nor share its side.
-    if shape == "bridge" and shuffled and shuffled[0] == leader:
+    avoids_first = leader if shape == "bridge" else None
+    if shuffled and shuffled[0] == avoids_first:
         shuffled.append(shuffled.pop(0))
-    side_of = {voter: [voter] for voter in shuffled}  # each voter, and the non-voters that share its side
-    for node in ids:
-        if node not in side_of and shuffled:
-            sides = shuffled[1:] if node == leader and shape == "bridge" else shuffled
-            side_of[choice(draw, sides or shuffled)].append(node)
-    reaches, groups = _reachable(shape, shuffled, draw)
+    side_of = _sides(shuffled, ids, avoids_first, draw)
+    hears, groups = _ring(shuffled) if shape == "ring" else _two_groups(shape, shuffled, draw)
+
     links: list[Link] = []
-    for near, far in permutations(shuffled, 2):
-        if far not in reaches[near]:
-            links += [(source, target) for target in side_of[near] for source in side_of[far]]
+    for receiver, sender in permutations(shuffled, 2):
+        if sender not in hears[receiver]:
+            links += [(source, target) for target in side_of[receiver] for source in side_of[sender]]
 
     def with_non_voters(group: list[int]) -> list[int]:
         return sorted(node for voter in group for node in side_of[voter])
@@ -131,7 +131,7 @@ def partition(
 def _cut_off(
     inside: list[int], ids: list[int], shape: str, direction: str, clients: bool
 ) -> tuple[list[Link], list[list[int]]]:
-    """The links and groups of the shapes ``isolate`` and ``one_way``."""
+    """The links and groups of the shapes ``isolate`` and ``one_way``. ``inside``: the targets; ``ids``: all."""
     each_alone = inside == ids
     outside = [node for node in ids if each_alone or node not in inside]
     if clients:
@@ -145,25 +145,50 @@ def _cut_off(
     return list(dict.fromkeys(inward + outward)), groups
 
 
-def _reachable(shape: str, shuffled: list[int], draw: Draw) -> tuple[dict[int, set[int]], list[list[int]]]:
-    """The voters that each voter can reach, and the groups. ``shuffled``: the voters in random order."""
-    count = len(shuffled)
-    if shape == "ring":
-        # Each voter reaches a different majority: its neighbours on a circle.
-        size = majority_size(count)
-        before = (size - 1) // 2
-        near = {}
-        for index, voter in enumerate(shuffled):
-            near[voter] = {shuffled[(index - before + step) % count] for step in range(size)}
-        return near, [list(shuffled)]
+def _sides(shuffled: list[int], ids: list[int], avoids_first: int | None, draw: Draw) -> dict[int, list[int]]:
+    """Attach each node that does not vote to a random voter. Returns each voter's *side*: itself and those nodes."""
+    if not shuffled:
+        return {}
+    side_of = {voter: [voter] for voter in shuffled}
+    non_voters = [node for node in ids if node not in side_of]
+    for node in non_voters:
+        skips_first = node == avoids_first and len(shuffled) > 1
+        voter = choice(draw, shuffled[1:] if skips_first else shuffled)
+        side_of[voter].append(node)
+    return side_of
+
+
+class _Split(NamedTuple):
+    """A partition of the voters (the nodes that count towards a quorum)."""
+
+    hears: dict[int, set[int]]
+    """Voter -> the voters whose messages still reach it."""
+    groups: list[list[int]]
+    """The groups to report in the fault's evidence."""
+
+
+def _ring(shuffled: list[int]) -> _Split:
+    """Put the voters on a circle, where each hears a different majority: of five, itself and its two neighbours."""
+    size = majority_size(len(shuffled))
+    to_the_left = (size - 1) // 2
+    offsets = range(-to_the_left, size - to_the_left)
+    hears = {}
+    for index, voter in enumerate(shuffled):
+        hears[voter] = {shuffled[(index + offset) % len(shuffled)] for offset in offsets}
+    return _Split(hears, groups=[list(shuffled)])
+
+
+def _two_groups(shape: str, shuffled: list[int], draw: Draw) -> _Split:
+    """The shapes ``halves``, ``majority`` and ``bridge``. The bridge is the first voter, and is in both groups."""
     bridge = shuffled[:1] if shape == "bridge" else []
-    rest = shuffled[len(bridge) :]
+    rest = [voter for voter in shuffled if voter not in bridge]
     if shape == "majority":
-        size = between(draw, 1, max(1, minority_size(count)))
+        first_size = between(draw, 1, max(1, minority_size(len(shuffled))))
     else:
-        size = len(rest) // 2 if draw() < 0.5 else (len(rest) + 1) // 2
-    groups = [group for group in (rest[:size], rest[size:]) if group]
-    reaches = {voter: set(shuffled) for voter in bridge}
+        rounds_down = draw() < 0.5
+        first_size = len(rest) // 2 if rounds_down else (len(rest) + 1) // 2
+    groups = [group for group in (rest[:first_size], rest[first_size:]) if group]
+    hears = {voter: set(shuffled) for voter in bridge}
     for group in groups:
-        reaches |= {voter: {*group, *bridge} for voter in group}
-    return reaches, [[*group, *bridge] for group in groups]
+        hears |= {voter: {*group, *bridge} for voter in group}
+    return _Split(hears, groups=[[*group, *bridge] for group in groups])

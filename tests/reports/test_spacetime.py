@@ -9,10 +9,9 @@ import pytest
 
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, Ballot, Command
-from reports.counterexample import run_time
 from reports.explain import Reader, Remark
 from reports.loading import load
-from reports.model import ProtocolEvent, RunModel
+from reports.model import ProtocolEvent, RunModel, run_time
 from reports.operations import operation_diagram, operation_text
 from reports.page import violations
 from reports.spacetime import MAX_STEPS, Arrow, Durable, _clear_of_notes, diagram

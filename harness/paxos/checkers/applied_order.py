@@ -12,7 +12,7 @@ Rules
 """
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.checkers.agreed_log import Learner, brief, skipped
 from harness.checkers.case import Case, conclude
@@ -27,50 +27,76 @@ ABOUT = "Every incarnation applies the chosen values slot by slot, with the same
 NOT_SIMULATED = "the oracle ``decisions`` sees every applied slot when it is applied"
 
 
+_OCCASIONS = {
+    "snapshot": "took a snapshot",
+    "installed": "installed a snapshot",
+    "restored": "restarted from a snapshot",
+    "stopped": "stopped",
+}
+"""The kinds of event that report a checksum of the state, and how a violation describes them."""
+
+
+class _State(NamedTuple):
+    """The checksum of a learner's state after ``slot``, and the event that reported it."""
+
+    learner: Learner
+    slot: int
+    checksum: Any
+    event: AgentEvent
+
+
 def check(case: Case) -> CheckResult:
-    violations = []
+    """Check each ``Learner`` (one incarnation of a node) by itself, and then against the others.
+
+    A learner is not compared with the others while a fault has damaged its memory.
+    """
+    violations: list[Violation] = []
     for learner, rows in case.decided.items():
-        for row, rule, what in _misapplied(case, rows):
-            text = f"{_who(learner)} {what}"
-            violations.append(Violation(f"applied-order/{rule}", text, row.time_ns, row.slot, agents=_names(learner)))
-    applied = sum(map(len, case.applied_rows.values()))
+        violations += _misapplied(case, learner, rows)
     damaged = DamagePeriods(case.decided)
-    violations.extend(_compare_outcomes(case, damaged))
-    compared, states = _compare_states(case, damaged)
-    violations.extend(states)
+    violations += _compare_outcomes(case, damaged)
+    states = [state for state in _reported_states(case) if not damaged.has(state.learner, state.event.time_ns)]
+    violations += _compare_states(states)
     violations.sort(key=lambda violation: violation.time_ns)
-    stats = {"applied": applied, "states_compared": compared}
-    summary = f"{applied} slots applied in order with equal outcomes, {compared} states compared"
+
+    applied = sum(map(len, case.applied_rows.values()))
+    stats = {"applied": applied, "states_compared": len(states)}
+    summary = f"{applied} slots applied in order with equal outcomes, {len(states)} states compared"
     coverage = all_of(applied, "applied slots")
     return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
 
 
-def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent, str, str]]:
-    """Yield (row, rule, description) per violation of one incarnation.
+def _misapplied(case: Case, learner: Learner, rows: list[AgentEvent]) -> Iterator[Violation]:
+    """Follow one learner's state through its events, and check that it takes the chosen values in order."""
 
-    Slots replayed in recovery may precede ``started``.
-    """
-    position: int | None = None
+    def violation(rule: str, row: AgentEvent, what: str) -> Violation:
+        sentence = f"{_who(learner)} {what}"
+        return Violation(f"applied-order/{rule}", sentence, row.time_ns, row.slot, agents=_names(learner))
+
+    state_slot: int | None = None  # the last slot that the state includes, once an event has shown it
     for row in rows:
         if row.kind == "started":
-            if position is None:
-                position = recovered_commit(row.extra)
+            if state_slot is None:  # slots replayed in recovery may precede ``started``
+                state_slot = recovered_commit(row.extra)
         elif row.kind == "state_damaged":  # the learner discards its state
-            position = 0
+            state_slot = 0
         elif row.kind == "installed":
-            if position is not None and row.slot < position:
-                what = f"installed a snapshot up to slot {row.slot} over its state of slot {position}"
-                yield row, "installed-backwards", what
-            position = row.slot
+            if state_slot is not None and row.slot < state_slot:
+                what = f"installed a snapshot up to slot {row.slot} over its state of slot {state_slot}"
+                yield violation("installed-backwards", row, what)
+            state_slot = row.slot
         elif row.kind == "applied":
-            if position is not None and row.slot != position + 1:
-                rule, how = ("repeated", "again") if row.slot <= position else ("gap", f"without slot {position + 1}")
-                yield row, rule, f"applied slot {row.slot} {how}, but its state was at slot {position}"
-            position = row.slot
+            if state_slot is not None and row.slot <= state_slot:
+                what = f"applied slot {row.slot} again, but its state was at slot {state_slot}"
+                yield violation("repeated", row, what)
+            elif state_slot is not None and row.slot > state_slot + 1:
+                what = f"applied slot {row.slot} without slot {state_slot + 1}, but its state was at slot {state_slot}"
+                yield violation("gap", row, what)
+            state_slot = row.slot
             chosen = case.log.get(row.slot)
             if row.value is not None and chosen is not None and row.value != chosen.value:
                 what = f"applied {brief(row.value)} in slot {row.slot}, where {brief(chosen.value)} is chosen"
-                yield row, "not-chosen", what
+                yield violation("not-chosen", row, what)
 
 
 def _who(learner: Learner) -> str:
@@ -110,38 +136,36 @@ def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner
     )
 
 
-def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Violation]]:
-    """Return the number of states compared, and the violations."""
-    states: dict[int, tuple[Learner, Any]] = {}
-    violations: list[Violation] = []
-    compared = 0
+def _reported_states(case: Case) -> Iterator[_State]:
+    """Every state whose checksum is in the record. A node computes none for a snapshot of a large state."""
     for learner, rows in (*case.decided.items(), *case.trace.items()):
         for row in rows:
             if row.kind in ("snapshot", "installed", "restored"):
                 slot = row.slot
-                digest = row.extra
+                checksum = row.extra
             elif row.kind == "stopped" and isinstance(row.extra, dict):
                 slot = int(row.extra.get("commit", 0))
-                digest = row.extra.get("state_digest")
+                checksum = row.extra.get("state_digest")
             else:
                 continue
-            if digest is None or damaged.has(learner, row.time_ns):
-                continue
-            first, known = states.setdefault(slot, (learner, digest))
-            compared += 1
-            if known != digest:
-                sentence = f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
-                sentence += f"(reported when it {_HOW[row.kind]})"
-                agents = _names(first, learner)
-                values = (repr(known), repr(digest))
-                rule = "applied-order/states-differ"
-                violations.append(Violation(rule, sentence, row.time_ns, slot, agents=agents, values=values))
-    return compared, violations
+            if checksum is not None:
+                yield _State(learner, slot, checksum, row)
 
 
-_HOW = {
-    "snapshot": "took a snapshot",
-    "installed": "installed a snapshot",
-    "restored": "restarted from a snapshot",
-    "stopped": "stopped",
-}
+def _compare_states(states: list[_State]) -> Iterator[Violation]:
+    """Compare each state with the first one of the same slot."""
+    first_of_slot: dict[int, _State] = {}
+    for state in states:
+        first = first_of_slot.setdefault(state.slot, state)
+        if state.checksum != first.checksum:
+            yield Violation(
+                rule="applied-order/states-differ",
+                sentence=(
+                    f"after slot {state.slot} the state of {_who(state.learner)} differs from that of "
+                    f"{_who(first.learner)} (reported when it {_OCCASIONS[state.event.kind]})"
+                ),
+                time_ns=state.event.time_ns,
+                slot=state.slot,
+                agents=_names(first.learner, state.learner),
+                values=(repr(first.checksum), repr(state.checksum)),
+            )

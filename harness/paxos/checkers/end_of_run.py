@@ -27,6 +27,11 @@ CHECKS = SIMULATED
 """The registered checkers that also work on the in-memory record."""
 
 
+# Placeholders in the rows that this module rebuilds, for fields that no final check depends on.
+_UNUSED_TIME = 0
+_UNUSED_INCARNATION = 0
+
+
 class Ledger:
     """Collects what the final checks need.
 
@@ -133,21 +138,29 @@ def case_of(
     # The log holds the agents' own command objects, whose fields have the same names as recorded ones.
     case.log = {slot: ledger.log[slot] for slot in sorted(ledger.log)}
     case.applied_rows = ledger.applied
-    # Make up the few rows that the checkers read. They use neither the incarnations of a trace nor the times that are 0
-    # here, and they take a learner's final position from a ``started`` row.
-    case.trace = {
-        (name, 0): [AgentEvent(time_ns, "leader") for time_ns, agent in ledger.leaders if ledger.names[agent] == name]
-        for name in ledger.names.values()
-    }
-    case.decided = {
-        (ledger.names[agent], inc): [AgentEvent(0, "started", extra={"commit": slot})]
-        for agent, (inc, slot) in ledger.learner_positions()
-    }
-    for agent in ledger.abstaining:
-        case.trace[ledger.names[agent], 0].append(AgentEvent(0, "memory_lost"))
-    for time_ns, agent in ledger.damaged:
-        case.trace[ledger.names[agent], 0].append(AgentEvent(time_ns, "state_doubted"))
+    case.trace = _trace_rows(ledger)
+    case.decided = _final_position_rows(ledger)
     return case
+
+
+def _trace_rows(ledger: Ledger) -> dict[Learner, list[AgentEvent]]:
+    """Rebuild the few trace rows that the final checks read: elections, lost disks and damaged states."""
+    rows: dict[int, list[AgentEvent]] = {agent: [] for agent in ledger.names}
+    for time_ns, agent in ledger.leaders:
+        rows[agent].append(AgentEvent(time_ns, "leader"))
+    for agent in ledger.abstaining:
+        rows[agent].append(AgentEvent(_UNUSED_TIME, "memory_lost"))
+    for time_ns, agent in ledger.damaged:
+        rows[agent].append(AgentEvent(time_ns, "state_doubted"))
+    return {(name, _UNUSED_INCARNATION): rows[agent] for agent, name in ledger.names.items()}
+
+
+def _final_position_rows(ledger: Ledger) -> dict[Learner, list[AgentEvent]]:
+    """One row for each learner, as if it had started with its final state. ``positions.final_positions`` reads them."""
+    return {
+        (ledger.names[agent], incarnation): [AgentEvent(_UNUSED_TIME, "started", extra={"commit": slot})]
+        for agent, (incarnation, slot) in ledger.learner_positions()
+    }
 
 
 def check_end_of_run(case: Case) -> list[Violation]:

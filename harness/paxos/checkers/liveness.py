@@ -41,8 +41,8 @@ from harness.paxos.checkers.crashes import (
     hit_by,
     killed_by_others,
     lost_majority,
-    without_memory,
 )
+from harness.paxos.checkers.log_growth import uncompacted_logs
 from harness.paxos.checkers.positions import final_positions
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Verdict, Violation
@@ -62,10 +62,6 @@ EXPIRED = "session expired"
 """The error of an operation whose session the cluster no longer knew."""
 STUCK_WRITES = 3
 """The fewest failed writes that count as stuck. Fewer may have unrelated causes."""
-SLOTS_IN_FLIGHT = 100
-"""Slots that may be applied while a snapshot is written to disk."""
-LARGE_STATE_BYTES = 1 << 18
-"""A node whose state is larger than this postpones its next snapshot until its log is larger than the state."""
 ABOUT = (
     "Within the plan's settle time after the faults are healed, every client makes progress and all learners converge."
 )
@@ -89,8 +85,10 @@ def check(case: Case) -> CheckResult:
     if case.deterministic or case.notes("not_converged"):
         violations += _lagging_learners(case, healed_ns)
     if case.deterministic:
-        violations += [*_gap(case), *_late_timeouts(case, timeouts, healed_ns)]
-        violations += [*_late_elections(case, healed_ns), *_uncompacted_logs(case, healed_ns)]
+        violations += _gap(case)
+        violations += _late_timeouts(case, timeouts, healed_ns)
+        violations += _late_elections(case, healed_ns)
+        violations += uncompacted_logs(case, _left_broken(case, healed_ns))
     stats = {
         "healed_ns": healed_ns,
         "bound_ns": bound_ns,
@@ -164,16 +162,13 @@ def _late_timeouts(case: Case, timeouts: list[Operation], healed_ns: int) -> Ite
 
 
 def _calls_after(case: Case, healed_ns: int) -> CallsByClient:
+    """The calls since the heal. One client may appear as several processes: it gets a new one after each timeout."""
+    calls = [call for call in case.calls if call.call_ns >= healed_ns and call.f in KNOWN]
+    processes = {call.process for call in calls}
+    client_of_process = {process: case.clients.get(process, client_of(process)) for process in processes}
     calls_by_client: CallsByClient = {}
-    calls_by_process: dict[int, list[Call]] = {}  # the same lists, by process
-    for call in case.calls:
-        if call.call_ns >= healed_ns and call.f in KNOWN:
-            process = call.process
-            if process not in calls_by_process:
-                calls_by_process[process] = calls_by_client.setdefault(
-                    case.clients.get(process, client_of(process)), []
-                )
-            calls_by_process[process].append(call)
+    for call in calls:
+        calls_by_client.setdefault(client_of_process[call.process], []).append(call)
     return calls_by_client
 
 
@@ -302,58 +297,6 @@ def _lagging_learners(case: Case, healed_ns: int) -> Iterable[Violation]:
 def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[str, int]) -> Violation:
     details = {"positions": positions}
     return Violation("liveness/not-converged", sentence, time_ns, slot, agents=(name,), details=details)
-
-
-def _uncompacted_logs(case: Case, healed_ns: int) -> Iterable[Violation]:
-    """Logs that keep growing although snapshots allow compaction.
-
-    The check leaves slack for snapshots that are not durable yet, and for slots that acceptors in separate processes
-    keep for lagging learners.
-    """
-    limits = case.plan.limits
-    roster = case.roster
-    if not limits.snapshot_every or not case.positions_before_cut:
-        return
-    exempt = hit_by(case, "corrupt", "disk_full", "sync_error")  # these delay compaction until the next snapshot
-    exempt |= _left_broken(case, healed_ns) | without_memory(case)
-    slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_IN_FLIGHT
-    floors = case.compacted_before_cut
-    held = sorted((0 if name in exempt else floors.get(name, 0) for name in roster.learner_names), reverse=True)
-    acceptors = [
-        roster.names[voter] for voter in sorted(roster.voters) if roster.names[voter] not in roster.learner_names
-    ]
-    # A learner may compact what it has applied, and a separate acceptor what a majority of the learners has compacted.
-    compactable = list(case.positions_before_cut.items())
-    compactable += [(name, held[len(held) // 2]) for name in acceptors]
-    for name, slot in compactable:
-        floor = floors.get(name, 0)
-        if name not in exempt and slot - floor > slack and slot - _next_snapshot(case, floor) > slack:
-            sentence = (
-                f"{name} still keeps all values above slot {floor}, though a snapshot every {limits.snapshot_every} "
-                f"slots should have let it compact its log almost to slot {slot}"
-            )
-            yield Violation("liveness/log-not-cut", sentence, case.ended_ns, floor, agents=(name,))
-
-
-def _next_snapshot(case: Case, floor: int) -> int:
-    """The latest slot at which a process that keeps all values above ``floor`` takes its next snapshot.
-
-    With a large state, it waits until the log exceeds the state (doubled here, for sessions). Learners also take turns.
-    """
-    state_bytes = 0  # at most the size of all commands that the last snapshot covers
-    log_bytes = 0
-    covered_slot = floor + case.plan.limits.keep_slots
-    for slot, chosen in case.log.items():
-        size = sum(
-            len(str(text)) for command in chosen.value for text in (command.key, command.value, command.expected)
-        )
-        if slot <= covered_slot:
-            state_bytes += size
-            continue
-        log_bytes += size
-        if state_bytes + log_bytes > LARGE_STATE_BYTES and log_bytes >= 2 * state_bytes:
-            return slot + len(case.roster.learner_names) * case.plan.limits.snapshot_every
-    return floor if state_bytes + log_bytes <= LARGE_STATE_BYTES else max(case.log)
 
 
 def _highest_acknowledged(case: Case) -> int:

@@ -8,6 +8,7 @@ for a user's bugs.
 
 from collections.abc import Iterator, Sequence
 from inspect import isfunction, unwrap
+from types import FunctionType
 
 from paxos_impl.mutants.registry import Mutant
 from paxos_impl.parts import CORRECT
@@ -16,6 +17,8 @@ PORTFOLIO = "portfolio"
 PORTFOLIO_EVERY = 4
 """One plan in this many still comes from the portfolio, because the method may matter elsewhere too."""
 
+# These tables use the strategies' stored names (``nemesis/strategies/names.py``): "forgetful" is damaged-disk, "heavy"
+# is large-values, and "second_try" is resumed-election.
 MODULES = {
     "members": ("members", "changes", "quorums"),
     "forgetful": ("marker",),
@@ -72,30 +75,48 @@ FAMILIES = {
 
 
 def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str:
-    """The strategy that generates this seed's plan in a trial of ``strategy``."""
-    if strategy != PORTFOLIO or seed % PORTFOLIO_EVERY == PORTFOLIO_EVERY - 1:
+    """The strategy that generates this seed's plan in a trial of ``strategy``. Only the portfolio is ever replaced.
+
+    Seeds form groups of ``PORTFOLIO_EVERY``. The last seed of a group keeps the portfolio, and the others follow the
+    first hint. If that hint names several strategies, the groups use them in turn.
+    """
+    group, place_in_group = divmod(seed, PORTFOLIO_EVERY)
+    if strategy != PORTFOLIO or place_in_group == PORTFOLIO_EVERY - 1:
         return strategy
-    turn = seed // PORTFOLIO_EVERY
     for mutant in mutants:
-        for candidates in _needs(mutant):
+        for candidates in _hints(mutant):
             if candidates:
-                return candidates[turn % len(candidates)]
+                return candidates[group % len(candidates)]
     return strategy
 
 
-def _needs(mutant: Mutant) -> Iterator[list[str]]:
-    """Candidate strategies from each kind of hint, the most reliable first."""
-    for place, class_ in mutant.classes:
-        for name in vars(class_):
-            method = getattr(getattr(CORRECT, place), name, None)  # an old alias resolves to the current method
-            if isfunction(method):
-                module = method.__module__.rpartition(".")[2]
-                yield [strategy for strategy, methods in METHODS.items() if method.__name__ in methods]
-                yield [strategy for strategy, modules in MODULES.items() if module in modules]
+def _hints(mutant: Mutant) -> Iterator[list[str]]:
+    """The strategies that each hint suggests for a planted bug, the most reliable hint first. A list may be empty."""
+    for method in _overridden_methods(mutant):
+        _package, _, module = method.__module__.rpartition(".")
+        yield [strategy for strategy, methods in METHODS.items() if method.__name__ in methods]
+        yield [strategy for strategy, modules in MODULES.items() if module in modules]
     if mutant.family in FAMILIES:
         yield [FAMILIES[mutant.family]]
-    names: set[str] = set()
-    for _, class_ in mutant.classes:
-        for function in filter(isfunction, vars(class_).values()):
-            names.update(unwrap(function).__code__.co_names)
-    yield [strategy for strategy, used in IDENTIFIERS.items() if names.intersection(used)]
+    used = _identifiers_used(mutant)
+    yield [strategy for strategy, identifiers in IDENTIFIERS.items() if used.intersection(identifiers)]
+
+
+def _overridden_methods(mutant: Mutant) -> Iterator[FunctionType]:
+    """The correct methods that the bug replaces. A bug is a subclass of a part of the node, such as ``acceptor``."""
+    for part, buggy_class in mutant.classes:
+        correct_class = getattr(CORRECT, part)
+        for name in vars(buggy_class):
+            method = getattr(correct_class, name, None)  # an old alias resolves to the current method
+            if isfunction(method):
+                yield method
+
+
+def _identifiers_used(mutant: Mutant) -> set[str]:
+    """The attributes and global names that the bug's own methods mention."""
+    identifiers: set[str] = set()
+    for _, buggy_class in mutant.classes:
+        for method in filter(isfunction, vars(buggy_class).values()):
+            original = unwrap(method)  # during a trial, methods are wrapped to count their calls
+            identifiers.update(original.__code__.co_names)
+    return identifiers

@@ -42,7 +42,11 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _after_falling_behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: Faults) -> Faults:
-    """The node lags until it needs a snapshot, and crashes before that checkpoint is durable."""
+    """The node lags until it needs a snapshot, and crashes before that checkpoint is durable.
+
+    The crashes of ``chain`` are moved to the moment when the node installs that snapshot. A triggered chain keeps its
+    spacing, which is in ``after_ns``. A timed chain has its spacing in ``at_ns``, so its crashes then coincide.
+    """
     kind = choice(draw, ("partition", "partition", "kill", "pause"))
     away_ns = timeouts(plan, draw, 1.0, 4.0)
     trigger = f"{ordinal(between(draw, 1, 3))} agent {agent} installed"

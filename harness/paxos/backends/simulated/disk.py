@@ -17,6 +17,7 @@ from __future__ import annotations
 import errno
 from collections import deque
 from collections.abc import Callable
+from typing import NamedTuple
 
 from harness.backends.boxes.disk.unsynced import GARBAGE_BYTES_MAX, SECTOR_BYTES
 from harness.paxos.backends.newest_record import newest_record
@@ -73,6 +74,7 @@ class SimulatedDisk:
         Each of them changed which files a power cut would leave.
         """
         self._durable_names: dict[str, _File] = {}
+        """The directory as a power cut would leave it. With ``_directory_changes`` applied, it equals ``files``."""
         self._directory_changes: list[_NameChange] = []
         self._syncing: list[tuple[_File, int]] = []
         """The files that the running sync covers, each with its size when the sync began."""
@@ -153,12 +155,16 @@ class SimulatedDisk:
             if durable > file.durable:
                 file.durable_before.append(file.durable)
                 file.durable = durable
-                file.writes = [] if file.writes == [durable] else [end for end in file.writes if end > durable]
+                if file.writes == [durable]:  # a fast path for the usual case: one write per sync
+                    file.writes = []
+                else:
+                    file.writes = [end for end in file.writes if end > durable]
         if changes:
             self._persist_names(changes)
             self.name_syncs += 1
 
     def _persist_names(self, count: int) -> None:
+        """Make the oldest ``count`` directory changes durable."""
         for old, new, file in self._directory_changes[:count]:
             self._durable_names.pop(old, None)
             if new:
@@ -183,23 +189,12 @@ class SimulatedDisk:
         lost_changes = len(self._directory_changes) - kept_changes
         self._persist_names(kept_changes)
         lost = garbled = 0
-        # Process the marker last, so that the random draws for log files stay the same.
+        # The marker comes last, so that it does not shift the random draws for the log's files.
         for name in sorted(self._durable_names, key=is_marker):
-            file = self._durable_names[name]
-            tail = len(file.data) - file.durable
-            if mode == "scattered":
-                kept = _scatter(file, draw)
-            else:
-                kept = _surviving(tail, mode, draw)
-                del file.data[file.durable + kept :]
-                if mode == "garbled" and tail:
-                    garbled += _garble(file, file.durable, kept, tail, draw)
-                if file.untruncated is not None and mode != "kept":
-                    file.data += file.untruncated[len(file.data) :]
-            file.untruncated = None
-            file.writes = []
-            file.durable = len(file.data)
-            lost += 0 if is_marker(name) else tail - kept
+            loss = _lose_unsynced(self._durable_names[name], mode, draw)
+            garbled += loss.garbled_bytes
+            if not is_marker(name):
+                lost += loss.lost_bytes
         self.files = dict(self._durable_names)
         self._directory_changes = []
         self.process_died()
@@ -252,6 +247,31 @@ class SimulatedDisk:
     def _check_space(self) -> None:
         if self.full:
             raise OSError(errno.ENOSPC, "no space left on device (injected)")
+
+
+class _Loss(NamedTuple):
+    lost_bytes: int
+    garbled_bytes: int
+
+
+def _lose_unsynced(file: _File, mode: str, draw: Callable[[], float]) -> _Loss:
+    """Apply a power cut to one file. Whatever is left of it is durable."""
+    unsynced = len(file.data) - file.durable
+    garbled = 0
+    if mode == "scattered":
+        kept = _scatter(file, draw)
+    else:
+        kept = _surviving(unsynced, mode, draw)
+        del file.data[file.durable + kept :]
+        if mode == "garbled" and unsynced:
+            garbled = _garble(file, start=file.durable, kept=kept, tail=unsynced, draw=draw)
+        if file.untruncated is not None and mode != "kept":
+            # The truncation is lost too, so the old content reappears after the bytes that survived.
+            file.data += file.untruncated[len(file.data) :]
+    file.untruncated = None
+    file.writes = []
+    file.durable = len(file.data)
+    return _Loss(lost_bytes=unsynced - kept, garbled_bytes=garbled)
 
 
 def _surviving(unsynced: int, mode: str, draw: Callable[[], float]) -> int:

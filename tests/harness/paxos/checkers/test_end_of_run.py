@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from harness.paxos.checkers.end_of_run import Ledger, case_of, check_end_of_run
-from harness.paxos.checkers.liveness import LARGE_STATE_BYTES
+from harness.paxos.checkers.log_growth import LARGE_STATE_BYTES
 from harness.record.results import Violation
 from harness.record.rows import Command, FaultEvent, Operation
 from nemesis.faults import Fault
