@@ -11,6 +11,7 @@ import os
 import shutil
 import socket
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -146,7 +147,7 @@ def _on_loopback(folder: Path, network: int) -> Iterator[tuple[_LoadedCluster, f
     with Children() as children:
         for node in cluster.nodes:
             node.folder.mkdir()
-            children.start(Etcd().command(node, cluster), folder / "log", stdout=-3)
+            children.start(Etcd().command(node, cluster), folder / "log", stdout=subprocess.DEVNULL)
         near, far = SeqQueue.pair()
         client = os.fork()
         if client == 0:

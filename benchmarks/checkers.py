@@ -17,7 +17,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 import numpy as np
@@ -36,59 +36,68 @@ from harness.paxos.checkers.agreement import disagreements
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.rows import Command, Operation, RowWriter, read_rows
 
+Ints = NDArray[np.int64]
+NONE = -1
+"""In an array of positions or value ids: there is none."""
 
-def best(action: Callable[[], Any], runs: int = 3) -> float:
-    """Seconds of the fastest of a few runs."""
-    times = []
-    for _ in range(runs):
-        began = time.process_time()
-        action()
-        times.append(time.process_time() - began)
-    return min(times)
+# -- the histories to check
 
 
 def columns(operations: int, keys: int, clients: int, *, cas: bool = False, seed: int = 1) -> Columns:
-    """A legal history: mean operation time = mean think time, so about half of the clients are in flight."""
-    return with_log(operations, keys, clients, cas=cas, seed=seed)[0]
+    """A linearizable history of registers, in which every written value is unique."""
+    history, _ = with_log(operations, keys, clients, cas=cas, seed=seed)
+    return history
 
 
-def with_log(
-    operations: int, keys: int, clients: int, *, cas: bool = False, seed: int = 1
-) -> tuple[Columns, NDArray[np.int64]]:
-    """Like ``columns``, but also returns each operation's position in the linearization."""
+def with_log(operations: int, keys: int, clients: int, *, cas: bool = False, seed: int = 1) -> tuple[Columns, Ints]:
+    """Like ``columns``, but also returns each operation's position in the linearization.
+
+    Each operation takes effect at a random time between its call and its return, and finds the value of that time.
+    """
     rng = np.random.default_rng(seed)
-    each = operations // clients
-    gaps = rng.exponential(1000.0, (clients, 2 * each)).cumsum(axis=1).astype(np.int64) * 64
-    call = gaps[:, 0::2].ravel()
-    ret = gaps[:, 1::2].ravel()
+    # A row for each client: call, return, call, return, … All gaps are alike, so half of the clients are in flight.
+    times = rng.exponential(1000.0, (clients, 2 * (operations // clients))).cumsum(axis=1).astype(np.int64) * 64
+    call = times[:, 0::2].ravel()
+    ret = times[:, 1::2].ravel()
     count = len(call)
-    point = call + (rng.random(count) * (ret - call)).astype(np.int64)
+    effect_time = call + (rng.random(count) * (ret - call)).astype(np.int64)
     key = rng.integers(0, keys, count)
     kind = np.where(rng.random(count) < 0.5, WRITE, READ).astype(np.int8)
     if cas:
         kind[(kind == WRITE) & (rng.random(count) < 0.5)] = CAS
-    order = np.lexsort((point, key))
-    producing = kind[order] != READ
-    produced = np.cumsum(producing)
-    cluster_of_write = keys - 1 + produced
-    starts = np.concatenate(([True], key[order][1:] != key[order][:-1]))
-    latest = np.where(producing, cluster_of_write, -1)
-    # The value in place just before each operation: the latest write of its key, else the key's first value.
-    base = np.where(starts, np.arange(count), 0)
-    base = np.maximum.accumulate(base)
-    at = np.maximum.accumulate(np.where(producing, np.arange(count), -1))
-    before_at = np.concatenate(([-1], at[:-1]))
-    before = np.where(before_at >= base, latest[before_at], key[order])
-    cluster = np.empty(count, np.int64)
-    source = np.full(count, -1, np.int64)
-    cluster[order] = np.where(producing, cluster_of_write, before)
-    source[order] = np.where(kind[order] == CAS, before, -1)
-    key_of = np.concatenate((np.arange(keys), key[order][producing]))
-    initial = np.zeros(len(key_of), np.bool_)
-    initial[:keys] = True
-    place = np.empty(count, np.int64)
-    place[np.argsort(point, kind="stable")] = np.arange(count)
-    return Columns(kind, cluster, source, call, ret, key_of, initial), place
+
+    order = np.lexsort((effect_time, key))  # by key, and then by time
+    writes = kind[order] != READ
+    written, found = _value_ids(key[order], writes, keys)
+    value = np.empty(count, np.int64)
+    value[order] = np.where(writes, written, found)
+    expected = np.empty(count, np.int64)
+    expected[order] = np.where(kind[order] == CAS, found, NONE)
+    key_of_value = np.concatenate((np.arange(keys), key[order][writes]))
+    is_initial = np.arange(len(key_of_value)) < keys
+    history = Columns(kind, cluster=value, source=expected, call=call, ret=ret, key_of=key_of_value, initial=is_initial)
+
+    position = np.empty(count, np.int64)
+    position[np.argsort(effect_time, kind="stable")] = np.arange(count)
+    return history, position
+
+
+def _value_ids(key: Ints, writes: NDArray[np.bool_], keys: int) -> tuple[Ints, Ints]:
+    """The value that each operation writes, and the one that it finds. The operations are sorted by key and time.
+
+    The initial value of key k has the id k, and each write takes the next free id. With two keys::
+
+        key      0     0    0    1     1
+        writes   no    yes  yes  no    yes
+        written  NONE  2    3    NONE  4
+        found    0     0    2    1     1
+    """
+    written = np.where(writes, keys - 1 + np.cumsum(writes), NONE)
+    latest_write = np.maximum.accumulate(np.where(writes, np.arange(len(key)), NONE))
+    previous_write = np.concatenate(([NONE], latest_write[:-1]))
+    key_was_written = (previous_write != NONE) & (key[previous_write] == key)
+    found = np.where(key_was_written, written[previous_write], key)
+    return written, found
 
 
 def operations(source: Columns) -> list[Op]:
@@ -124,69 +133,125 @@ def parallel_writes(count: int) -> list[Op]:
 
 
 def pending_sets(count: int) -> list[Op]:
+    """An illegal history: 1 and 2 are written, many compare-and-sets never return, and then a read returns 1."""
     ops = [Op(0, 0, "write", "k", 1, None, 0, 1), Op(1, 0, "write", "k", 2, None, 2, 3)]
     ops += [Op(2 + i, 2 + i, "cas", "k", (2, 10 + i), UNKNOWN, 4 + i, NEVER) for i in range(count)]
     return [*ops, Op(2 + count, 0, "read", "k", None, 1, 500, 501)]
 
 
 def ambiguous(seed: int, length: int, clients: int = 5, values: int = 5, crash: float = 0.05) -> list[Op]:
-    """A legal history of a compare-and-set register over few values, with clients that crash in the middle."""
+    """A legal history of a compare-and-set register over few values, with clients that crash in the middle.
+
+    At each tick a random client takes its next step: it invokes an operation, that takes effect, or it returns.
+    """
     rng = random.Random(seed)
-    busy: dict[int, list[Any]] = {}
-    process = {client: client for client in range(clients)}
     ops: list[Op] = []
-    state: Any = None
+    in_flight: dict[int, Op] = {}  # by client
+    process_of = list(range(clients))
+    unused_processes = itertools.count(clients)
+    register: int | None = None
     clock = 0
-    fresh = clients
-    while len(ops) < length or busy:
+    while len(ops) < length or in_flight:
         clock += 1
         client = rng.randrange(clients)
-        if client not in busy:
-            if len(ops) >= length:
-                if not busy:
-                    break
-                client = rng.choice(list(busy))
-            else:
-                f = rng.choice(["read", "write", "cas"])
-                request = {
-                    "read": None,
-                    "write": rng.randrange(values),
-                    "cas": (rng.randrange(values), rng.randrange(values)),
-                }
-                op = Op(len(ops), process[client], f, "k", request[f], UNKNOWN, clock, NEVER)
-                ops.append(op)
-                busy[client] = [op, False]
-                continue
-        op, done = busy[client]
-        if not done:
-            if op.f == "read":
-                op.result = state
-            elif op.f == "write":
-                op.result, state = None, op.value
-            else:
-                fits = state == op.value[0]
-                op.result, state = (fits, UNKNOWN), op.value[1] if fits else state
-            busy[client][1] = True
-            continue
-        del busy[client]
-        if rng.random() < crash:
-            op.result = UNKNOWN
-            process[client] = fresh
-            fresh += 1
+        if client not in in_flight and len(ops) >= length:
+            client = rng.choice(list(in_flight))
+        op = in_flight.get(client)
+        if op is None:
+            f, argument = _random_request(rng, values)
+            in_flight[client] = Op(len(ops), process_of[client], f, "k", argument, result=UNKNOWN, call=clock)
+            ops.append(in_flight[client])
+        elif op.result is UNKNOWN:
+            op.result, register = _execute(op, register)
         else:
-            op.ret = clock
+            del in_flight[client]
+            if rng.random() < crash:
+                op.result = UNKNOWN
+                process_of[client] = next(unused_processes)
+            else:
+                op.ret = clock
     return ops
 
 
-def zones_rows(table: Table, size: int) -> None:
-    for keys in (1, 100):
-        history = columns(size, keys, 10)
-        assert check_columns(history).finding is None
-        seconds = best(partial(check_columns, history))
-        row(table, f"zones, reads and writes, {keys} keys, 10 clients", size, seconds)
-    history = columns(size, 1, 20, cas=True)
-    assert check_columns(history).finding is None
-    row(table, "zones with compare-and-set, 1 key, 20 clients", size, best(lambda: check_columns(history)))
+def _random_request(rng: random.Random, values: int) -> tuple[str, Any]:
+    f = rng.choice(["read", "write", "cas"])
+    arguments = {"read": None, "write": rng.randrange(values), "cas": (rng.randrange(values), rng.randrange(values))}
+    return f, arguments[f]
+
+
+def _execute(op: Op, register: int | None) -> tuple[Any, int | None]:
+    """Returns the operation's result, and the register's new value."""
+    if op.f == "read":
+        return register, register
+    if op.f == "write":
+        return None, op.value
+    expected, new = op.value
+    swapped = register == expected
+    result = (swapped, UNKNOWN)  # the client does not learn which value was found
+    return result, new if swapped else register
+
+
+def events(size: int, keys: int) -> Iterator[Operation]:
+    """A legal history of registers by ten clients, in the order of time."""
+    return as_events(operations(columns(size, keys=keys, clients=10)))
+
+
+class _Moment(NamedTuple):
+    time_ns: int
+    is_return: bool
+    number: int
+    """The operation's position in its list."""
+
+
+def as_events(ops: list[Op]) -> Iterator[Operation]:
+    """Invocations and completions in time order. Each operation goes to an idle client, or else to a new one."""
+    calls = [_Moment(op.call, is_return=False, number=number) for number, op in enumerate(ops)]
+    returns = [_Moment(op.ret, is_return=True, number=number) for number, op in enumerate(ops) if not op.pending]
+    idle_clients = list(range(10))
+    new_clients = itertools.count(len(idle_clients))
+    client_of: dict[int, int] = {}
+    for time_ns, is_return, number in sorted(calls + returns):
+        op = ops[number]
+        if is_return:
+            client = client_of.pop(number)
+            idle_clients.append(client)
+            yield Operation("ok", time_ns, client, number, op.f, op.key, op.result if op.f == "read" else op.value)
+        else:
+            client_of[number] = idle_clients.pop() if idle_clients else next(new_clients)
+            yield Operation("invoke", time_ns, client_of[number], number, op.f, op.key, op.value)
+
+
+def appends(size: int) -> Iterator[Operation]:
+    """Transactions that append to lists and read them, one after the other."""
+    rng = random.Random(3)
+    lists: dict[int, list[int]] = {}
+    for at in range(size):
+        request: list[Any] = []
+        response: list[Any] = []
+        for step in range(rng.randrange(1, 5)):
+            key = at // 1000 * 10 + rng.randrange(10)
+            if rng.random() < 0.5:
+                request.append([":append", key, 4 * at + step])
+                lists.setdefault(key, []).append(4 * at + step)
+                response.append(request[-1])
+            else:
+                request.append([":r", key, None])
+                response.append([":r", key, list(lists.get(key, ())) or None])
+        yield Operation("invoke", 2 * at, at % 20, at, "txn", "", request)
+        yield Operation("ok", 2 * at + 1, at % 20, at, "txn", "", response)
+
+
+# -- the measurements; each function adds its rows to the table
+
+
+def best(action: Callable[[], Any], runs: int = 3) -> float:
+    """Seconds of the fastest of a few runs."""
+    times = []
+    for _ in range(runs):
+        began = time.process_time()
+        action()
+        times.append(time.process_time() - began)
+    return min(times)
 
 
 def row(table: Table, what: str, size: int, seconds: float, porcupine: str = "") -> None:
@@ -202,9 +267,22 @@ def row(table: Table, what: str, size: int, seconds: float, porcupine: str = "")
     )
 
 
+def zones_rows(table: Table, size: int) -> None:
+    """The fast linearizability checker, for histories whose written values are unique."""
+    for keys in (1, 100):
+        history = columns(size, keys=keys, clients=10)
+        assert check_columns(history).finding is None
+        seconds = best(partial(check_columns, history))
+        row(table, f"zones, reads and writes, {keys} keys, 10 clients", size, seconds)
+    history = columns(size, keys=1, clients=20, cas=True)
+    assert check_columns(history).finding is None
+    row(table, "zones with compare-and-set, 1 key, 20 clients", size, best(lambda: check_columns(history)))
+
+
 def hard_rows(table: Table) -> None:
+    """Short histories on which a plain search takes exponential time."""
     for what, ops in (
-        ("300 operations by 50 clients on one key", operations(columns(300, 1, 50))),
+        ("300 operations by 50 clients on one key", operations(columns(300, keys=1, clients=50))),
         ("22 parallel writes, then two reads", parallel_writes(22)),
         ("24 pending compare-and-sets, then a stale read", pending_sets(24)),
     ):
@@ -219,32 +297,34 @@ def hard_rows(table: Table) -> None:
 
 
 def search_rows(table: Table, size: int) -> None:
+    """The general linearizability checker, which searches for a legal order."""
     for keys in (1, 100):
-        ops = operations(columns(size, keys, 10))
+        ops = operations(columns(size, keys=keys, clients=10))
         assert check(History(ops), CasRegister(), engine="search").legal
         row(
             table,
             f"search, {keys} keys, 10 clients",
             len(ops),
-            best(partial(check, History(ops), CasRegister(), engine="search"), 2),
+            best(partial(check, History(ops), CasRegister(), engine="search"), runs=2),
         )
-    ops = ambiguous(5, size // 4, 20, 3, 0)
+    ops = ambiguous(seed=5, length=size // 4, clients=20, values=3, crash=0)
     assert check(History(ops), CasRegister()).legal
     what = "search, one key, 20 clients, three values written again and again"
-    row(table, what, len(ops), best(partial(check, History(ops), CasRegister()), 2))
+    row(table, what, len(ops), best(partial(check, History(ops), CasRegister()), runs=2))
     histories = [ambiguous(seed, 100 + seed) for seed in range(100)]
     total = sum(len(ops) for ops in histories)
     row(
         table,
         "100 ambiguous histories over five values, crashed clients",
         total,
-        best(lambda: [check(History(ops), CasRegister()) for ops in histories], 2),
+        best(lambda: [check(History(ops), CasRegister()) for ops in histories], runs=2),
     )
 
 
 def witness_rows(table: Table, size: int) -> None:
+    """Verifying a given order, such as that of the Paxos log."""
     for keys in (1, 100):
-        history, place = with_log(size, keys, 10)
+        history, place = with_log(size, keys=keys, clients=10)
         assert check_witness(history, place) is None
         row(table, f"witness, {keys} keys", size, best(partial(check_witness, history, place)))
 
@@ -275,10 +355,10 @@ def import_rows(table: Table, size: int) -> None:
         edn = Path(folder) / "h.edn"
         write_native(lines, history)
         write_edn(edn, history, keyed=False)
-        row(table, "import native JSON lines", size, best(partial(read_history, lines), 2))
+        row(table, "import native JSON lines", size, best(partial(read_history, lines), runs=2))
         text = edn.read_text().replace(', :key "k"', "")
         edn.write_text(text)
-        row(table, "import EDN", size, best(partial(read_history, edn), 2))
+        row(table, "import EDN", size, best(partial(read_history, edn), runs=2))
 
 
 def cold_start_rows(table: Table, size: int) -> None:
@@ -301,20 +381,20 @@ def porcupine_rows(table: Table, size: int) -> None:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "h.jsonl"
         for what, ops, code, porcupine in (
-            ("1 key, 50 clients", operations(columns(300, 1, 50)), 0, "over 60 s, 3.5 GB"),
+            ("1 key, 50 clients", operations(columns(300, keys=1, clients=50)), 0, "over 60 s, 3.5 GB"),
             ("22 parallel writes, then two reads", parallel_writes(22), 1, "over 60 s, 1.4 GB"),
             ("24 pending compare-and-sets, then a stale read", pending_sets(24), 1, "over 60 s"),
-            ("1 key, 10 clients", operations(columns(size, 1, 10)), 0, "out of memory at 21 GB"),
-            ("100 keys, 10 clients", operations(columns(size, 100, 10)), 0, "1.5 s"),
+            ("1 key, 10 clients", operations(columns(size, keys=1, clients=10)), 0, "out of memory at 21 GB"),
+            ("100 keys, 10 clients", operations(columns(size, keys=100, clients=10)), 0, "1.5 s"),
         ):
             write_native(path, as_events(ops))
-            comparable = len(ops) != size or size == 1_000_000
+            comparable = len(ops) != size or size == 1_000_000  # Porcupine was not given the shorter ones of --quick
             row(
                 table,
                 f"check JSON lines, cold start: {what}",
                 len(ops),
                 command_time(path, code),
-                porcupine * comparable,
+                porcupine if comparable else "",
             )
 
 
@@ -330,48 +410,6 @@ def command_time(path: Path, exit_code: int = 0) -> float:
     return min(times)
 
 
-def events(size: int, keys: int) -> Iterator[Operation]:
-    """A legal history of registers by ten clients, in the order of time."""
-    return as_events(operations(columns(size, keys, 10)))
-
-
-def as_events(ops: list[Op]) -> Iterator[Operation]:
-    returns = [(op.ret, 1, at) for at, op in enumerate(ops) if not op.pending]
-    moments = sorted([(op.call, 0, at) for at, op in enumerate(ops)] + returns)
-    free = list(range(10))
-    busy = dict[int, int]()
-    more = itertools.count(10)
-    for time_ns, returned, at in moments:
-        op = ops[at]
-        if returned:
-            client = busy.pop(at)
-            free.append(client)
-            yield Operation("ok", time_ns, client, at, op.f, op.key, op.result if op.f == "read" else op.value)
-        else:
-            client = busy[at] = free.pop() if free else next(more)
-            yield Operation("invoke", time_ns, client, at, op.f, op.key, op.value)
-
-
-def appends(size: int) -> Iterator[Operation]:
-    """Transactions that append to lists and read them, one after the other."""
-    rng = random.Random(3)
-    lists: dict[int, list[int]] = {}
-    for at in range(size):
-        request: list[Any] = []
-        response: list[Any] = []
-        for step in range(rng.randrange(1, 5)):
-            key = at // 1000 * 10 + rng.randrange(10)
-            if rng.random() < 0.5:
-                request.append([":append", key, 4 * at + step])
-                lists.setdefault(key, []).append(4 * at + step)
-                response.append(request[-1])
-            else:
-                request.append([":r", key, None])
-                response.append([":r", key, list(lists.get(key, ())) or None])
-        yield Operation("invoke", 2 * at, at % 20, at, "txn", "", request)
-        yield Operation("ok", 2 * at + 1, at % 20, at, "txn", "", response)
-
-
 def agreement_rows(table: Table, slots: int) -> None:
     slot = np.tile(np.arange(slots, dtype=np.int64), 5)
     value = slot.copy()
@@ -379,6 +417,7 @@ def agreement_rows(table: Table, slots: int) -> None:
 
 
 def online_rows(table: Table, slots: int) -> None:
+    """The Paxos invariants. An event is (node, incarnation, time, kind, ballot, slot, value, extra)."""
     events: list[tuple[Any, ...]] = [(0, 0, 0, "prepare", (1, 0), 1)]
     events += [(agent, 0, 0, "promised", (1, 0)) for agent in range(5)]
     events.append((0, 0, 0, "leader", (1, 0), 1))

@@ -1,6 +1,7 @@
-"""Write throughput of the built-in Paxos and other systems under the same load, measured alternately (A B B A) in one run.
+"""Write throughput of the built-in Paxos and other systems under the same load, measured alternately in one run.
 
-Alternating cancels slow drift on a shared machine. A system that is not installed is reported with its install command.
+Alternating (A B B A) cancels slow drift on a shared machine.
+A system that is not installed is reported with its install command.
 """
 
 from __future__ import annotations
@@ -164,7 +165,9 @@ def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
 
 
 def _notes(contest: Contest, samples: list[Sample]) -> Iterator[str]:
-    yield f"A commit is an acknowledged write of {VALUE_BYTES} bytes; clients run in a closed loop; figures are medians."
+    yield (
+        f"A commit is an acknowledged write of {VALUE_BYTES} bytes; clients run in a closed loop; figures are medians."
+    )
     load = Load(contest.place, 1, SECONDS)
     remarks = (system.remark(load) for system in contest.systems)
     yield from dict.fromkeys(filter(None, remarks))
@@ -172,8 +175,8 @@ def _notes(contest: Contest, samples: list[Sample]) -> Iterator[str]:
     contended = sum(one.busy_before > CONTENDED for one in seen)
     if contended:
         yield (
-            f"Contended: in {contended} of {len(seen)} samples, other processes used more than {CONTENDED:.0%} of the CPUs "
-            "just before; trust the ratios, not the rates."
+            f"Contended: in {contended} of {len(seen)} samples, other processes used more than {CONTENDED:.0%} of the "
+            "CPUs just before; trust the ratios, not the rates."
         )
 
 

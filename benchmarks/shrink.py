@@ -49,7 +49,8 @@ def report(quick: bool, say: Say) -> Report:
         one = shrink_one(mutant, plan)
         done.append(one)
         say(
-            f"{mutant} seed {one.seed}: {one.faults_before} → {one.faults_after} faults, {one.replays} replays, {one.rule}"
+            f"{mutant} seed {one.seed}: {one.faults_before} → {one.faults_after} faults, "
+            f"{one.replays} replays, {one.rule}"
         )
     numbers = {
         "plans": len(done),

@@ -46,7 +46,8 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
     )
     notes.append("Every second replay runs beside two busy processes. Set SEEDS for more runs.")
     notes.append(
-        "Idle time is nearly free, so a run that waits out a timeout looks fast. Compare revisions by processor time per run."
+        "Idle time is nearly free, so a run that waits out a timeout looks fast. "
+        "Compare revisions by processor time per run."
     )
     columns = ("system", "identical replays", "virtual s per processor s", "processor s per run", "calls per run")
     return Report((Table("speed and exact replay", columns, tuple(rows), tuple(notes)), _costs(quick, say)))
@@ -63,7 +64,8 @@ def _replays(system: str, seeds: int) -> tuple[str, ...]:
     for seed in range(seeds):
         with tempfile.TemporaryDirectory() as store, Children() as busy:
             directory, facts = _run(system, seed, SECONDS, Path(store))
-            for _ in range(2 * (seed % 2)):
+            busy_processes = 2 if seed % 2 else 0
+            for _ in range(busy_processes):
                 busy.start([sys.executable, "-c", "while True: pass"], Path(os.devnull))
             again = execute(load_plan(directory / "plan.json"), Path(store), backend="virtual", report=False)
         same += again.results.environment["digest"] == facts["digest"]
@@ -78,18 +80,19 @@ def _costs(quick: bool, say: Callable[[str], None]) -> Table:
     rows = [("a call that the tracer answers", f"{_call_us(CALLS // (10 if quick else 1)):.1f} µs")]
     if not quick:
         with tempfile.TemporaryDirectory() as store:
-            short, long = (_timed("raft_kv", seconds, Path(store)) for seconds in (SECONDS, 10 * SECONDS))
-            one, two = (_campaign_s(jobs, Path(store)) for jobs in (1, 2))
-        rows.append(
-            ("ten times the duration (raft_kv)", f"{long[0] / short[0]:.1f} times the time; tracer {long[1]} MB")
-        )
-        rows.append(("two jobs against one (raft_kv)", f"{one / two:.2f} times the runs"))
+            short_s, _ = _timed("raft_kv", SECONDS, Path(store))
+            long_s, tracer_mb = _timed("raft_kv", 10 * SECONDS, Path(store))
+            one_job_s = _campaign_s(1, Path(store))
+            two_jobs_s = _campaign_s(2, Path(store))
+        growth = f"{long_s / short_s:.1f} times the time; tracer {tracer_mb} MB"
+        rows.append(("ten times the duration (raft_kv)", growth))
+        rows.append(("two jobs against one (raft_kv)", f"{one_job_s / two_jobs_s:.2f} times the runs"))
     return Table("costs", ("what", "measured"), tuple(rows))
 
 
 def _timed(system: str, seconds: int, store: Path) -> tuple[float, int]:
     began = time.perf_counter()
-    facts = _run(system, 0, seconds, store)[1]
+    _, facts = _run(system, seed=0, seconds=seconds, store=store)
     return time.perf_counter() - began, facts["tracer_megabytes"]
 
 
@@ -100,39 +103,32 @@ def _campaign_s(jobs: int, store: Path) -> float:
 
 
 def _call_us(count: int) -> float:
-    """The processor time of tracer and program together, less that of the same loop around a call that is passed."""
-    used_s = []
-    for call in ("times", "getppid"):
-        with tempfile.TemporaryDirectory() as directory:
-            for name in ("logs", "assertions"):
-                Path(directory, name).mkdir()
-            tracer = Tracer(())
-            try:
-                tracer.begin(
-                    Setup(
-                        seed=0,
-                        directory=directory,
-                        working_directory="/",
-                        nodes=(("n1", "10.77.0.1"),),
-                        log_events={},
-                        environment={},
-                        trace=(),
-                    )
-                )
-                loop = f"import ctypes\ncall = ctypes.CDLL(None).{call}\nfor _ in range({count}): call(0)"
-                tracer.simulation.start(
-                    0,
-                    Program(
-                        name="",
-                        command=(sys.executable, "-S", "-c", loop),
-                        environment={},
-                        log="n1.1.log",
-                        user=0,
-                        group=0,
-                    ),
-                )
-                tracer.simulation.run(tracer.reply.now_ns + 1000 * SECOND, frozenset())
-                used_s.append(tracer.simulation.finish(f"{directory}/data")["processor_s"])
-            finally:
-                tracer.close()
-    return float(used_s[0] - used_s[1]) / count * 1e6
+    """The cost of intercepting one system call. The tracer answers ``times``, and leaves ``getppid`` to the kernel."""
+    return (_loop_s("times", count) - _loop_s("getppid", count)) / count * 1e6
+
+
+def _loop_s(call: str, count: int) -> float:
+    """The processor time of the tracer and of a program that makes this system call ``count`` times."""
+    loop = f"import ctypes\ncall = ctypes.CDLL(None).{call}\nfor _ in range({count}): call(0)"
+    command = (sys.executable, "-S", "-c", loop)
+    program = Program(name="", command=command, environment={}, log="n1.1.log", user=0, group=0)
+    with tempfile.TemporaryDirectory() as directory:
+        for name in ("logs", "assertions"):
+            Path(directory, name).mkdir()
+        setup = Setup(
+            seed=0,
+            directory=directory,
+            working_directory="/",
+            nodes=(("n1", "10.77.0.1"),),
+            log_events={},
+            environment={},
+            trace=(),
+        )
+        tracer = Tracer(())
+        try:
+            tracer.begin(setup)
+            tracer.simulation.start(0, program)
+            tracer.simulation.run(tracer.reply.now_ns + 1000 * SECOND, frozenset())
+            return float(tracer.simulation.finish(f"{directory}/data")["processor_s"])
+        finally:
+            tracer.close()

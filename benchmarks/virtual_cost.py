@@ -34,11 +34,13 @@ COLUMNS = (
     "operations",
 )
 NOTE = (
-    "A fixed plan with one processor: 10 s at 50 operations a second, a partition, a kill and two power cuts. The time is that "
-    "of all processes, with start-up and checking, after one run to warm up. Both releases take turns."
+    "A fixed plan with one processor: 10 s at 50 operations a second, a partition, a kill and two power cuts. The time "
+    "is that of all processes, with start-up and checking, after one run to warm up. Both releases take turns."
     " This tree's runs also measure line coverage and verify recovery, which adds operations."
     " Coverage's share is the time saved by turning it off, so noise can make it negative."
 )
+Run = dict[str, Any]
+"""The figures of one run, as ``peers/timed_runs.py`` prints them."""
 
 
 def report(quick: bool, say: Callable[[str], None]) -> Report:
@@ -69,33 +71,58 @@ def _output(command: list[str]) -> bytes:
 
 
 def _compare(system: str, scratch: Path, seeds: int) -> tuple[str, ...]:
+    """One row of ``COLUMNS``."""
+    runs = _run_in_turns(system, scratch, seeds)
+    release_s = _processor_s(runs["release"])
+    current_s = _processor_s(runs["current"])
+    servers_share = sum(run["nodes_processor_s"] for run in runs["current"]) / current_s
+    coverage_share = 1 - _processor_s(runs["without coverage"]) / current_s
+    return (
+        Path(system).stem,
+        f"{release_s / seeds:.2f}",
+        f"{current_s / seeds:.2f}",
+        f"{release_s / current_s:.2f}",
+        f"{servers_share:.0%}",
+        f"{coverage_share:.0%}",
+        f"{_mean_operations(runs['release'])} and {_mean_operations(runs['current'])}",
+    )
+
+
+def _processor_s(runs: list[Run]) -> float:
+    return float(sum(run["harness_s"] + run["processor_s"] for run in runs))
+
+
+def _mean_operations(runs: list[Run]) -> int:
+    return int(sum(run["counts"]["ok"] for run in runs)) // len(runs)
+
+
+def _run_in_turns(system: str, scratch: Path, seeds: int) -> dict[str, list[Run]]:
+    """Give each seed to the three variants in turn. ``scratch`` holds the release's source and the built server."""
     log = scratch / "errors.log"
-    path = f"{scratch}:{os.environ['PATH']}"
     command = [sys.executable, "-P", str(PEERS / "timed_runs.py"), system, str(scratch / "store")]
     with Children() as children:
-        pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        runners = [
-            children.start([*command, *more], log, env=os.environ | {"PATH": path, "PYTHONPATH": str(tree)}, **pipes)
-            for tree, more in ((scratch, []), (ROOT, []), (ROOT, ["plain"]))
-        ]
-        runs = [[_run(one, seed, log) for one in runners] for seed in range(seeds + 1)][1:]
-    before, now, plain = zip(*runs, strict=True)
-    before_s, now_s, plain_s = (
-        sum(run["harness_s"] + run["processor_s"] for run in some) for some in (before, now, plain)
-    )
-    share = sum(run["nodes_processor_s"] for run in now) / now_s
-    operations = " and ".join(f"{sum(run['counts']['ok'] for run in some) // seeds}" for some in (before, now))
-    figures = f"{before_s / seeds:.2f}", f"{now_s / seeds:.2f}", f"{before_s / now_s:.2f}", f"{share:.0%}"
-    return Path(system).stem, *figures, f"{1 - plain_s / now_s:.0%}", operations
+
+        def start(source: Path, *options: str) -> subprocess.Popen[str]:
+            env = os.environ | {"PATH": f"{scratch}:{os.environ['PATH']}", "PYTHONPATH": str(source)}
+            return children.start([*command, *options], log, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+        runners = {"release": start(scratch), "current": start(ROOT), "without coverage": start(ROOT, "plain")}
+        for runner in runners.values():
+            _run(runner, seed=0, log=log)  # to warm up
+        runs: dict[str, list[Run]] = {variant: [] for variant in runners}
+        for seed in range(1, seeds + 1):
+            for variant, runner in runners.items():
+                runs[variant].append(_run(runner, seed, log))
+    return runs
 
 
-def _run(process: subprocess.Popen[str], seed: int, log: Path) -> dict[str, Any]:
+def _run(process: subprocess.Popen[str], seed: int, log: Path) -> Run:
     assert process.stdout is not None
     print(seed, file=process.stdin, flush=True)
     line = process.stdout.readline()
     if not line:
         raise PeerFailed(log.read_text()[-2000:])
-    run: dict[str, Any] = json.loads(line)
+    run: Run = json.loads(line)
     if run["verdict"] == "ERROR":
         raise PeerFailed(run["sentence"])
     return run

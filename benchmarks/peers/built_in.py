@@ -1,4 +1,4 @@
-"""The built-in Paxos as ``torture run`` runs it, without faults: real processes, a client process and full recording."""
+"""The built-in Paxos as ``torture run`` runs it, without faults: real processes, a client process, full recording."""
 
 from __future__ import annotations
 
