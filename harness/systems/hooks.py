@@ -17,6 +17,7 @@ import msgspec
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 from harness.systems.image import Image
+from harness.systems.references import all_names, own_attributes
 from harness.systems.service import Service, invalid_services, role_of
 from harness.systems.system import Cluster, Node, System
 
@@ -48,15 +49,17 @@ SETUP_IS_WRONG = f"{SETUP} cannot work"
 """The prefix of that status message if ``setup`` failed and a retry would not help."""
 CLIENT_IS_WRONG = "the client program cannot work"
 INSTEAD_OF = {"processes": "command", "client_command": "connect"}
+"""Hook -> the method that it replaces. A class with both may use the first as a helper of the second."""
 
 
 def has_hook(system: System | type[System], name: str) -> bool:
+    """Whether the harness should call the method ``name``, which is one of ``PARAMETERS``."""
     class_ = system if isinstance(system, type) else type(system)
     own = _own_members(class_)
     if name not in own:
         return False
     may_be_helper = name in CALLED_ONCE or INSTEAD_OF.get(name) in own
-    if may_be_helper and name in _referenced_names(class_):
+    if may_be_helper and _calls_itself(class_, name):
         return False
     return _has_hook_signature(class_, name)
 
@@ -168,24 +171,25 @@ def _own_members(class_: type[System]) -> dict[str, Any]:
     return {name: value for base in bases for name, value in vars(base).items()}
 
 
-def _referenced_names(class_: type[System]) -> set[str]:
-    """The attribute names that the class's methods refer to.
-
-    A method's own name (a ``super()`` call) does not count.
-    """
-    used: set[str] = set()
+def _methods(class_: type[System]) -> Iterator[tuple[str, CodeType]]:
     for name, member in _own_members(class_).items():
         function = getattr(member, "__func__", getattr(member, "fget", member))  # also in a class method or a property
         if inspect.isfunction(function):
-            used |= set(_names(function.__code__)) - {name}
-    return used
+            yield name, function.__code__
 
 
-def _names(code: CodeType) -> Iterator[str]:
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _names(constant)
+def _referenced_names(class_: type[System]) -> set[str]:
+    """Every name that the methods mention, on any object. A member that is not among them is certainly no helper.
+
+    A method's own name (a ``super()`` call) does not count.
+    """
+    return {used for name, code in _methods(class_) for used in all_names(code) if used != name}
+
+
+def _calls_itself(class_: type[System], hook: str) -> bool:
+    """Whether another method uses the system's own ``hook``, and not just a namesake such as ``session.prepare``."""
+    names_of_system = {"system", *(base.__name__ for base in class_.__mro__)}
+    return any(hook in own_attributes(code, names_of_system) for name, code in _methods(class_) if name != hook)
 
 
 def _has_hook_signature(class_: type[System], name: str) -> bool:

@@ -118,3 +118,48 @@ def test_system_file_takes_arguments_after_a_class_and_of_any_length(tmp_path, s
     name = f"{tmp_path}/store.py{suffix}"
     used = _named(f"{name} {argument}")
     assert (used.name, used.arguments) == (name, (argument,))
+
+
+def system_whose_ready_does(statement, hook):
+    hooks = "def setup(self, cluster): ...\ndef prepare(self, node, cluster): ...\n"
+    return system(f"{COMMAND}{hooks}def ready(self, node, cluster):\n    {statement.replace('HOOK', hook)}")
+
+
+@pytest.mark.parametrize("hook", ["setup", "prepare"])
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "session = self.connect(node, cluster); session.HOOK('SELECT 1')",
+        "self.session.HOOK()",
+        "self.connect(node, cluster).HOOK()",
+        "Session(self).HOOK()",
+        "session = Session(self); session.HOOK()",
+        "library.HOOK()",
+        "HOOK(self)",
+        "from library import HOOK",
+        "class Client:\n        def read(self): self.HOOK()",
+    ],
+)
+def test_hook_runs_although_something_else_has_its_name(statement, hook):
+    assert has_hook(system_whose_ready_does(statement, hook), hook)
+
+
+@pytest.mark.parametrize("hook", ["setup", "prepare"])
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "self.HOOK(cluster)",
+        "retry(node, self.HOOK)",
+        "retry(lambda: self.HOOK(cluster))",
+        "[self.HOOK(one) for one in cluster.nodes]",
+        "Mine.HOOK(self, cluster)",
+        "super().HOOK(cluster)",
+        "super(Mine, self).HOOK(cluster)",
+        "type(self).HOOK(self, cluster)",
+        "self.__class__.HOOK(self, cluster)",
+        "outer = self\n    class Client:\n        def read(self): outer.HOOK(cluster)",
+        "class Client:\n        def read(self): self.system.HOOK(cluster)",
+    ],
+)
+def test_hook_that_the_system_calls_itself_is_not_run_again(statement, hook):
+    assert not has_hook(system_whose_ready_does(statement, hook), hook)
