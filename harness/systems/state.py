@@ -4,12 +4,20 @@ import pickle
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.systems.system import System
 
 _Key = tuple[int, str]
 """An attribute: the index of its owner in ``_owners``, and its name."""
+
+
+class _Change(NamedTuple):
+    owner_index: int
+    name: str
+    pickled: bytes
+    is_shadowed: bool
+    """Whether the object or a subclass has an attribute of the same name, which hides this one."""
 
 
 class StateWatcher:
@@ -21,13 +29,15 @@ class StateWatcher:
 
     def changes(self) -> bytes:
         """The attributes that were set or modified, for ``restore``. Empty if there are none."""
-        changed = {}
+        owners = _owners(self._system)
+        changed = []
         for key, value in _attributes(self._system):
-            _, name = key
+            index, name = key
             old, old_data = self._before.get(key, (None, b""))
             data = _pickled(value)
             if data and data != old_data:
-                changed[key] = data
+                is_shadowed = any(name in vars(nearer) for nearer in owners[:index])
+                changed.append(_Change(index, name, data, is_shadowed))
             elif not data and value is not old:
                 print(f"setup() stored {name}, which cannot be pickled; other processes do not get it", file=sys.stderr)
         return pickle.dumps(changed) if changed else b""
@@ -41,13 +51,15 @@ def restore(system: System, changes: bytes, *, classes: bool) -> None:
     """
     if not changes:
         return
-    for (index, name), data in pickle.loads(changes).items():
-        owner = _owners(system)[index] if classes else system
-        setattr(owner, name, pickle.loads(data))
+    for change in pickle.loads(changes):
+        if classes:
+            setattr(_owners(system)[change.owner_index], change.name, pickle.loads(change.pickled))
+        elif not change.is_shadowed:
+            setattr(system, change.name, pickle.loads(change.pickled))
 
 
 def _attributes(system: System) -> Iterator[tuple[_Key, Any]]:
-    """Yield the data attributes, base classes first, so that those which override them are restored last."""
+    """Yield the data attributes, base classes first."""
     for index, owner in reversed(list(enumerate(_owners(system)))):
         for name, value in list(vars(owner).items()):
             if not name.startswith("__") and not hasattr(value, "__get__"):
