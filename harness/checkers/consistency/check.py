@@ -18,7 +18,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.consistency.registers import OutOfSteps, RegisterHistory
+from harness.checkers.consistency.register_orders import OutOfSteps, RegisterOrders
+from harness.checkers.consistency.registers import RegisterHistory
 from harness.checkers.consistency.sets import SetHistory
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key
 from harness.checkers.linearizability.models import CasRegister, Model, SetModel
@@ -36,7 +37,11 @@ HINT_OPERATIONS = 200_000
 
 
 def check_consistency(history: History, model: Model, level: str, steps: int) -> Result:
-    """``steps`` bounds the work on each key."""
+    """Check each key alone. ``steps`` bounds the work on each.
+
+    ``history.final_from`` says when a run's final reads began, and is NEVER if it had none. A history file has None;
+    its last reads count as final only at the level `eventual`, which would otherwise check next to nothing.
+    """
     undecided = None
     final_reads = 0
     unsettled_keys = 0
@@ -45,9 +50,14 @@ def check_consistency(history: History, model: Model, level: str, steps: int) ->
         ops = sorted(unordered, key=lambda op: op.call)
         final = _final_reads(ops, history.final_from) if history.final_from is not None or level == EVENTUAL else []
         final_reads += len(final)
-        unsettled_keys += len({comparable(read.result) for read in final}) > 1
+        if len({comparable(read.result) for read in final}) > 1:
+            unsettled_keys += 1
+        sessions = _sessions(ops, session_of)
         try:
-            _check_key(ops, session_of, final, model, level, steps)
+            if isinstance(model, SetModel):
+                _check_set(SetHistory(ops, sessions, model.init), final, level)
+            else:
+                _check_register(ops, sessions, final, model.init, level, steps)
         except RuleViolation as violation:
             sentence = f"{anomaly(violation.rule)}: {violation.why}, so the history is not {_title(level)}"
             return Result(False, sentence, NAME, violation.rule, key, violation.ops)
@@ -80,7 +90,7 @@ def _title(level: str) -> str:
 
 
 def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]]:
-    """Map ``id(op)`` to its session.
+    """Map ``id(op)`` to its session: (client, how many of that client's sessions came before).
 
     A client's session ends after an unknown outcome, or an operation in ``breaks``.
     """
@@ -106,64 +116,87 @@ def _final_reads(ops: list[Op], since: int | None) -> list[Op]:
     return [op for op in reads if op.call >= since]
 
 
-def _check_key(
-    ops: list[Op], session_of: dict[int, tuple[Any, int]], final: list[Op], model: Model, level: str, steps: int
-) -> None:
+def _sessions(ops: list[Op], session_of: dict[int, tuple[Any, int]]) -> list[list[int]]:
+    """Each session as a list of positions in ``ops``."""
     by_name: dict[tuple[Any, int], list[int]] = {}
     for position, op in enumerate(ops):
         by_name.setdefault(session_of[id(op)], []).append(position)
-    sessions = list(by_name.values())
-    if isinstance(model, SetModel):
-        set_history = SetHistory(ops, sessions, model.init)
-        set_history.check_reads(fresh=level == READ_AFTER_WRITE)
-        set_history.check_converged(final)
-        if level == SEQUENTIAL:
-            set_history.check_sequential()
-        elif level == SESSION:
-            set_history.check_sessions()
-        return None
-    if len({read.result for read in final}) == 1:  # every client would now read this value
-        last = ops.index(final[0])
-        for session in list(sessions):
-            before_final = [position for position in session if ops[position].ret < final[0].call]
-            sessions.append([*before_final, last])
-    first: RuleViolation | None = None
-    candidates = _initial_values(ops) if model.init is UNKNOWN else [model.init]
-    for init in candidates:
+    return list(by_name.values())
+
+
+def _check_set(history: SetHistory, final: list[Op], level: str) -> None:
+    history.check_reads(fresh=level == READ_AFTER_WRITE)
+    history.check_converged(final)
+    if level == SEQUENTIAL:
+        history.check_sequential()
+    elif level == SESSION:
+        history.check_sessions()
+
+
+def _check_register(
+    ops: list[Op], sessions: list[list[int]], final: list[Op], init: Any, level: str, steps: int
+) -> None:
+    """If ``init`` is UNKNOWN, the register is legal if any initial value makes it so."""
+    sessions = sessions + _ending_in_final_read(ops, sessions, final)
+    candidates = _initial_values(ops) if init is UNKNOWN else [init]
+    first_violation: RuleViolation | None = None
+    for candidate in candidates:
         try:
-            return _check_register(RegisterHistory(ops, sessions, init, steps), final, level)
+            register = RegisterHistory(ops, candidate)
+            register.check_reads(fresh=level == READ_AFTER_WRITE)
+            if final:
+                register.check_converged(final)
+            if level in (SEQUENTIAL, SESSION):
+                _check_order(register, sessions, level, steps)
         except RuleViolation as violation:
-            first = first or violation
-    assert first is not None
-    raise first
+            first_violation = first_violation or violation
+        else:
+            return
+    assert first_violation is not None
+    raise first_violation
+
+
+def _ending_in_final_read(ops: list[Op], sessions: list[list[int]], final: list[Op]) -> list[list[int]]:
+    """Copies of the sessions that end in a final read; none if the final reads disagree.
+
+    Every client would now read the agreed value, so it must not be one that any client has seen replaced.
+    """
+    if len({read.result for read in final}) != 1:
+        return []
+    final_read = final[0]
+    final_position = ops.index(final_read)
+    copies = []
+    for session in sessions:
+        before = [position for position in session if ops[position].ret < final_read.call]
+        copies.append([*before, final_position])
+    return copies
 
 
 def _initial_values(ops: list[Op]) -> list[Any]:
-    """The candidates for an unknown initial value: each value that was read, or one that nobody saw."""
-    read = []
-    initial = []
+    """The candidates for an unknown initial value: each value that was seen, and UNKNOWN for one that nobody saw."""
+    read_or_expected = []
+    found_instead = []
     for op in ops:
         if op.f == "read":
-            read.append(op.result)
+            read_or_expected.append(op.result)
         elif op.f == "cas":
             expected, _ = op.value
-            read.append(expected)
-            applied, seen = (True, None) if op.result is UNKNOWN else op.result
+            read_or_expected.append(expected)
+            applied, found = (True, None) if op.result is UNKNOWN else op.result
             if not applied:
-                initial.append(seen)
-    return list(dict.fromkeys([*read, *initial, UNKNOWN]))
+                found_instead.append(found)
+    return list(dict.fromkeys([*read_or_expected, *found_instead, UNKNOWN]))
 
 
-def _check_register(register: RegisterHistory, final: list[Op], level: str) -> None:
-    register.check_reads(fresh=level == READ_AFTER_WRITE)
-    if final:
-        register.check_converged(final)
-    if level not in (SEQUENTIAL, SESSION):
-        return
+def _check_order(register: RegisterHistory, sessions: list[list[int]], level: str, steps: int) -> None:
     # Repeated values make the search for sources expensive. Linearizability implies both levels, so try it first.
-    if register.is_ambiguous() and search(register.ops, CasRegister(register.init), steps=register.steps // 4).legal:
+    if register.is_ambiguous() and search(register.ops, CasRegister(register.init), steps=steps // 4).legal:
         return
-    register.search(register.check_sequential if level == SEQUENTIAL else register.check_sessions)
+    orders = RegisterOrders(register, sessions, steps)
+    if level == SEQUENTIAL:
+        orders.check_sequential()
+    else:
+        orders.check_sessions()
 
 
 def weaker_levels(history: History, model: Model) -> dict[str, Any]:
@@ -176,6 +209,7 @@ def weaker_levels(history: History, model: Model) -> dict[str, Any]:
         attempts["apart from its final reads, the history"] = replace(history, final_from=NEVER)
     for subject, tried in attempts.items():
         legal = {level: check_consistency(tried, model, level, HINT_STEPS).legal for level in levels}
+        # Without the final reads, `eventual` promises too little to be worth naming.
         satisfied = [level for level in levels if legal[level] and (tried is history or level != EVENTUAL)]
         if satisfied:
             return {"weaker_levels": f"{subject} satisfies {', '.join(satisfied)}"}

@@ -14,9 +14,10 @@ class Postponed(msgspec.Struct, gc=False):
     at: int
     """The index of the event at which these configurations resume."""
     structure: Snapshot
+    """The operations that were in flight then, to which the bits of the paths refer."""
     paths: list[Path]
     seen: Configs | None = None
-    """If the event is an operation's return: all paths found for that event so far, including the postponed ones."""
+    """Set only if they were postponed in the middle of a return: all paths found for it so far, including these."""
     size: int = 0
     """How many configurations this keeps in memory."""
 
@@ -53,7 +54,7 @@ class Alternatives:
             raise Exhausted
 
     def only_new(self, at: int, configs: Configs) -> Configs:
-        """Drop the configurations that were tried at this event, or are dominated by those."""
+        """Drop the configurations that were tried at this event, or are dominated by those. Note the rest as tried."""
         tried = self.tried.setdefault(at, {})
         fresh = [path for path in paths(configs) if add(tried, *path)]
         self.stored += len(fresh)
@@ -71,7 +72,7 @@ class Alternatives:
         self.postpone(at, frontier.snapshot(), ordered[self.width :])
 
     def backtrack(self, frontier: Frontier) -> tuple[int, Configs | None]:
-        """Resume the most recently postponed configurations. Returns their event and their ``seen``."""
+        """Put the most recently postponed configurations into the frontier. Returns their ``at`` and ``seen``."""
         latest = self.waiting[-1]
         frontier.restore(latest.structure)
         frontier.take(latest.paths[: self.width])

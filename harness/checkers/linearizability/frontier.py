@@ -180,6 +180,11 @@ class Frontier:
     def in_flight(self) -> Iterator[InFlight]:
         return iter(self.queries + self.overwrites + self.changes)
 
+    def most_pending_applied(self, configs: Configs) -> int:
+        """The most pending operations that have taken effect in any one of these configurations."""
+        pending_bits = sum(bit for bits in self.pending.values() for bit in bits)
+        return max(((debts & pending_bits).bit_count() for _, _, debts in paths(configs)), default=0)
+
     def snapshot(self) -> Snapshot:
         return Snapshot(
             queries=tuple(self.queries),

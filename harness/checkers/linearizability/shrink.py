@@ -14,7 +14,7 @@ Each step keeps a legal history legal, so a history that stays illegal still con
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.check import Engine, check
 from harness.checkers.linearizability.explain import MAX_OPERATIONS
@@ -29,6 +29,14 @@ MAX_LISTED = 20
 IsIllegal = Callable[[list[Op]], bool]
 Removable = Callable[[list[Op]], set[int]]
 """The indexes of the operations that a rule may drop."""
+
+
+class _Shrunk(NamedTuple):
+    ops: list[Op]
+    still_illegal: IsIllegal
+    """Tests further steps, with what is left of the budget. Once that is spent, it rejects them all."""
+    starting_write: Op | None
+    """The write before which step 2 dropped everything. It must stay, because it hides the state before it."""
 
 
 def shrink(history: History, model: Model, result: Result, *, checks: int = 400, steps: int = 200_000) -> list[Op]:
@@ -48,10 +56,8 @@ def shrink(history: History, model: Model, result: Result, *, checks: int = 400,
     return ops
 
 
-def _drop_operations(
-    history: History, model: Model, result: Result, checks: int, steps: int
-) -> tuple[list[Op], IsIllegal, Op | None]:
-    """Apply steps 1 to 5. Returns (remaining operations, test for further removals, starting write)."""
+def _drop_operations(history: History, model: Model, result: Result, checks: int, steps: int) -> _Shrunk:
+    """Apply steps 1 to 5."""
     checks_left = checks
 
     def still_illegal(ops: list[Op]) -> bool:
@@ -66,18 +72,26 @@ def _drop_operations(
         ops = after
     elif still_illegal(shorter):
         ops = shorter
-    elif not still_illegal(ops):
-        return ops, lambda _: False, None
-    before = -1
-    while before != len(ops) and checks_left > 0:
-        before = len(ops)
-        unseen = _unobserved_cas_chains(ops, model)
-        smaller = [op for op in ops if op.index not in unseen]
-        if unseen and still_illegal(smaller):
-            ops = smaller
-        for rule in (_queries, _never_applied, _unobserved_changes):
-            ops = _remove(ops, partial(rule, model=model), still_illegal, keep=starting_write)
-    return ops, still_illegal, starting_write
+    elif not still_illegal(ops):  # too hard to confirm within ``steps``, so give up
+        checks_left = 0
+
+    while checks_left > 0:
+        fewer = _drop_unneeded(ops, model, still_illegal, keep=starting_write)
+        if len(fewer) == len(ops):
+            break
+        ops = fewer
+    return _Shrunk(ops, still_illegal, starting_write)
+
+
+def _drop_unneeded(ops: list[Op], model: Model, still_illegal: IsIllegal, *, keep: Op | None) -> list[Op]:
+    """One round of steps 3 to 5. Dropping a read may leave a write unobserved, so another round can find more."""
+    unobserved = _unobserved_cas_chains(ops, model)
+    without_chains = [op for op in ops if op.index not in unobserved]
+    if unobserved and still_illegal(without_chains):
+        ops = without_chains
+    for rule in (_queries, _never_applied, _unobserved_changes):
+        ops = _remove(ops, partial(rule, model=model), still_illegal, keep=keep)
+    return ops
 
 
 def shrink_result(history: History, model: Model, result: Result) -> Result:
@@ -171,12 +185,14 @@ def _never_applied(ops: list[Op], model: Model) -> set[int]:
     return {op.index for op in swaps if op.pending and _expected_value(op) not in possible}
 
 
-def _reachable(values: set[Any], edges: list[tuple[Any, Any]]) -> set[Any]:
-    size = -1
-    while size != len(values):
-        size = len(values)
-        values.update(target for source, target in edges if source in values)
-    return values
+def _reachable(start: set[Any], edges: list[tuple[Any, Any]]) -> set[Any]:
+    """The values to which the (source, target) edges lead from ``start``, including those."""
+    reached = set(start)
+    while True:
+        size = len(reached)
+        reached.update(target for source, target in edges if source in reached)
+        if len(reached) == size:
+            return reached
 
 
 def _unobserved_changes(ops: list[Op], model: Model) -> set[int]:

@@ -26,44 +26,61 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
     if not all(map(_is_transaction, history.ops)):
         return None
     initial = initial_values(history.ops, history.failed) if model.init_unknown else dict(model.init)
-    known = {key: value for key, value in initial.items() if value is not UNKNOWN}
-    result = _check_by_dependencies(history, model, known, steps)
-    if result.legal is False and UNKNOWN in initial.values():
-        assumed = result
-        result = _check_by_dependencies(history, model, initial, steps)
-        if result.legal is None:
-            result.sentence = (
-                "the verdict depends on the initial values; give them with --init. Assuming that no initial value is "
-                f"written again later: {assumed.sentence}"
-            )
+    result = _check_from_initial_values(history, model, initial, steps)
     if result.legal is not None:
         return result
     if model.level == Level.STRICT_SERIALIZABLE.value:
-        return result if model.init_unknown and any(map(has_append, history.ops)) else None
+        # The generic search cannot append to an unknown list, and would report a false violation.
+        appends_to_unknown = model.init_unknown and any(map(has_append, history.ops))
+        return result if appends_to_unknown else None
     if model.init_unknown or not steps:
         return result
     return _check_by_search(history, model, steps) or result
 
 
+def _check_from_initial_values(history: History, model: MultiRegister, initial: dict[Any, Any], steps: int) -> Result:
+    """First assume that keys with an UNKNOWN initial value began empty. A pass then holds, as any value is allowed.
+
+    A violation might be due to that assumption, so it counts only if it remains when those keys are ignored.
+    """
+    known = {key: value for key, value in initial.items() if value is not UNKNOWN}
+    assuming_empty = _check_by_dependencies(history, model, known, steps)
+    if assuming_empty.legal is not False or known.keys() == initial.keys():
+        return assuming_empty
+    result = _check_by_dependencies(history, model, initial, steps)
+    if result.legal is None:
+        result.sentence = (
+            "the verdict depends on the initial values; give them with --init. Assuming that no initial value is "
+            f"written again later: {assuming_empty.sentence}"
+        )
+    return result
+
+
 def _check_by_dependencies(history: History, model: MultiRegister, initial: dict[Any, Any], steps: int) -> Result:
-    weakest = model.level == READ_UNCOMMITTED
-    level = Level.READ_COMMITTED if weakest else Level(model.level)
+    """Check all levels, and report on ``model.level``.
+
+    Read uncommitted is no ``Level``. Read committed implies it, so its own check runs only if that does not hold. A
+    violation of it also breaks read committed, and is explained in place of that level's.
+    """
+    wants_uncommitted = model.level == READ_UNCOMMITTED
+    level = Level.READ_COMMITTED if wants_uncommitted else Level(model.level)
     levels = check_levels(history.ops, history.failed, initial, wanted=level, steps=steps)
     stats = {"levels": {other.value: levels.holds[other] for other in reversed(LEVELS)}}
     holds = levels.holds[level]
     unsuitable = levels.found.unsuitable
-    if weakest and not holds:
+    if wants_uncommitted and not holds:
         holds = None if unsuitable else True
         if reason := uncommitted.violation(levels.found):
             holds = False
             levels.broken_by[level] = reason
-    if weakest:
+    if wants_uncommitted:
         stats["levels"][READ_UNCOMMITTED] = holds
     claim = f"{len(history.ops)} transactions satisfy {model.level.replace('-', ' ')}"
     if holds is False:
         result = _violation(levels, history, stats)
-        if weakest:
-            result.sentence = f"not read uncommitted: {result.sentence.partition(': ')[2]}"
+        if wants_uncommitted:
+            _violated_levels, _, anomaly = result.sentence.partition(": ")
+            result.sentence = f"not read uncommitted: {anomaly}"
         return result
     if holds:
         violated = describe_violated(levels)
@@ -80,6 +97,7 @@ def _check_by_search(history: History, model: MultiRegister, steps: int) -> Resu
     ops = history.ops
     legal = search(ops, model, steps=steps // 20).legal
     if not legal and len(ops) <= MAX_UNTIMED:
+        # Make all transactions concurrent, so that the search ignores real time.
         untimed = [msgspec.structs.replace(op, call=0, ret=op.ret if op.pending else 1) for op in ops]
         legal = search(untimed, model, steps=steps // 20).legal
         if legal is False and model.level == Level.SERIALIZABLE.value:

@@ -43,6 +43,7 @@ STRICT = SESSION | 1 << TIME
 
 MAX_EDGES_FOLLOWED = 2_000_000
 """The most edges that the search follows. After that it reports the shortest cycle found so far."""
+_SHORTEST_POSSIBLE = 2
 
 
 class Cycle(msgspec.Struct):
@@ -78,9 +79,9 @@ def shortest(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
         inside = set(part)
         limit = len(best.transactions) if best is not None else len(graph.out) + 1
         for start in part:
-            if start >= graph.transactions:
+            if start >= graph.transactions:  # a joint; every cycle also has a transaction
                 continue
-            if limit <= 2 or (edges_left <= 0 and best is not None):
+            if limit <= _SHORTEST_POSSIBLE or (edges_left <= 0 and best is not None):
                 return best
             cycle, used = _shortest_through(graph, kinds, start, inside, limit)
             edges_left -= used
@@ -91,33 +92,39 @@ def shortest(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
 
 
 def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycle | None:
-    """The shortest cycle without two consecutive anti-dependencies.
+    """The shortest cycle without two consecutive anti-dependencies (``rw``).
 
-    The search runs on a graph with two copies of each node. The second copy is the one reached by an anti-dependency.
+    The search runs on a graph with two copies of each node. An ``rw`` edge leads to the copy ``after_rw``, which no
+    ``rw`` edge leaves. So the cycles of that graph are exactly the wanted ones.
     """
     ordered = sorted(nodes)
     transactions = [node for node in ordered if node < graph.transactions]
     joints = ordered[len(transactions) :]
-    origin = [*transactions, *transactions, *joints, *joints]
-    first_copy = {node: at for at, node in enumerate(transactions)}
-    first_copy |= {node: at for at, node in enumerate(joints, 2 * len(transactions))}
+    origin = [*transactions, *transactions, *joints, *joints]  # copy -> node; a graph's transactions must come first
+    plain: dict[int, int] = {}
+    after_rw: dict[int, int] = {}
+    for copy, node in enumerate(origin):
+        if node in plain:
+            after_rw[node] = copy
+        else:
+            plain[node] = copy
+
     doubled = Graph(2 * len(transactions))
     doubled.out = [[] for _ in origin]
-    for node, at in first_copy.items():
-        shift = len(transactions) if node < graph.transactions else len(joints)
+    for node in ordered:
         for edge in graph.out[node]:
             kind = edge & KIND_MASK
             target = edge >> KIND_BITS
-            if not kinds >> kind & 1 or target not in first_copy:
+            if not kinds >> kind & 1 or target not in plain:
                 continue
-            copy = first_copy[target]
-            target_shift = len(transactions) if target < graph.transactions else len(joints)
-            # A node's second copy is ``shift`` after its first. No anti-dependency leaves it, and joints pass that on.
             if kind == RW:
-                doubled.edge(at, kind, copy + target_shift)
-                continue
-            doubled.edge(at, kind, copy)
-            doubled.edge(at + shift, kind, copy + target_shift if kind == ON else copy)
+                doubled.edge(plain[node], kind, after_rw[target])
+            elif kind == ON:  # only continues the edge that led into the joint
+                doubled.edge(plain[node], kind, plain[target])
+                doubled.edge(after_rw[node], kind, after_rw[target])
+            else:
+                doubled.edge(plain[node], kind, plain[target])
+                doubled.edge(after_rw[node], kind, plain[target])
     cycle = shortest(doubled, kinds, range(len(origin)))
     if cycle is None:
         return None
@@ -125,13 +132,16 @@ def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycl
 
 
 def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], limit: int) -> tuple[Cycle | None, int]:
-    """The shortest cycle through a transaction, if it is shorter than ``limit``, and the number of edges followed."""
+    """The shortest cycle through a transaction, if it is shorter than ``limit``, and the number of edges followed.
+
+    This is a 0-1 breadth-first search: an edge out of a joint has length 0, so its target goes to the queue's front.
+    """
     out = graph.out
     parent: dict[int, tuple[int, int]] = {}  # node -> (its predecessor, the kind of that edge); none for the start
     length = {start: 0}
     queue = deque([start])
     used = 0
-    end: tuple[int, int] | None = None
+    closing_edge: tuple[int, int] | None = None  # (node, kind) of the best edge back to the start
     settled: set[int] = set()
     while queue:
         node = queue.popleft()
@@ -147,11 +157,11 @@ def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], li
                 continue
             target = edge >> KIND_BITS
             used += 1
-            distance = steps if kind == ON else steps + 1  # auxiliary nodes (joints) add no length
+            distance = steps if kind == ON else steps + 1
             if target == start:
                 if distance < limit:
                     limit = distance
-                    end = (node, kind)
+                    closing_edge = (node, kind)
             elif target in inside and distance < length.get(target, limit):
                 length[target] = distance
                 parent[target] = (node, kind)
@@ -159,12 +169,13 @@ def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], li
                     queue.appendleft(target)
                 else:
                     queue.append(target)
-    return None if end is None else _trace_back(graph, parent, *end), used
+    cycle = None if closing_edge is None else _trace_back(graph, parent, *closing_edge)
+    return cycle, used
 
 
-def _trace_back(graph: Graph, parent: dict[int, tuple[int, int]], node: int, last: int) -> Cycle:
+def _trace_back(graph: Graph, parent: dict[int, tuple[int, int]], node: int, last_kind: int) -> Cycle:
     """Trace a cycle back from its end, omitting the graph's auxiliary nodes (joints)."""
-    path = [(node, last)]
+    path = [(node, last_kind)]
     while node in parent:
         node, kind = parent[node]
         path.append((node, kind))

@@ -1,5 +1,8 @@
 """Derive the edges of the dependency graph, and find the anomalies that need no graph.
 
+Transactions are identified by number. ``graph.py`` defines the kinds of edges, and ``observed.Key`` holds each key's
+reads and writes. A *version* is what a read returns: a register's value, or a whole list.
+
 Lists
 * Every version that was read must be a prefix of the longest one, which gives the order of the appends.
 * Appends that nobody read follow all others, and follow every reader of the longest version. Their order among
@@ -69,6 +72,7 @@ class _Builder:
         self.happened = {number for number, op in enumerate(self.ops) if not op.pending}
 
     def build(self) -> Dependencies:
+        """Edges need a second pass over the keys, because any key may show that a pending transaction took effect."""
         suitable = []
         for key in self.observed.keys.values():
             if key.is_list is None:
@@ -115,6 +119,7 @@ class _Builder:
             self._check_register_values(key)
 
     def _check_list_values(self, key: Key) -> None:
+        """Also removes the reads that are no lists from ``key.reads``, once they are reported."""
         known = set(key.writer)
         if isinstance(key.first, tuple):
             known.update(key.first)
@@ -185,7 +190,9 @@ class _Builder:
             if before != after and _NOBODY not in (before, after):
                 self.graph.edge(before, WW, after)
             missing = value in key.earlier and key.earlier[value] not in in_longest
-            if missing or (before == after != _NOBODY and key.earlier.get(value) != longest[at - 1]):
+            same_writer = before == after != _NOBODY
+            reordered = same_writer and key.earlier.get(value) != longest[at - 1]
+            if missing or reordered:
                 why = f"{show_value(value)} does not follow the element that was appended to {key.name} just before it"
                 self._add_anomaly("own-order", key, why, after, longest_reader)
 
@@ -229,7 +236,9 @@ class _Builder:
             if writers and writers[-1] != _NOBODY:
                 self.graph.all_to_all([writers[-1]], WW, free)
             self.graph.all_to_all(last_readers, RW, free)
-            self.graph.all_to_all([reader for reader in last_readers if reader in key.final][:1], NEXT, free)
+            # One that read the whole list and appended to it came first. A second such reader is a lost update.
+            appending_readers = [reader for reader in last_readers if reader in key.final]
+            self.graph.all_to_all(appending_readers[:1], NEXT, free)
             if len(free) > 1:
                 self.found.free.append(free)
 
@@ -239,6 +248,12 @@ class _Builder:
 
     def _add_register_edges(self, key: Key) -> None:
         first = None if key.first == () else key.first
+        readers = self._add_register_read_edges(key, first)
+        self._lost_updates(key)
+        self._add_overwrite_edges(key, first, readers)
+
+    def _add_register_read_edges(self, key: Key, first: Any) -> dict[Any, list[int]]:
+        """Put each reader after the writer that it saw. Returns the readers by version."""
         readers: dict[Any, list[int]] = {}
         for reader, version in key.reads:
             writer = key.writer.get(version, _NOBODY)
@@ -251,8 +266,15 @@ class _Builder:
             elif version != first:
                 continue  # already reported
             readers.setdefault(version, []).append(reader)
-        self._lost_updates(key)
-        follows: dict[Any, int] = {}
+        return readers
+
+    def _add_overwrite_edges(self, key: Key, first: Any, readers: dict[Any, list[int]]) -> None:
+        """Put the transaction that replaced a version, where it is known, after that version's writer and readers.
+
+        Writers that read their predecessor form chains. Each begins at the initial version or at a *head*: a writer
+        whose predecessor is unknown. The order of all writes is known only if there is a single chain.
+        """
+        follows: dict[Any, int] = {}  # version -> the one transaction that read it and wrote the key
         for version, version_readers in readers.items():
             consumers = [reader for reader in version_readers if reader in key.final]
             if len(consumers) == 1:
@@ -267,7 +289,6 @@ class _Builder:
             self.graph.all_to_all(readers[first], RW, heads)
         if first in follows:
             self.graph.all_to_all([follows[first]], NEXT, heads)
-        # Writers that read their predecessor form chains. Each begins at a head or at the initial version.
         chains = len(heads) + 1 if first in follows else len(heads)
         if chains > 1:
             self.found.complete = False
@@ -278,7 +299,8 @@ class _Builder:
         for reader, version in key.reads:
             if reader not in key.final:
                 continue
-            version = version or () if key.is_list else version
+            if key.is_list:
+                version = version or ()
             other = replaced_by.setdefault(version, reader)
             if other != reader:
                 why = f"both read {show_value(version)} from {key.name} and wrote to it"

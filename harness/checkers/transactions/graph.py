@@ -12,6 +12,7 @@ Transactions have the numbers 0 to n-1. Higher nodes are auxiliary *joints*: if 
 the m have edges to one joint, which has edges of kind ``on`` to the n. This takes m + n edges instead of m * n.
 """
 
+from collections import deque
 from collections.abc import Iterable, Sequence
 
 from harness.checkers.linearizability.history import Op
@@ -90,26 +91,26 @@ class Graph:
             last[process] = number
 
     def add_time(self, ops: Sequence[Op], numbers: Sequence[int]) -> None:
-        """Connect each transaction to all that were called after it returned.
+        """Connect each transaction to all that were called after it returned, with a linear number of edges.
 
-        The edges go through a chain of joints in time order.
+        A chain of joints stands for instants in time order. A transaction has an edge to the first instant after its
+        return, and one from the last instant before its call.
         """
         calls = sorted(numbers, key=lambda number: ops[number].call)
         returns = sorted((number for number in numbers if not ops[number].pending), key=lambda number: ops[number].ret)
-        at = 0
-        latest = -1
+        unconnected = deque(returns)
+        instant: int | None = None
         for number in calls:
             call = ops[number].call
-            if at < len(returns) and ops[returns[at]].ret < call:
-                joint = self.joint()
-                if latest >= 0:
-                    self.edge(latest, ON, joint)
-                latest = joint
-                while at < len(returns) and ops[returns[at]].ret < call:
-                    self.edge(returns[at], TIME, joint)
-                    at += 1
-            if latest >= 0:
-                self.edge(latest, ON, number)
+            if unconnected and ops[unconnected[0]].ret < call:
+                previous = instant
+                instant = self.joint()
+                if previous is not None:
+                    self.edge(previous, ON, instant)
+                while unconnected and ops[unconnected[0]].ret < call:
+                    self.edge(unconnected.popleft(), TIME, instant)
+            if instant is not None:
+                self.edge(instant, ON, number)
 
 
 def nodes_behind_cycles(graph: Graph, kinds: int) -> list[int]:
@@ -142,8 +143,8 @@ def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]
     out = graph.out
     chosen = [kinds >> kind & 1 for kind in range(KIND_MASK + 1)]
     inside = set(nodes)
-    index: dict[int, int] = {}
-    low: dict[int, int] = {}
+    index: dict[int, int] = {}  # the order of discovery
+    low: dict[int, int] = {}  # the lowest index on the stack that a node is known to reach
     stack: list[int] = []
     on_stack: set[int] = set()
     components: list[list[int]] = []
@@ -153,7 +154,7 @@ def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]
         index[root] = low[root] = len(index)
         stack.append(root)
         on_stack.add(root)
-        work = [(root, iter(out[root]))]
+        work = [(root, iter(out[root]))]  # the call stack: each node with its remaining edges
         while work:
             node, edges = work[-1]
             for edge in edges:
@@ -168,15 +169,21 @@ def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]
                     break
                 if target in on_stack and index[target] < low[node]:
                     low[node] = index[target]
-            else:
+            else:  # all edges are done, so return to the parent
                 work.pop()
-                if work and low[node] < low[work[-1][0]]:
-                    low[work[-1][0]] = low[node]
+                if work:
+                    parent, _ = work[-1]
+                    low[parent] = min(low[parent], low[node])
                 if low[node] == index[node]:
-                    part = [stack.pop()]
-                    while part[-1] != node:
-                        part.append(stack.pop())
+                    part = _pop_through(stack, node)
                     on_stack.difference_update(part)
                     if len(part) > 1:
                         components.append(part)
     return components
+
+
+def _pop_through(stack: list[int], node: int) -> list[int]:
+    popped = [stack.pop()]
+    while popped[-1] != node:
+        popped.append(stack.pop())
+    return popped

@@ -16,6 +16,8 @@ from harness.checkers.linearizability.registers import APPENDS, READS, WRITES, s
 READ, WRITE, APPEND = range(3)
 KINDS = dict.fromkeys(READS, READ) | dict.fromkeys(WRITES, WRITE) | dict.fromkeys(APPENDS, APPEND)
 MIXED = "it is both written and appended to"
+_FUNCTION, _KEY, _VALUE = range(3)
+"""The fields of a step such as ``("append", "x", 3)``. An unanswered read may lack the value."""
 
 
 class Anomaly(msgspec.Struct):
@@ -45,6 +47,7 @@ class Key(msgspec.Struct, gc=False):
     earlier: dict[Any, Any] = {}
     """Value -> the value that the same transaction appended just before."""
     ambiguous: str = ""
+    """Why the key is ambiguous, if it is."""
     overwritten: list[tuple[int, Any]] = []
     """(transaction, version of a register that it read and then overwrote)"""
 
@@ -68,15 +71,14 @@ def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> O
         answered = not op.pending and op.result is not UNKNOWN
         views: dict[Any, _View] = {}
         for step in steps_of(op):
-            # A step is (function, key, value). An unanswered read may lack the value.
-            name = step[1]
+            name = step[_KEY]
             key = keys.get(name) or keys.setdefault(name, Key(name, first.get(name)))
             view = views.get(name) or views.setdefault(name, _View())
-            kind = KINDS[step[0]]
+            kind = KINDS[step[_FUNCTION]]
             if kind != READ:
-                _write(number, key, view, step[2], kind == APPEND)
-            elif answered and len(step) > 2 and step[2] is not UNKNOWN:
-                why = _read(number, key, view, step[2])
+                _write(number, key, view, step[_VALUE], kind == APPEND)
+            elif answered and len(step) > _VALUE and step[_VALUE] is not UNKNOWN:
+                why = _read(number, key, view, step[_VALUE])
                 if why:
                     internal.append(Anomaly("internal", (number,), name, why))
     return Observed(list(ops), keys, _aborted(failed, keys), internal)
@@ -112,6 +114,7 @@ class _View(msgspec.Struct, gc=False):
 
 
 def _write(number: int, key: Key, view: _View, value: Any, append: bool) -> None:
+    """Record a write or append of transaction ``number`` in ``key`` and ``view``."""
     if key.is_list is None:
         key.is_list = append
     elif key.is_list is not append:
@@ -133,42 +136,53 @@ def _write(number: int, key: Key, view: _View, value: Any, append: bool) -> None
 
 
 def _read(number: int, key: Key, view: _View, version: Any) -> str:
-    """Record every read, since a later one can be dirty too.
+    """Record a read in ``key`` and ``view``. Returns its conflict with the transaction's earlier steps, or "".
 
-    Returns any conflict with the transaction's earlier steps.
+    A repeated read is recorded too if it shows something new, since that may be dirty.
     """
     if version == () and version not in key.writer:
-        version = None
-    own = view.own
-    expected = view.expected
-    external = version
-    because = ""
-    if expected is not UNKNOWN and version != expected and (version, expected) != (None, ()):
-        because = f"it read {show_value(version)} from {key.name}, but its earlier steps imply {show_value(expected)}"
-    if own and key.is_list:
-        elements = version if isinstance(version, tuple) else ()
-        if expected is UNKNOWN and elements[-len(own) :] != own:
-            because = f"it read {show_value(version)} from {key.name} after appending {show_value(own)}"
-        end = len(elements)
-        while end and elements[end - 1] in own:
-            end -= 1
-        if end < len(elements):
-            key.shown.append((number, version))
-            external = elements[:end] or None
+        version = None  # an empty list and a missing key are the same version
+    conflict = ""
+    if view.expected is not UNKNOWN:
+        if version != view.expected and (version, view.expected) != (None, ()):
+            implied = show_value(view.expected)
+            conflict = f"it read {show_value(version)} from {key.name}, but its earlier steps imply {implied}"
+    elif view.own and key.is_list and not _ends_with(version, view.own):
+        conflict = f"it read {show_value(version)} from {key.name} after appending {show_value(view.own)}"
     view.expected = version
-    if external != view.external and (key.is_list or version not in own):
+
+    # Only what others wrote yields dependencies. After appending 3, a read of [1 2 3] has seen the version [1 2].
+    external = version
+    if view.own and key.is_list and isinstance(version, tuple):
+        before_own = _without_trailing(version, view.own)
+        if len(before_own) < len(version):
+            key.shown.append((number, version))
+            external = before_own or None
+    reads_own_write = not key.is_list and version in view.own
+    if external != view.external and not reads_own_write:
         view.external = external
         key.reads.append((number, external))
-    return because
+    return conflict
+
+
+def _ends_with(version: Any, own: tuple[Any, ...]) -> bool:
+    return isinstance(version, tuple) and version[-len(own) :] == own
+
+
+def _without_trailing(version: tuple[Any, ...], own: tuple[Any, ...]) -> tuple[Any, ...]:
+    end = len(version)
+    while end and version[end - 1] in own:
+        end -= 1
+    return version[:end]
 
 
 def _aborted(failed: Iterable[Op], keys: dict[Any, Key]) -> dict[tuple[Any, Any], Op]:
     aborted: dict[tuple[Any, Any], Op] = {}
     for op in failed:
         for step in op.value or ():
-            if KINDS.get(step[0], READ) == READ or step[1] not in keys:
+            if KINDS.get(step[_FUNCTION], READ) == READ or step[_KEY] not in keys:
                 continue
-            name, value = step[1:3]
+            _, name, value, *_ = step
             if value not in keys[name].writer:
                 aborted[name, value] = op
     return aborted

@@ -9,6 +9,10 @@ from harness.checkers.linearizability.models.fields import field, number
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.sequential import Illegal, Model
 
+_CALL = 0
+_RETURN = 1
+"""Sorts after a call of the same time, so that the two operations are concurrent."""
+
 
 def permits(op: Op) -> int:
     """The operation's number of permits; 1 by default."""
@@ -49,6 +53,7 @@ class Semaphore(Model):
         return Illegal(f"cannot release {count}: {state} permits are held")
 
     def check_history(self, history: History) -> Result | None:
+        """Decide without the search if every operation moves one permit. Otherwise the search needs ``--init``."""
         if any(permits(op) != 1 for op in history.ops):
             total = sum(permits(op) for op in history.ops if op.f == "acquire")
             unknown = Result(None, f"say how many permits there are: --init 1 to {total}", self.name)
@@ -75,29 +80,32 @@ class Semaphore(Model):
 
 def fewest_permits(ops: list[Op]) -> int:
     """The smallest number of permits that makes the operations legal, given that some number does."""
-    low = 0
-    high = 1
-    while first_impossible(ops, high) is not None:
-        low = high
-        high = 2 * high
-    return bisect_left(range(high), True, low + 1, key=lambda count: first_impossible(ops, count) is None)
+
+    def suffices(count: int) -> bool:
+        return first_impossible(ops, count) is None
+
+    too_few = 0
+    enough = 1
+    while not suffices(enough):
+        too_few = enough
+        enough *= 2
+    return bisect_left(range(enough), True, lo=too_few + 1, key=suffices)
 
 
 def first_impossible(ops: list[Op], most: int) -> Op | None:
-    """The first single-permit operation that cannot have taken effect by its return, given ``most`` permits.
+    """The first single-permit operation that cannot take effect by its return, given ``most`` permits; or None.
 
-    None if all can.
-
-    Operations take effect as late as possible: at their return, or when a returning one needs them, earliest deadline
-    first.
+    Each operation takes effect as late as possible, which keeps the most choices open: normally at its return. An
+    acquire that then finds no free permit needs a release in flight to go first, and vice versa. The two cancel out.
+    Such partners differ only in their deadlines, so the one that must return first is the best to use up.
     """
-    events = [(op.call, 0, at) for at, op in enumerate(ops)]
-    events += [(op.ret, 1, at) for at, op in enumerate(ops) if not op.pending]
-    waiting: dict[str, list[tuple[int, int]]] = {"acquire": [], "release": []}
+    events = [(op.call, _CALL, at) for at, op in enumerate(ops)]
+    events += [(op.ret, _RETURN, at) for at, op in enumerate(ops) if not op.pending]
+    waiting: dict[str, list[tuple[int, int]]] = {"acquire": [], "release": []}  # heaps of (return time, index in ops)
     done = [False] * len(ops)
     held = 0
 
-    def take(f: str) -> bool:
+    def use_partner(f: str) -> bool:
         """Linearize the most urgent in-flight operation of function ``f``. Returns False if there is none."""
         while waiting[f]:
             _, at = heapq.heappop(waiting[f])
@@ -106,9 +114,9 @@ def first_impossible(ops: list[Op], most: int) -> Op | None:
                 return True
         return False
 
-    for _, is_return, at in sorted(events):
+    for _, event, at in sorted(events):
         op = ops[at]
-        if not is_return:
+        if event == _CALL:
             heapq.heappush(waiting[op.f], (op.ret, at))
             continue
         if done[at]:
@@ -117,10 +125,10 @@ def first_impossible(ops: list[Op], most: int) -> Op | None:
         if op.f == "acquire":
             if held < most:
                 held += 1
-            elif not take("release"):
+            elif not use_partner("release"):
                 return op
         elif held > 0:
             held -= 1
-        elif not take("acquire"):
+        elif not use_partner("acquire"):
             return op
     return None

@@ -30,9 +30,10 @@ class Watch(InvariantModel):
             watched = _WatchedKey(key, [op for op in ops if op.f == "write"], failed)
             for op in ops:
                 if op.f == "watch" and isinstance(op.result, tuple):
-                    watched.add(op)
+                    watched.check_watcher(op)
                     count += 1
-                    complete += watched.is_complete(op)
+                    if watched.is_complete(op):
+                        complete += 1
         if not _saw_changes(history):
             return None
         return f"{count} watchers saw changes in one order and without gaps; {complete} of them saw every write", {}
@@ -43,6 +44,8 @@ def _saw_changes(history: History) -> bool:
 
 
 class _WatchedKey:
+    """The writes of one key, and the order in which the watchers so far saw them. Repeated values prove no order."""
+
     def __init__(self, key: Any, writes: list[Op], failed: dict[Any, Op]) -> None:
         times = Counter(op.value for op in writes)
         self.key = key
@@ -59,7 +62,7 @@ class _WatchedKey:
         """``first_returned[i]`` is the write that returned first among ``by_call[i:]``."""
         self.last_returned = max((op.ret for op in once), default=0)
 
-    def add(self, watch: Op) -> None:
+    def check_watcher(self, watch: Op) -> None:
         """Check one watcher's result. Raises RuleViolation."""
         known: set[Any] = set()
         values = self._values(watch)
@@ -73,7 +76,8 @@ class _WatchedKey:
             known.add(value)
         for before, after in pairwise(values):
             if before not in self.repeated and after not in self.repeated:
-                self._check_neighbours(watch, before, after)
+                self._check_agreement(watch, before, after)
+                self._check_real_time(watch, before, after)
         self._check_ends(watch, known)
 
     def is_complete(self, watch: Op) -> bool:
@@ -81,7 +85,11 @@ class _WatchedKey:
         return all(op.pending or value in seen for value, op in self.writes.items())
 
     def _check_ends(self, watch: Op, seen: set[Any]) -> None:
-        """Check for writes that are missing before the first value seen, or after the last."""
+        """Check for writes that are missing before the first value seen, or after the last.
+
+        A watch covers the writes that began after its call or, if it replays older ones, after one of those returned.
+        Events may lag, so such a write is due only if the watcher saw a later one, or outlasted all writes.
+        """
         writes = [self.writes[value] for value in seen - self.repeated]
         subscribed = min([watch.call, *(write.ret for write in writes)])
         latest_call = max((write.call for write in writes), default=subscribed)
@@ -105,8 +113,8 @@ class _WatchedKey:
                 raise RuleViolation("revisions", why, watch, key=self.key)
         return [value for _, value in seen]
 
-    def _check_neighbours(self, watch: Op, before: Any, after: Any) -> None:
-        """Check two consecutive values."""
+    def _check_agreement(self, watch: Op, before: Any, after: Any) -> None:
+        """Record that the two values were consecutive, and check that no earlier watcher disagrees."""
         for table, one, other, side in (
             (self.successor, before, after, "after"),
             (self.predecessor, after, before, "before"),
@@ -118,6 +126,9 @@ class _WatchedKey:
                     f"another saw {show_value(other)}"
                 )
                 raise RuleViolation("two-orders", why, watch, by, key=self.key)
+
+    def _check_real_time(self, watch: Op, before: Any, after: Any) -> None:
+        """Check that two consecutive values can have been written in this order, with no write between them."""
         first = self.writes[before]
         second = self.writes[after]
         if second.ret < first.call:

@@ -280,7 +280,7 @@ def test_checking_a_window_of_a_legal_history_never_reports_a_violation(model: M
         ops = sorted(generator.history(model, asks, 9), key=lambda op: op.call)
         legal = brute_force(ops, model)
         for time in {op.ret for op in ops if not op.pending}:
-            found, _ = search._by_window(ops, model, time, 10_000, 10_000)
+            found, _ = search._search_windows(ops, model, time, 10_000, 10_000)
             assert found is None or not legal, (ops, found)
             told += found is not None
     assert told > 5
