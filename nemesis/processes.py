@@ -207,7 +207,11 @@ class ProcessFaults:
             if victim.state() == GONE:
                 evidence[victim.name] = {"state": GONE}
                 continue
-            stutter = _Stutter(victim, running, period_ns)
+            try:
+                stutter = _Stutter(victim, running, period_ns)
+            except ProcessLookupError:  # it has exited since the check above
+                evidence[victim.name] = {"state": GONE}
+                continue
             started.append(stutter)
             if victim.identity in self._paused:
                 stutter.hold()
@@ -293,11 +297,14 @@ class _Stutter:
     """The helper process that stutters one victim. ``stutterer.py`` describes its arguments and commands."""
 
     def __init__(self, victim: Victim, running: float, period_ns: int) -> None:
+        """Raises ProcessLookupError if the victim is gone."""
         self.victim = victim
         pid = victim.process.pid
         try:
             stat = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace")
         except FileNotFoundError:
+            if Path("/proc/self/stat").exists():
+                raise ProcessLookupError(pid) from None
             raise NotSupported("the fault stutter needs /proc; use Linux") from None
         _, _, after_name = stat.rpartition(")")  # "PID (NAME) STATE …", where the name may contain anything
         start = after_name.split()[_START_TIME_FIELD]

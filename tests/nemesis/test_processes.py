@@ -208,3 +208,16 @@ def test_kill_of_a_tree_does_not_rely_on_its_root_to_end_the_others(spawn: Spawn
     while child.state() != "gone" and time.monotonic() < deadline:
         time.sleep(0.01)
     assert child.state() == "gone"
+
+
+def test_stutter_reports_a_victim_that_exits_just_after_it_was_seen_alive(faults, monkeypatch):
+    child = subprocess.Popen(["sleep", "60"])
+    victim = Victim("r0", child.pid)
+
+    def state_just_before_exit():
+        child.kill()
+        child.wait()
+        return "sleeping"
+
+    monkeypatch.setattr(victim, "state", state_just_before_exit)
+    assert faults.stutter(0, [victim], running=0.5, period_ns=10**8) == {"r0": {"state": "gone"}}

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
 from typing import NamedTuple
@@ -37,15 +37,22 @@ def inspecting(inspection: Inspection) -> Iterator[None]:
 
 def describe_frozen(tracer: int, processes: dict[str, list[int]], now_ns: int) -> str:
     """``processes``: node -> the ids of its processes in the tracer's namespace."""
-    by_inner_pid = {}
+    rows = {}  # by the id in the tracer's namespace
     for process in psutil.Process(tracer).children(recursive=True):
-        ids = Path(f"/proc/{process.pid}/status").read_text().partition("NSpid:")[2].partition("\n")[0].split()
-        by_inner_pid[int(ids[-1])] = process
+        with suppress(OSError, psutil.NoSuchProcess):  # it has just exited
+            rows[_innermost_pid(process.pid)] = f"{process.pid:>7}  {shlex.join(process.cmdline())[:100]}"
     lines = [
         f"The cluster is frozen at {now_ns / 1e9:.6f} s. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking "
         "-p PID."
     ]
     for name, pids in processes.items():
-        commands = {by_inner_pid[pid].pid: shlex.join(by_inner_pid[pid].cmdline()) for pid in pids}
-        lines += [f"  {name}  {pid:>7}  {command[:100]}" for pid, command in commands.items()] or [f"  {name}  is down"]
+        own_rows = [rows[pid] for pid in pids if pid in rows]
+        lines += [f"  {name}  {row}" for row in own_rows or ["is down"]]
     return "\n".join(lines)
+
+
+def _innermost_pid(pid: int) -> int:
+    """The last number of a status line such as ``NSpid: 4711 3``. Raises OSError."""
+    _, _, after_label = Path(f"/proc/{pid}/status").read_bytes().partition(b"NSpid:")
+    ids, _, _ = after_label.partition(b"\n")
+    return int(ids.split()[-1])

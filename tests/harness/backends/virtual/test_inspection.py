@@ -1,0 +1,20 @@
+"""The list of frozen processes that ``--stop-at`` prints."""
+
+import os
+import subprocess
+
+import psutil
+
+from harness.backends.virtual.inspection import describe_frozen
+
+
+def test_process_that_exits_while_it_is_listed_is_left_out(monkeypatch):
+    child = subprocess.Popen(["true"])
+    listed = [psutil.Process(child.pid), psutil.Process()]
+    child.wait()
+    monkeypatch.setattr(psutil.Process, "children", lambda *_, **__: listed)
+
+    _, first, second = describe_frozen(os.getpid(), {"n1": [child.pid], "n2": [os.getpid()]}, 0).split("\n", 2)
+
+    assert first.split() == ["n1", "is", "down"]
+    assert second.split()[:2] == ["n2", str(os.getpid())]
