@@ -29,6 +29,8 @@ The request itself is then in a file, which is passed as the last descriptor.
 """
 FDS_MAX = 250
 """The number of descriptors that one request can carry. The kernel's limit is 253."""
+_ANCILLARY_BYTES = 2 * socket.CMSG_SPACE(3 * array("i").itemsize)
+"""Room for the sender's credentials, which are three integers, and for as many descriptors."""
 
 
 class LauncherHandle(ABC):
@@ -58,16 +60,20 @@ class LauncherHandle(ABC):
         """Read all pending notices without waiting."""
         while select.select([self.control], [], [], 0)[0]:
             try:
-                data, extra, _, _ = self.control.recvmsg(MESSAGE_BYTES_MAX, 2 * socket.CMSG_SPACE(12))
+                data, extra, _, _ = self.control.recvmsg(MESSAGE_BYTES_MAX, _ANCILLARY_BYTES)
             except ConnectionResetError:  # it exited with requests unread, but its earlier notices still arrive
                 continue
             if not data:
                 raise self._error(self._how_it_ended())
             attached = {kind: array("i", value) for _, kind, value in extra}
-            self._on_notice(data, attached[socket.SCM_CREDENTIALS][0], attached.get(socket.SCM_RIGHTS, ()))
+            pid, _user, _group = attached[socket.SCM_CREDENTIALS]
+            self._on_notice(data, pid, attached.get(socket.SCM_RIGHTS, ()))
 
     def _send(self, data: bytes, fds: Sequence[int] = ()) -> None:
-        while not select.select([self.control], [self.control], [])[1]:
+        while True:
+            _, writable, _ = select.select([self.control], [self.control], [])
+            if writable:
+                break
             self.listen()  # the launcher may be blocked on sending a notice
         try:
             send_request(self.control, data, fds)

@@ -15,28 +15,39 @@ from harness.backends.boxes.subordinate_ids import map_subordinate_ids
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
-_PR_DROP_CAPABILITY = 24
+_PR_CAPBSET_DROP = 24
 _PR_SET_CHILD_SUBREAPER = 36
 _PR_SET_SECUREBITS = 28
 _NO_SETUID_FIXUP = 4
 _PR_CAP_AMBIENT = 47
-_RAISE = 2
+_PR_CAP_AMBIENT_RAISE = 2
 _CAPABILITY_VERSION = 0x20080522
-_SHARED_CAPABILITIES = (1, 3, 10)
-"""DAC_OVERRIDE, FOWNER, NET_BIND_SERVICE"""
-_DETACH = 2
-_MOUNT_SETATTR = 442
-_HERE = -100
-_RECURSIVE = 0x8000
+_MNT_DETACH = 2
+_SYS_MOUNT_SETATTR = 442
+_AT_FDCWD = -100
+_AT_RECURSIVE = 0x8000
 
-_READ_ONLY = 1
-_NO_DEVICES = 4
-_HOST_CAPABILITIES = (2, 16, 17, 19, 21, 22, 25, 27)
-"""The capabilities that reach the host, by number.
-
-Their names: DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE (for /proc/PID/root of a client), SYS_ADMIN, SYS_BOOT,
-SYS_TIME, MKNOD
-"""
+_MOUNT_ATTR_RDONLY = 1
+_MOUNT_ATTR_NODEV = 4
+_INHERITABLE = 2
+"""The index of that set in the result of capget(2)."""
+_SHARED_CAPABILITIES = (
+    1,  # CAP_DAC_OVERRIDE
+    3,  # CAP_FOWNER
+    10,  # CAP_NET_BIND_SERVICE
+)
+"""The capabilities that all users of an image keep."""
+_HOST_CAPABILITIES = (
+    2,  # CAP_DAC_READ_SEARCH
+    16,  # CAP_SYS_MODULE
+    17,  # CAP_SYS_RAWIO
+    19,  # CAP_SYS_PTRACE, for /proc/PID/root of a client
+    21,  # CAP_SYS_ADMIN
+    22,  # CAP_SYS_BOOT
+    25,  # CAP_SYS_TIME
+    27,  # CAP_MKNOD
+)
+"""The capabilities that reach the host."""
 
 
 class Space(IntFlag):
@@ -79,31 +90,35 @@ def mount(source: str, target: Path, kind: str = "", flags: int = 0, options: st
 
 def unmount(target: Path) -> None:
     """Detach the mount even if it is busy. Raises OSError."""
-    _check(_libc.umount2(os.fsencode(target), _DETACH), f"unmount {target}")
+    _check(_libc.umount2(os.fsencode(target), _MNT_DETACH), f"unmount {target}")
 
 
 def set_read_only(target: Path, on: bool, recursive: bool = False) -> None:
     """Change the mount at ``target``, in this mount namespace only. Needs Linux 5.12. Raises OSError."""
-    result = _set_attribute(target, _READ_ONLY, on, recursive)
+    result = _set_attribute(target, _MOUNT_ATTR_RDONLY, on, recursive)
     _check(result, f"make {target} {'read-only' if on else 'writable'}")
 
 
 def allow_devices(target: Path, on: bool) -> None:
     """Choose whether devices can be opened through the mount at ``target`` and those below it. Raises OSError."""
-    _check(_set_attribute(target, _NO_DEVICES, not on, recursive=True), f"change the access to devices at {target}")
+    _check(
+        _set_attribute(target, _MOUNT_ATTR_NODEV, not on, recursive=True), f"change the access to devices at {target}"
+    )
 
 
 def _set_attribute(target: Path, attribute: int, on: bool, recursive: bool) -> int:
     to_set, to_clear = (attribute, 0) if on else (0, attribute)
-    change = struct.pack("=4Q", to_set, to_clear, 0, 0)
-    flags = _RECURSIVE if recursive else 0
-    return int(_libc.syscall(_MOUNT_SETATTR, _HERE, os.fsencode(target), flags, change, ctypes.c_size_t(len(change))))
+    change = struct.pack("=2Q16x", to_set, to_clear)  # struct mount_attr
+    flags = _AT_RECURSIVE if recursive else 0
+    return int(
+        _libc.syscall(_SYS_MOUNT_SETATTR, _AT_FDCWD, os.fsencode(target), flags, change, ctypes.c_size_t(len(change)))
+    )
 
 
 def drop_host_capabilities() -> None:
     """Prevent programs that this process runs from undoing its mounts or reaching the host's devices and clock."""
     for capability in _HOST_CAPABILITIES:
-        _check(_libc.prctl(_PR_DROP_CAPABILITY, ctypes.c_ulong(capability)), "drop a capability")
+        _check(_libc.prctl(_PR_CAPBSET_DROP, ctypes.c_ulong(capability)), "drop a capability")
 
 
 def keep_file_access() -> None:
@@ -114,10 +129,10 @@ def keep_file_access() -> None:
     header = struct.pack("Ii", _CAPABILITY_VERSION, 0)
     sets = (ctypes.c_uint32 * 6)()  # effective, permitted and inheritable, in two halves
     _check(_libc.capget(header, sets), "read the capabilities")
-    sets[2] = sum(1 << capability for capability in _SHARED_CAPABILITIES)
+    sets[_INHERITABLE] = sum(1 << capability for capability in _SHARED_CAPABILITIES)
     _check(_libc.capset(header, sets), "set the inheritable capabilities")
     for capability in _SHARED_CAPABILITIES:
-        arguments = map(ctypes.c_ulong, (_RAISE, capability, 0, 0))
+        arguments = map(ctypes.c_ulong, (_PR_CAP_AMBIENT_RAISE, capability, 0, 0))
         _check(_libc.prctl(_PR_CAP_AMBIENT, *arguments), "raise an ambient capability")
     _check(_libc.prctl(_PR_SET_SECUREBITS, ctypes.c_ulong(_NO_SETUID_FIXUP)), "keep capabilities")
 

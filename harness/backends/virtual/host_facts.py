@@ -54,6 +54,20 @@ _CONSTANT_PROCESS_FILES = {
     "oom_score": "0\n",
     **dict.fromkeys(("smaps", "smaps_rollup", "numa_maps", "sched", "mountstats"), ""),
 }
+# The fields of /proc/PID/stat, numbered as in proc_pid_stat(5).
+_STATE_FIELD = 3
+_START_TIME_FIELD = 22
+_CONSTANT_STAT_FIELDS = {
+    **dict.fromkeys(range(9, 18), "0"),  # flags, page faults and processor times
+    18: "20",  # priority
+    19: "0",  # nice
+    23: str(100 << 20),  # virtual size
+    24: "6400",  # resident pages
+    35: "0",  # wait channel
+    39: "0",  # processor
+    42: "0",  # I/O delay
+}
+_TICK_NS = 10**7
 _MEMORY_SIZES = re.compile(r"^((?:Vm|Rss)\w+:\t).*", re.MULTILINE)
 _SWITCHES = re.compile(r"^(\w*ctxt_switches:\t|SigQ:\t).*", re.MULTILINE)
 
@@ -106,15 +120,13 @@ def _process_file(pid: int, name: str, state: str, processors: int) -> str | Non
 
 
 def _masked_stat(text: str, pid: int, state: str) -> str:
-    """Replace the varying fields of /proc/PID/stat. Index 0 is the first field after the name; see proc_pid_stat(5)."""
-    head, _, tail = text.rpartition(") ")
-    fields = tail.split()
-    if fields[0] != "Z":  # a zombie stays one
-        fields[0] = state
-    fields[6:17] = ["0"] * 9 + ["20", "0"]  # flags, faults, times, priority
-    fields[19:22] = [str(BOOT_NS // 10**7 + pid), str(100 << 20), "6400"]  # start time, virtual and resident size
-    fields[32] = fields[36] = fields[39] = "0"  # wait channel, processor, I/O delay
-    return f"{head}) {' '.join(fields)}\n"
+    """Replace the varying fields of /proc/PID/stat, which reads ``42 (name) S 1 42 …``."""
+    pid_and_name, _, rest = text.rpartition(") ")
+    fields = dict(enumerate(rest.split(), start=_STATE_FIELD)) | _CONSTANT_STAT_FIELDS
+    if fields[_STATE_FIELD] != "Z":  # a zombie stays one
+        fields[_STATE_FIELD] = state
+    fields[_START_TIME_FIELD] = str(BOOT_NS // _TICK_NS + pid)
+    return f"{pid_and_name}) {' '.join(fields.values())}\n"
 
 
 def processor_files(count: int) -> dict[str, str]:

@@ -58,6 +58,11 @@ class _RunningProgram(NamedTuple):
 
 
 class Simulation:
+    """Owns the scheduler, the network and the machines. ``node`` is an index into ``nodes``.
+
+    A node runs one or more *programs*, each with all the processes that it forks. ``name`` selects one, and None all.
+    """
+
     def __init__(self, setup: Setup, starter: ClientStarter) -> None:
         self.setup = setup
         self._starter = starter
@@ -177,6 +182,30 @@ class Simulation:
     ) -> Process:
         """Start a traced process whose output goes to a log, where each line can trigger a fault."""
         tracer_ends, program_ends = open_streams(terminal)
+        log = self._open_log(machine, log_name)
+
+        def take(stream: int, data: bytes) -> None:
+            for event in log.take(data, stream):
+                self.scheduler.sites.count(machine.number, f"said:{event}")
+                self.scheduler.report(machine.number, f"said:{event}")
+
+        # The tracer intercepts writes to these streams, and recognizes them by their inodes.
+        _stdin, stdout, stderr = program_ends
+        outputs = [stdout, stderr] if terminal else [stderr]  # without a terminal, both are one pipe
+        if terminal:
+            self.supervisor.terminals = os.fstat(stdout).st_dev
+        streams = {os.fstat(output).st_ino: own_fd for output, own_fd in zip(outputs, tracer_ends, strict=True)}
+        machine.known_files.update({inode: Output(partial(take, inode)) for inode in streams})
+        process = self.supervisor.spawn(machine, name, lambda wait_for_tracer: fork([wait_for_tracer, *program_ends]))
+        for fd in program_ends:
+            os.close(fd)
+        if process is None:
+            printed = os.read(tracer_ends[-1], 4096).decode(errors="replace")
+            raise OSError(f"a process for {machine.name} cannot be set up: {printed}")
+        self._running[machine, name] = _RunningProgram(log, streams, process.pid)
+        return process
+
+    def _open_log(self, machine: Machine, log_name: str) -> OutputLog:
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.is_node else {}
         log = OutputLog(self.directory / "logs" / log_name, events, started_ns, lambda: self.scheduler.now, decimals=6)
@@ -188,24 +217,7 @@ class Simulation:
 
         if machine is not self.clients:
             log.on_lines = report_sites
-
-        def take(stream: int, data: bytes) -> None:
-            for event in log.take(data, stream):
-                self.scheduler.sites.count(machine.number, f"said:{event}")
-                self.scheduler.report(machine.number, f"said:{event}")
-
-        if terminal:
-            self.supervisor.terminals = os.fstat(program_ends[1]).st_dev
-        streams = {os.fstat(far).st_ino: near for near, far in zip(tracer_ends, program_ends[1:], strict=False)}
-        machine.known_files.update({inode: Output(partial(take, inode)) for inode in streams})
-        process = self.supervisor.spawn(machine, name, lambda wait_for_tracer: fork([wait_for_tracer, *program_ends]))
-        for fd in program_ends:
-            os.close(fd)
-        if process is None:
-            printed = os.read(tracer_ends[-1], 4096).decode(errors="replace")
-            raise OSError(f"a process for {machine.name} cannot be set up: {printed}")
-        self._running[machine, name] = _RunningProgram(log, streams, process.pid)
-        return process
+        return log
 
     def _on_end(self, process: Process, code: int) -> None:
         """Report the exit to the harness if it matters (see ``Ended``). A program's last exit closes its log."""
@@ -226,7 +238,7 @@ class Simulation:
             self._close_output(machine, self._running.pop((machine, name)))
 
     def _suspect_calls(self, machine: Machine, name: str) -> list[str]:
-        """The refused calls that may have caused the program's exit."""
+        """The refused calls that may have caused the program's exit. Adds the older ones to ``_survived``."""
         suspects = []
         for call, calls_before in machine.refused.items():
             if machine.non_print_calls - calls_before >= RECENT_CALLS:
@@ -322,6 +334,7 @@ class Simulation:
     def inject(
         self, fault: int, operation: str, nodes: list[int], params: Mapping[str, Parameter], seed: int
     ) -> Evidence:
+        """Begin one of the faults in ``faults.py``. Each is a generator, whose second step is the ``undo``."""
         evidence: Evidence = {}
         for machine in (self.nodes[node] for node in nodes):
             injection = faults.OPERATIONS[operation](machine, params, seed)

@@ -81,4 +81,4 @@ class Space:
             self._volume.refused += 1
         else:
             self.ran_out = True
-        return OSError(errno.ENOSPC, "no space free_bytes")
+        return OSError(errno.ENOSPC, "no space left")

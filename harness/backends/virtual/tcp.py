@@ -80,6 +80,15 @@ class TcpSocket(InetSocket):
 
     Data takes this path: ``send``, ``queue``, the ``Transmitter`` (where link faults apply), ``arrive``, and the peer's
     ``ReceiveBuffer``, which writes it into the peer's socket pair.
+
+    The states are::
+
+        client     NEW ──connect──> CONNECTING ──SYN_ACK──> OPEN ──> CLOSED
+        listener   NEW ──listen───> LISTENING ─────────────────────> CLOSED
+        server         ──SYN──────> ACCEPTING ───ACK──────> OPEN ──> CLOSED
+
+    ``end`` is the tracer's end of the socket pair (``emulated.py``). Methods that take ``thread`` and ``fd`` serve a
+    system call, and return what its handler does (``calls/table.py``).
     """
 
     kind = socket.SOCK_STREAM
@@ -121,20 +130,24 @@ class TcpSocket(InetSocket):
     def option_changed(self, key: Key | None = None) -> None:
         """Apply one socket option, or all of them if ``key`` is None."""
         if key in (None, SEND_BUFFER, RECEIVE_BUFFER):
-            default_bytes = WINDOW_BYTES
-            if self.machine.is_node and self.network.buffer_bytes:  # the plan asks for small buffers
-                default_bytes = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES)
-            self.window.size_bytes = self.options.buffer_bytes(SEND_BUFFER, default_bytes)
-            capacity = self.options.buffer_bytes(RECEIVE_BUFFER, default_bytes) // 2
-            before = self._received.capacity_bytes
-            self._received.capacity_bytes = min(capacity, RECEIVE_BUFFER_BYTES)
-            if self.end is not None and self._received.capacity_bytes != before:
-                self.end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._received.capacity_bytes)
+            self._resize_buffers()
         if _LOW_WATER in self.options.values:
             self._received.low_water_bytes = min(self.option(*_LOW_WATER), self._received.capacity_bytes)
             self._received.deliver()
         if self.state == OPEN and key in _STARTS_KEEPALIVE and self.option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
             self._keepalive.start()
+
+    def _resize_buffers(self) -> None:
+        """The send buffer of the tracer's end serves as the receive buffer. Linux doubles the size that is set."""
+        default_bytes = WINDOW_BYTES
+        if self.machine.is_node and self.network.buffer_bytes:  # the plan asks for small buffers
+            default_bytes = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES)
+        self.window.size_bytes = self.options.buffer_bytes(SEND_BUFFER, default_bytes)
+        capacity = self.options.buffer_bytes(RECEIVE_BUFFER, default_bytes) // 2
+        before = self._received.capacity_bytes
+        self._received.capacity_bytes = min(capacity, RECEIVE_BUFFER_BYTES)
+        if self.end is not None and self._received.capacity_bytes != before:
+            self.end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._received.capacity_bytes)
 
     def is_listening(self) -> bool:
         return self.state == LISTENING
@@ -186,31 +199,41 @@ class TcpSocket(InetSocket):
         return new
 
     def connect(self, thread: Thread, fd: int, address: Address) -> Waiting:
+        """A nonblocking program may call this repeatedly, to learn the outcome of its first call."""
         if self._connect_failed:
             return (yield from self.disconnect(thread, fd).connect(thread, fd, address))
         is_first_call = self.state == NEW
         if is_first_call:
-            self.target = self.route(address[0])
-            self.remote = destination(address)
-            port = self.local_port or self.network.free_port(self.machine, self.kind)
-            self.local = (self.source_for(self.remote[0]), port)
-            self.state = CONNECTING
-            self.transmitter.retry_ns = FIRST_SYN_RETRY_NS
-            self.last_sent_ns = self.machine.scheduler.now
-            self._plug(thread, fd)
-            self.transmitter.send(SYN)
+            self._begin_handshake(thread, fd, address)
         if (is_first_call or self.state == CONNECTING) and not self.blocks(thread, fd, flags=0):
             return -errno.EINPROGRESS if is_first_call else -errno.EALREADY
         if self.state == CONNECTING:
             error = yield from self.wait(thread, fd, select.POLLOUT)
             if error is not None:
                 return -errno.EINPROGRESS if error == -errno.EAGAIN else error
+        return self._report_connect_outcome(thread, fd)
+
+    def _report_connect_outcome(self, thread: Thread, fd: int) -> int:
+        """As on Linux, only one call reports the handshake's success or failure."""
         if self.state == CLOSED and not self._connect_returned:
             self._connect_failed = True
             return -(self.take_error(thread, fd) or errno.ECONNABORTED)
         returned = self._connect_returned
         self._connect_returned = True
         return -errno.EISCONN if returned or self.state == LISTENING else 0
+
+    def _begin_handshake(self, thread: Thread, fd: int, address: Address) -> None:
+        requested_ip, _ = address
+        self.target = self.route(requested_ip)
+        self.remote = destination(address)
+        remote_ip, _ = self.remote
+        port = self.local_port or self.network.free_port(self.machine, self.kind)
+        self.local = (self.source_for(remote_ip), port)
+        self.state = CONNECTING
+        self.transmitter.retry_ns = FIRST_SYN_RETRY_NS
+        self.last_sent_ns = self.machine.scheduler.now
+        self._plug(thread, fd)  # the socket becomes writable when the handshake ends
+        self.transmitter.send(SYN)
 
     def disconnect(self, thread: Thread, fd: int) -> TcpSocket:
         """Replace this socket by an unconnected one with the same options.
@@ -387,19 +410,22 @@ class TcpSocket(InetSocket):
 
     def on_events(self, events: int) -> None:
         """Handle epoll events on the tracer's end of the socket pair: it has room again, or has been closed."""
-        if not events & select.EPOLLHUP:
+        if events & select.EPOLLHUP:
+            self._on_hang_up(left_data_unread=bool(events & select.EPOLLERR))
+        else:
             self._received.deliver()
-            return
-        # The program has closed the socket, or both directions are shut down. EPOLLERR means that it left data unread.
+
+    def _on_hang_up(self, *, left_data_unread: bool) -> None:
+        """The program has closed the socket, or both directions are shut down. The tracer cannot tell which."""
         self._drain()
-        half_open = self._sent_fin and not events & select.EPOLLERR
+        may_still_have_descriptor = self._sent_fin and not left_data_unread
         self.close_end()
         self.unbind()
-        if not half_open:
+        if not may_still_have_descriptor:
             self.machine.known_files.pop(self._inode, None)
         linger = self.options.values.get((socket.SOL_SOCKET, socket.SO_LINGER), bytes(8))
         lingers_for_zero_s = any(linger[:4]) and not any(linger[4:])  # struct linger: enabled, seconds
-        abruptly = events & select.EPOLLERR or self._received.unread or lingers_for_zero_s
+        abruptly = left_data_unread or self._received.unread or lingers_for_zero_s
         state = self.state
         self.state = CLOSED
         if state == CONNECTING:

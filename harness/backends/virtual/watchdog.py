@@ -9,7 +9,7 @@ import signal
 from collections import defaultdict, deque
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 from harness.backends.virtual.limits import check_limits
 from harness.backends.virtual.messages import Unsupported
@@ -32,22 +32,56 @@ _STATE = 0
 _USER_TICKS = 11
 _SYSTEM_TICKS = 12
 _RESIDENT_PAGES = 21
+# Values of the state
+_RUNNING = b"R"
+_SLEEPING = b"S"
+
+
+class _Usage(NamedTuple):
+    """What the kernel reports about a thread."""
+
+    state: bytes
+    processor_s: float
+    resident_pages: int
+
+
+def _usage_of(thread: Thread) -> _Usage:
+    _, _, after_name = thread.proc_file("stat").rpartition(b")")
+    fields = after_name.split()
+    processor_s = (int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])) / os.sysconf("SC_CLK_TCK")
+    return _Usage(fields[_STATE], processor_s, int(fields[_RESIDENT_PAGES]))
+
+
+class _Stretch:
+    """One thread's run from a system call to the next, measured from the first tick that finds it running."""
+
+    def __init__(self, thread: Thread, usage: _Usage) -> None:
+        self._thread = thread
+        self._calls = thread.calls
+        self.at_start = usage
+        self.at_last_growth = usage
+        self.asleep_ticks = 0
+        self.examine_after_s = TICK_S / 2
+
+    def is_current(self, thread: Thread) -> bool:
+        return thread is self._thread and thread.calls == self._calls
+
+    def record_tick(self, usage: _Usage) -> None:
+        self.asleep_ticks = self.asleep_ticks + 1 if usage.state == _SLEEPING else 0
+        if usage.resident_pages > self.at_last_growth.resident_pages + GROWTH_PAGES:
+            self.at_last_growth = usage  # it is filling memory, which has its own limit
 
 
 class Watchdog:
     def __init__(self) -> None:
         self.running: Thread | None = None
+        """The thread that has control. ``thread_runner.py`` sets it."""
         self.child_changed = False
+        """Whether a SIGCHLD has arrived since ``thread_runner.py`` last cleared this."""
         self._ticks = 0
         self._checked_at = 0
         """The tick of the last check."""
-        self._suspect: tuple[Thread, int] | None = None
-        """The thread that is being timed, and its count of system calls. The next five fields describe it."""
-        self._asleep_ticks = 0
-        self._resident_pages = 0
-        self._used_before_s = 0.0
-        self._examine_at_s = 0.0
-        self._grew_at_s = 0.0
+        self._stretch: _Stretch | None = None
         self._spins: defaultdict[Thread, deque[int]] = defaultdict(lambda: deque(maxlen=MAX_SPINS))
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
@@ -72,45 +106,36 @@ class Watchdog:
                 os.write(self._heartbeats, b"!")
 
     def check(self, thread: Thread) -> float:
-        """Call this whenever a wait for the thread is interrupted.
+        """Call this whenever a wait for the thread is interrupted. Raises Unsupported if the thread is stuck.
 
-        At doubling intervals it returns the seconds for which the thread has been computing, and otherwise 0. Raises
-        Unsupported if the thread is stuck.
+        If it is time to examine the thread for a spin (``spinning.py``), returns the seconds for which it has been
+        computing, and otherwise 0. Examining is slow, so the intervals double.
         """
         if self._checked_at == self._ticks:
             return 0
         self._checked_at = self._ticks
         check_limits(thread.machine)
-        _, _, after_name = thread.proc_file("stat").rpartition(b")")
-        fields = after_name.split()
-        state = fields[_STATE]
-        resident_pages = int(fields[_RESIDENT_PAGES])
-        used_s = (int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])) / os.sysconf("SC_CLK_TCK")
-        if self._suspect != (thread, thread.calls):
-            self._suspect = (thread, thread.calls)
-            self._asleep_ticks = 0
-            self._used_before_s = used_s
-            self._examine_at_s = TICK_S / 2
-            self._resident_pages = resident_pages
-            self._grew_at_s = used_s
-        self._asleep_ticks = self._asleep_ticks + 1 if state == b"S" else 0
-        if resident_pages > self._resident_pages + GROWTH_PAGES:  # it is filling memory, which has its own limit
-            self._resident_pages = resident_pages
-            self._grew_at_s = used_s
-        self._abort_if_stuck(thread, used_s)
-        computing_s = used_s - self._used_before_s
-        if state != b"R" or computing_s < self._examine_at_s:
+
+        usage = _usage_of(thread)
+        if self._stretch is None or not self._stretch.is_current(thread):
+            self._stretch = _Stretch(thread, usage)
+        stretch = self._stretch
+        stretch.record_tick(usage)
+        self._abort_if_stuck(thread, stretch, usage)
+
+        computing_s = usage.processor_s - stretch.at_start.processor_s
+        if usage.state != _RUNNING or computing_s < stretch.examine_after_s:
             return 0
-        self._examine_at_s *= 2
+        stretch.examine_after_s *= 2
         return computing_s
 
-    def _abort_if_stuck(self, thread: Thread, used_s: float) -> None:
-        if used_s - self._grew_at_s > MAX_COMPUTE_S:
+    def _abort_if_stuck(self, thread: Thread, stretch: _Stretch, usage: _Usage) -> None:
+        if usage.processor_s - stretch.at_last_growth.processor_s > MAX_COMPUTE_S:
             what = f"computed for {MAX_COMPUTE_S:g} s without a system call, and only one thread runs at a time"
             if thread.machine.virtual.processors > 1:
                 what += ". If it busy-waits for another thread, try processors = (1,) in your system"
             self.abort_run(thread, what)
-        if self._asleep_ticks * TICK_S > STUCK_S:
+        if stretch.asleep_ticks * TICK_S > STUCK_S:
             number = thread.proc_file("syscall").split()[0]
             name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"
             self.abort_run(thread, f"waits in {name} for something that is not simulated")

@@ -27,13 +27,20 @@ DISK_DEVICE = os.makedev(8, 1)
 DISK_BLOCKS = 25 << 20
 EXT4 = 0xEF53
 MAX_RUN_NS = 86_400 * 10**9
+"""A real timestamp up to this long after the start of the run counts as made by the run."""
 BYTES_PER_INODE = 16_384
 
+_NAMELESS_DEVICE = 1
+_MOUNT_ID = 1
+"""Arbitrary, but the same in every run."""
+_PROC_ROOT_INODE = 1
+_TIME_BYTES = 16
+"""The size of a timestamp with its padding."""
 _TIME = struct.Struct("qi")
 
 # Offsets in `struct stat` and `struct statx`.
-_STAT_MODIFIED = x86_64.STAT_TIMES + 16
-_STAT_CHANGED = x86_64.STAT_TIMES + 32
+_STAT_MODIFIED = x86_64.STAT_TIMES + _TIME_BYTES
+_STAT_CHANGED = x86_64.STAT_TIMES + 2 * _TIME_BYTES
 _STAT_OWNER = 28
 _STATX_OWNER = 20
 _STAT_BLOCKS = 64
@@ -42,8 +49,8 @@ _STATX_SIZE = 152
 _STATX_LINKS = 16
 _STATX_INODE = 32
 _STATX_TIMES = 64
-_STATX_CHANGED = _STATX_TIMES + 32
-_STATX_MODIFIED = _STATX_TIMES + 48
+_STATX_CHANGED = _STATX_TIMES + 2 * _TIME_BYTES
+_STATX_MODIFIED = _STATX_TIMES + 3 * _TIME_BYTES
 _STATX_DEVICE = 136
 
 
@@ -84,15 +91,16 @@ def _deterministic_status(thread: Thread, directory: int, address: int, mode: in
         return _status_on_disk(machine.disk, epoch_ns, mode, real)
     is_ordinary = stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)
     if not is_ordinary or not real.links:  # a pipe, socket, device or deleted file
-        return _Status(1, machine.stable_number(real.device, real.number), real.links, epoch_ns, epoch_ns)
+        number = machine.stable_number(real.device, real.number)
+        return _Status(_NAMELESS_DEVICE, number, real.links, epoch_ns, epoch_ns)
     number = real.number
     links = real.links
     if real.device == machine.supervisor.proc_device:
-        if number == 1:  # the link count of /proc depends on the host's processes
+        if number == _PROC_ROOT_INODE:  # the link count of /proc depends on the host's processes
             links = 2
         else:
-            number = 1 + machine.stable_number(real.device, number)
-    path = b""
+            number = _PROC_ROOT_INODE + machine.stable_number(real.device, number)
+    path = b""  # slow to resolve, and needed only for the first file on each device
     if real.device not in machine.devices:
         path = path_at(thread, directory, address, follow=not stat.S_ISLNK(mode))
     device = stable_device(machine, real.device, path)
@@ -125,7 +133,7 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
 
 
 handles("stat", "lstat")(lambda thread, path, buffer, *_: status_at(thread, AT_CWD, path, buffer))
-handles("fstat")(lambda thread, fd, buffer, *_: status_at(thread, fd, 0, buffer))
+handles("fstat")(lambda thread, fd, buffer, *_: status_at(thread, fd, address=0, buffer=buffer))
 
 
 @handles("statx")
@@ -140,7 +148,7 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         _add_reserved_blocks(thread.machine, data, _STATX_BLOCKS, shown.device, shown.number)
         struct.pack_into("I", data, _STATX_LINKS, shown.links)
         struct.pack_into("Q", data, _STATX_INODE, shown.number)
-        struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(shown.device), os.minor(shown.device), 1)
+        struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(shown.device), os.minor(shown.device), _MOUNT_ID)
         born_ns = min(shown.modified_ns, thread.machine.clock.epoch_ns)
         # Access, birth, change, modification
         _write_times(data, _STATX_TIMES, (shown.modified_ns, born_ns, shown.changed_ns, shown.modified_ns))
@@ -156,6 +164,7 @@ def _show_owner(thread: Thread, data: bytearray, offset: int, device: int, numbe
 
 
 def _add_reserved_blocks(machine: Machine, data: bytearray, offset: int, device: int, number: int) -> None:
+    """Count the space that fallocate has reserved, which only the disk model knows."""
     if not machine.disk or device != DISK_DEVICE:
         return
     inode = machine.disk.mirror.inode(number)
@@ -171,16 +180,19 @@ def _read_time(data: bytearray, offset: int) -> int:
 
 def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
     for place, time_ns in enumerate(times):
-        _TIME.pack_into(data, offset + 16 * place, *divmod(time_ns, 10**9))
+        _TIME.pack_into(data, offset + _TIME_BYTES * place, *divmod(time_ns, 10**9))
 
 
 @handles("statfs", "fstatfs")
-def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
+def file_system_status(thread: Thread, path_or_fd: int, buffer: int, *_: int) -> Result:
     """Report the node's disk as ext4 with its simulated size and free space.
 
     Every other file system appears half empty.
     """
-    path = path_at(thread, AT_CWD, which) if thread.syscall == NUMBERS["statfs"] else path_at(thread, which, 0)
+    if thread.syscall == NUMBERS["statfs"]:
+        path = path_at(thread, AT_CWD, address=path_or_fd)
+    else:
+        path = path_at(thread, directory=path_or_fd, address=0)
     if thread.execute_call() == 0:
         kind = thread.read(buffer, 8)
         disk = thread.machine.disk
@@ -192,7 +204,10 @@ def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Resu
                 blocks = disk.space.size // PAGE
                 kind = struct.pack("q", EXT4)
         files = blocks * PAGE // BYTES_PER_INODE
-        thread.write(buffer, kind + struct.pack("7q", PAGE, blocks, free, free, files, files // 2, 0))
+        available = free
+        free_files = files // 2
+        file_system_id = 0
+        thread.write(buffer, kind + struct.pack("7q", PAGE, blocks, free, available, files, free_files, file_system_id))
     return UNLOGGED
 
 

@@ -3,6 +3,8 @@
 The kernel executes them; those on the node's disk also update the disk model.
 
 If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+As in openat(2), ``directory`` is the descriptor at which a relative path starts. ``address``, ``old`` and ``new`` point
+to paths in the program's memory.
 """
 
 import errno
@@ -137,9 +139,13 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
         return _open_named_pipe(thread, resolved_path(thread, directory, path), flags)
     if path.rpartition(b"/")[0] == _ASSERTIONS and flags & os.O_CREAT and not flags & os.O_APPEND:
-        assertions.move_aside(Path(os.fsdecode(path)))
+        assertions.move_aside(Path(os.fsdecode(path)))  # or this process would overwrite those of an earlier one
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
         return UNLOGGED
+    return _create_or_truncate(thread, disk, directory, path, flags)
+
+
+def _create_or_truncate(thread: Thread, disk: Disk, directory: int, path: bytes, flags: int) -> Result:
     entry = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
     inode = entry.folder.entries.get(entry.name) if entry else None
     if inode is None:
@@ -150,6 +156,7 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
 
 
 def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes) -> None:
+    """Notify the parts that follow opens: the Java agent, the cache of failed writes, and the risk finder."""
     if path.endswith((b".jar", b".war", b".class")):
         thread.machine.supervisor.breakpoints.java.opens(thread, resolved_path(thread, directory, path))
     if disk.failed:
@@ -180,8 +187,10 @@ def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
         return False
     try:
         # Without an image, the node's links mostly lead to the same files for the tracer, which allows a quick answer.
-        if not thread.machine.image and not stat.S_ISFIFO(os.stat(tracer_path(thread, directory, path)).st_mode):  # noqa: PTH116
-            return False
+        if not thread.machine.image:
+            status = os.stat(tracer_path(thread, directory, path))  # noqa: PTH116
+            if not stat.S_ISFIFO(status.st_mode):
+                return False
         return stat.S_ISFIFO(os.lstat(resolved_path(thread, directory, path)).st_mode)
     except OSError:
         return False
@@ -271,18 +280,54 @@ def rename_at(thread: Thread, old_directory: int, old: int, directory: int, new:
     return result
 
 
-# Variants of the calls above.
-handles("open")(lambda thread, path, flags, *_: open_at(thread, AT_CWD, path, flags))
-handles("creat")(lambda thread, path, *_: open_at(thread, AT_CWD, path, os.O_CREAT | os.O_WRONLY | os.O_TRUNC))
-handles("readlink")(lambda thread, *arguments: read_link_at(thread, AT_CWD, *arguments))
-handles("mkdir", "mknod")(lambda thread, path, *_: make_at(thread, AT_CWD, path))
-handles("link", "symlink")(lambda thread, old, new, *_: make_at(thread, AT_CWD, new))
-handles("linkat")(lambda thread, old_directory, old, directory, new, *_: make_at(thread, directory, new))
-handles("symlinkat")(lambda thread, target, directory, new, *_: make_at(thread, directory, new))
-handles("unlink", "rmdir")(lambda thread, path, *_: remove_at(thread, AT_CWD, path))
-handles("rename")(lambda thread, old, new, *_: rename_at(thread, AT_CWD, old, AT_CWD, new, flags=0))
-handles("renameat")(
-    lambda thread, old_directory, old, directory, new, *_: rename_at(
-        thread, old_directory, old, directory, new, flags=0
-    )
-)
+# -- older variants of the calls above, and links, which only need their new name recorded
+
+
+@handles("open")
+def open_path(thread: Thread, address: int, flags: int, *_: int) -> Result:
+    return open_at(thread, AT_CWD, address, flags)
+
+
+@handles("creat")
+def create_file(thread: Thread, address: int, *_: int) -> Result:
+    return open_at(thread, AT_CWD, address, os.O_CREAT | os.O_WRONLY | os.O_TRUNC)
+
+
+@handles("readlink")
+def read_link(thread: Thread, address: int, buffer: int, size: int, *_: int) -> Result:
+    return read_link_at(thread, AT_CWD, address, buffer, size)
+
+
+@handles("mkdir", "mknod")
+def make(thread: Thread, address: int, *_: int) -> Result:
+    return make_at(thread, AT_CWD, address)
+
+
+@handles("link", "symlink")
+def link(thread: Thread, old: int, new: int, *_: int) -> Result:
+    return make_at(thread, AT_CWD, new)
+
+
+@handles("linkat")
+def link_at(thread: Thread, old_directory: int, old: int, directory: int, new: int, *_: int) -> Result:
+    return make_at(thread, directory, new)
+
+
+@handles("symlinkat")
+def symlink_at(thread: Thread, target: int, directory: int, new: int, *_: int) -> Result:
+    return make_at(thread, directory, new)
+
+
+@handles("unlink", "rmdir")
+def remove(thread: Thread, address: int, *_: int) -> Result:
+    return remove_at(thread, AT_CWD, address)
+
+
+@handles("rename")
+def rename(thread: Thread, old: int, new: int, *_: int) -> Result:
+    return rename_at(thread, AT_CWD, old, AT_CWD, new, flags=0)
+
+
+@handles("renameat")
+def rename_at_without_flags(thread: Thread, old_directory: int, old: int, directory: int, new: int, *_: int) -> Result:
+    return rename_at(thread, old_directory, old, directory, new, flags=0)

@@ -29,9 +29,16 @@ MAX_SLACK_NS = 10_000_000
 It is Linux's timer slack, growing to the maximum for a thread that polls with short sleeps.
 """
 SHORT_SLEEP_NS = 1_000_000
+SLEEPS_BEFORE_POLLING = 2
+"""A thread counts as polling after more than this many short sleeps in a row."""
+_MAX_DOUBLINGS = 10
 MIN_INTERVAL_NS = 50_000
+"""A periodic timer fires at most this often, and then reports several periods at once."""
 ABSOLUTE = 1
 _CANCEL_ON_SET = 2
+_SIGEVENT = struct.Struct("qiii")
+"""struct sigevent: the value to pass, the signal, whom to notify, and a thread id."""
+_NOTIFY_PROCESS = 0
 _NOTIFY_NONE = 1
 _NOTIFY_THREAD = 4
 _VALUE_AT = 16
@@ -61,8 +68,7 @@ def _validate_clock(clock: int) -> None:
 
 def _reading(machine: Machine, clock: int) -> int:
     """Return the current value of a clock. Raises OSError for an unknown clock id."""
-    if signed(clock) > max(WALL_CLOCKS):
-        raise OSError(errno.EINVAL, "no such clock")
+    _validate_clock(clock)
     if _counts_processor_time(clock):
         return processor_ns(machine)
     return machine.wall() if signed(clock) in WALL_CLOCKS else machine.monotonic()
@@ -116,8 +122,11 @@ def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
     duration_ns = thread.read_ns(duration)
     thread.short_sleeps = thread.short_sleeps + 1 if duration_ns < SHORT_SLEEP_NS else 0
     deadline = machine.monotonic() + duration_ns
-    if thread.short_sleeps > 2 and not thread.signalled:  # a signal or ``end_short_sleeps`` ends it early
-        machine.scheduler.block(thread, deadline + min(SLACK_NS << min(thread.short_sleeps, 10), MAX_SLACK_NS))
+    if thread.short_sleeps > SLEEPS_BEFORE_POLLING and not thread.signalled:
+        # Polling would cost a traced call every few microseconds, so oversleep, for twice as long each time.
+        # A signal or ``end_short_sleeps`` ends this early; the wait below still ensures the requested duration.
+        slack_ns = min(SLACK_NS << min(thread.short_sleeps, _MAX_DOUBLINGS), MAX_SLACK_NS)
+        machine.scheduler.block(thread, deadline + slack_ns)
         yield
     if (yield from sleep_until(thread, deadline + SLACK_NS)) == TIMED_OUT:
         return 0
@@ -219,7 +228,7 @@ def _interval_timer(thread: Thread, which: int) -> Timer:
     """
     process = thread.process
     which = signed(which)
-    if not 0 <= which <= 2:
+    if which not in (signal.ITIMER_REAL, signal.ITIMER_VIRTUAL, signal.ITIMER_PROF):
         raise OSError(errno.EINVAL, "no such timer")
     if which not in process.interval_timers:
         clock = time.CLOCK_MONOTONIC if which == signal.ITIMER_REAL else time.CLOCK_PROCESS_CPUTIME_ID
@@ -247,7 +256,13 @@ def set_interval_timer(thread: Thread, which: int, new: int, old: int, *_: int) 
 def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) -> Result:
     process = thread.process
     id_ = max(process.timers, default=-1) + 1
-    value, number, notify, tid = struct.unpack("qiii", thread.read(event, 20)) if event else (id_, signal.SIGALRM, 0, 0)
+    if event:
+        value, number, notify, tid = _SIGEVENT.unpack(thread.read(event, _SIGEVENT.size))
+    else:  # the defaults of timer_create(2)
+        value = id_
+        number = signal.SIGALRM
+        notify = _NOTIFY_PROCESS
+        tid = 0
     if notify != _NOTIFY_NONE and not 0 < number <= signal.SIGRTMAX:
         return -errno.EINVAL
 
