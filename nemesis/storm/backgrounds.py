@@ -171,6 +171,7 @@ def operator_at_work(script: Script, opening: Opening) -> None:
 _DISRUPTIVE = {Trait.PRECISE: NEVER}
 # Operator actions break most when their requests or replies are lost.
 _ON_LEADER = {**_DISRUPTIVE, Trait.MINORITY_DOWN: NEVER, Trait.OPERATOR: MORE}
+_SHIFTS_TIMING = {Trait.INTRICATE: LESS}
 _DOWN = (Trait.MINORITY_DOWN,)
 BACKGROUNDS: dict[str, Background] = {
     "": Part(
@@ -213,9 +214,9 @@ BACKGROUNDS: dict[str, Background] = {
 }
 """These can cause elections or errors by themselves, so an episode gets one, and only rarely a second."""
 CONDITIONS: dict[str, Background] = {
-    "slow links": Part(slow_links, LESS, ("delay",), PAIR),
-    "slow disks": Part(slow_disks, LESS, ("slow_sync",)),
-    "wrong clock": Part(wrong_clock, MINOR, ("clock_jump",)),
+    "slow links": Part(slow_links, LESS, ("delay",), PAIR, affinity=_SHIFTS_TIMING),
+    "slow disks": Part(slow_disks, LESS, ("slow_sync",), affinity=_SHIFTS_TIMING),
+    "wrong clock": Part(wrong_clock, MINOR, ("clock_jump",), affinity=_SHIFTS_TIMING),
     "busy clients": Part(busy_clients, FAR_LESS, ("surge",)),
     "operator at work": Part(operator_at_work, LESS, (ACTION,)),
 }

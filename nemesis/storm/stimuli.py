@@ -12,6 +12,7 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.storm import tuning
+from nemesis.storm.absences import eventful_absence
 from nemesis.storm.episode import STRUCK, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE
@@ -137,6 +138,7 @@ def leader_churn(script: Script) -> Opening:
     for trigger in triggers:
         after_ns = 0 if at_once else int(hop_ns * dice.uniform(*tuning.PROTOCOL_HOPS))
         _cut_off_new_leader(script, kind, event, on=trigger, after_ns=after_ns)
+        script.light_writes("it", dice.moment_ns, on=trigger)  # so that each term leaves entries
         if voters_restart:
             script.crash("others", FLASH, on=trigger, after_ns=after_ns)
         at_once = dice.chance(RARELY if at_once else EVENLY)
@@ -328,6 +330,7 @@ STIMULI: dict[str, Stimulus] = {
     SURGE: Part(surge, MAJOR, ("surge",), traits=_WAITING),
     ELECTION: Part(election, CENTRAL, OUTAGES, PAIR, (Trait.DEPOSES,)),
     "leader churn": Part(leader_churn, CENTRAL, OUTAGES, PAIR, (Trait.DEPOSES, *_INTRICATE)),
+    "eventful absence": Part(eventful_absence, CENTRAL, (ACTION, "clock_jump"), SMALLEST_CLUSTER, _INTRICATE),
     "congestion": Part(congestion, MAJOR, ("delay",), PAIR, _INTRICATE),
     "late replies": Part(late_replies, MAJOR, ("delay",), SMALLEST_CLUSTER, _INTRICATE),
     "split": Part(split, NORMAL, ("partition",), PAIR, _INTRICATE),

@@ -13,9 +13,11 @@ from nemesis.faults import Fault
 from nemesis.plan import SECOND
 from nemesis.sites import SiteWatcher
 from nemesis.storm import corpus, tuning
+from nemesis.storm.absences import eventful_absence
 from nemesis.storm.avoidance import site_of
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
+from nemesis.storm.kinds import OUTAGES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import FRESH, LEADING, STEADY, SURGE, Discovery, Hits, Memory, Totals
 from nemesis.storm.mutations import strike_at_discovery
@@ -183,3 +185,21 @@ def test_action_that_moves_much_data_becomes_rare(scene):
         learn(scene, episode, Outcome(7, str(number), is_routine=False, operations=100, bytes_sent=sent), [])
     assert 0 < used["import"] < used["compact"] / 4
     assert all(scene.knowledge.cost(name) < 200 for name in STIMULI), "the action was charged to another stimulus"
+
+
+def test_few_episodes_cover_the_simple_pairs_of_an_outage_and_another_event(scene):
+    kinds = (*KINDS, "action", "clock_jump")
+    scene = replace(scene, offer=Offer(kinds, actions=("backup", "compact")), kinds=dict.fromkeys(kinds, 1.0))
+    covered = set()
+    for _ in range(12):
+        script = Script(scene, STIMULUS)
+        eventful_absence(script)
+        (outage,) = [fault for fault in script.faults if fault.kind in OUTAGES]
+        for fault in script.faults:
+            if fault.kind in ("action", "clock_jump"):
+                assert 0 < fault.at_ns < outage.duration_ns
+                event = fault.params.get("name") or ("back" if fault.params["offset_ns"] < 0 else "ahead")
+                covered.add((outage.target, event, fault.target))
+    leader, follower = "agent:@leader", "agent:@follower1"
+    assert covered >= {(node, action, node) for node in (leader, follower) for action in ("backup", "compact")}
+    assert covered >= {(leader, "back", leader), (leader, "ahead", follower)}

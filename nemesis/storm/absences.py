@@ -1,0 +1,77 @@
+"""A stimulus that covers the simplest pairs of faults: one node is unavailable, and something else happens to it.
+
+The composer can produce each of these pairs, but only as one of thousands of combinations, and mostly with further
+faults that hide its effect. Here they are tried in turn, each in a short episode.
+"""
+
+from nemesis.aliases import LEADER
+from nemesis.draws import sample
+from nemesis.storm import tuning
+from nemesis.storm.episode import WHOLE_EPISODE, Opening
+from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import Script
+from nemesis.storm.tuning import BRIEF, MEDIUM, MINOR, NORMAL, USUALLY
+
+_FOLLOWER_WITH_ACTIONS = "follower, actions"
+_LEADER_WITH_ACTIONS = "leader, actions"
+_CLOCK_BACK = "leader, clock back"
+_CLOCKS_AHEAD = "leader, other clocks ahead"
+
+
+def eventful_absence(script: Script) -> Opening:
+    scene, dice = script.scene, script.dice
+    pair = scene.choose("pair", _pairs(scene))
+    if pair == _FOLLOWER_WITH_ACTIONS:
+        node = script.cluster.follower
+        busy_ns = _run_actions(script, node)
+        script.take_away(node, busy_ns + dice.time(MEDIUM), _outage(scene, pair, OUTAGES))
+        return script.opening(subject=node)
+    # A leader that crashes forgets whatever happens to it.
+    gentle = tuple(kind for kind in OUTAGES if kind not in CRASHES)
+    script.depose(LEADER, MEDIUM, _outage(scene, pair, gentle))
+    script.probe_all(dice.moment_ns, at_ns=-dice.moment_ns)  # it may hold a lease only while it has requests
+    if event := scene.election():
+        script.probe_all(dice.short_ns, on=event)
+    if pair == _LEADER_WITH_ACTIONS:
+        _run_actions(script, LEADER)
+    else:
+        _step_clocks(script, back=pair == _CLOCK_BACK)
+    return script.opening(subject=LEADER)
+
+
+def _pairs(scene: Scene) -> dict[str, float]:
+    pairs = {}
+    if scene.has(ACTION):
+        pairs |= {_FOLLOWER_WITH_ACTIONS: NORMAL, _LEADER_WITH_ACTIONS: MINOR}
+    if scene.has("clock_jump"):
+        pairs |= {_CLOCK_BACK: NORMAL, _CLOCKS_AHEAD: MINOR}
+    return pairs
+
+
+def _outage(scene: Scene, pair: str, among: tuple[str, ...]) -> str | None:
+    weights = {kind: weight for kind, weight in scene.kinds.items() if kind in among}
+    return scene.choose(f"outage of {pair}", weights) if weights else None
+
+
+def _run_actions(script: Script, absent: str) -> int:
+    """Start several actions, most of them on the absent node. Returns when the last one starts."""
+    dice = script.dice
+    # Squaring leaves out most of the actions that are expensive, or that must be undone.
+    names = [name for name, weight in script.scene.action_weights().items() if dice.chance(weight**2)]
+    at_ns = 0
+    for name in sample(dice.draw, names, tuning.ALTERNATIVES):
+        at_ns += dice.time(BRIEF)
+        script.act(name, absent if dice.chance(USUALLY) else "", at_ns=at_ns)
+    return at_ns
+
+
+def _step_clocks(script: Script, *, back: bool) -> None:
+    """A lease on the wall clock breaks in two ways: its holder's clock steps back, or those of its grantors ahead."""
+    dice = script.dice
+    longest_ns = tuning.LONGEST_CLOCK_JUMP_NS
+    step_ns = dice.time_between(min(dice.patience_ns, longest_ns), longest_ns)
+    nodes = [LEADER] if back else script.cluster.followers
+    offset_ns = -step_ns if back else step_ns
+    for node in nodes:
+        script.add("clock_jump", node, WHOLE_EPISODE, at_ns=dice.time(BRIEF), params={"offset_ns": offset_ns})
