@@ -22,7 +22,7 @@ ACTIONS = {
     "defragment": r"finished defragmenting",
     "compact": r"finished scheduled compaction",
     "backup": r"sending database snapshot to client",
-    "transfer_leadership": r"finished leadership transfer",
+    "transfer_leadership": r"finished leadership transfer|leadership transfer finished",
 }
 """Each action, and the line that a member logs for it."""
 LEARNER_ACTIONS = ("add_learner", "remove_learner")

@@ -12,10 +12,10 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.storm import tuning
-from nemesis.storm.absences import eventful_absence
 from nemesis.storm.episode import STRUCK, Opening
-from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE
+from nemesis.storm.pairs import eventful_absence, needed_disk_fails
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, MUTE, Script, group
@@ -331,6 +331,7 @@ STIMULI: dict[str, Stimulus] = {
     ELECTION: Part(election, CENTRAL, OUTAGES, PAIR, (Trait.DEPOSES,)),
     "leader churn": Part(leader_churn, CENTRAL, OUTAGES, PAIR, (Trait.DEPOSES, *_INTRICATE)),
     "eventful absence": Part(eventful_absence, CENTRAL, (ACTION, "clock_jump"), SMALLEST_CLUSTER, _INTRICATE),
+    "needed disk fails": Part(needed_disk_fails, MAJOR, ERRORS, SMALLEST_CLUSTER, _INTRICATE),
     "congestion": Part(congestion, MAJOR, ("delay",), PAIR, _INTRICATE),
     "late replies": Part(late_replies, MAJOR, ("delay",), SMALLEST_CLUSTER, _INTRICATE),
     "split": Part(split, NORMAL, ("partition",), PAIR, _INTRICATE),

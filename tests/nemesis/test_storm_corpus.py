@@ -13,7 +13,6 @@ from nemesis.faults import Fault
 from nemesis.plan import SECOND
 from nemesis.sites import SiteWatcher
 from nemesis.storm import corpus, tuning
-from nemesis.storm.absences import eventful_absence
 from nemesis.storm.avoidance import site_of
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
@@ -23,6 +22,7 @@ from nemesis.storm.memory import FRESH, LEADING, STEADY, SURGE, Discovery, Hits,
 from nemesis.storm.mutations import strike_at_discovery
 from nemesis.storm.offer import Offer
 from nemesis.storm.outcome import Outcome, learn, record_of
+from nemesis.storm.pairs import eventful_absence
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode

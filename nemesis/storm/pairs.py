@@ -1,4 +1,4 @@
-"""A stimulus that covers the simplest pairs of faults: one node is unavailable, and something else happens to it.
+"""Stimuli that cover the simplest pairs of faults: one node is unavailable, and something else happens meanwhile.
 
 The composer can produce each of these pairs, but only as one of thousands of combinations, and mostly with further
 faults that hide its effect. Here they are tried in turn, each in a short episode.
@@ -8,10 +8,10 @@ from nemesis.aliases import LEADER
 from nemesis.draws import sample
 from nemesis.storm import tuning
 from nemesis.storm.episode import WHOLE_EPISODE, Opening
-from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
 from nemesis.storm.scene import Scene
-from nemesis.storm.script import Script
-from nemesis.storm.tuning import BRIEF, MEDIUM, MINOR, NORMAL, USUALLY
+from nemesis.storm.script import Script, group
+from nemesis.storm.tuning import BRIEF, FLASH, MAJOR, MEDIUM, MINOR, NORMAL, SHORT, USUALLY
 
 _FOLLOWER_WITH_ACTIONS = "follower, actions"
 _LEADER_WITH_ACTIONS = "leader, actions"
@@ -20,6 +20,7 @@ _CLOCKS_AHEAD = "leader, other clocks ahead"
 
 
 def eventful_absence(script: Script) -> Opening:
+    """Operators act on an unavailable node, or wall clocks step while the leader is cut off."""
     scene, dice = script.scene, script.dice
     pair = scene.choose("pair", _pairs(scene))
     if pair == _FOLLOWER_WITH_ACTIONS:
@@ -75,3 +76,28 @@ def _step_clocks(script: Script, *, back: bool) -> None:
     offset_ns = -step_ns if back else step_ns
     for node in nodes:
         script.add("clock_jump", node, WHOLE_EPISODE, at_ns=dice.time(BRIEF), params={"offset_ns": offset_ns})
+
+
+def needed_disk_fails(script: Script) -> Opening:
+    """A disk fails while a minority is away, so every write needs it. Its node then restarts, and must supply those
+    writes to the minority without the help of the other nodes."""
+    scene, dice, cluster = script.scene, script.dice, script.cluster
+    kinds = {kind: MAJOR if kind == "sync_error" else NORMAL for kind in ERRORS if scene.has(kind)}
+    kind = scene.choose("error", kinds)  # a failed sync is the hardest to handle, because a retry succeeds
+    node = scene.choose(f"disk of {kind}", {cluster.follower: MAJOR, LEADER: NORMAL})
+    lead_ns = 2 * tuning.LONGEST_SLOWDOWN_NS
+    error_ns = lead_ns + dice.time(BRIEF)
+    restart_ns = error_ns + dice.time(MEDIUM)
+
+    script.take_away(group(cluster.minority), lead_ns + restart_ns, at_ns=-lead_ns)
+    if scene.choose(f"load of {kind}", {"batches": NORMAL, "single writes": NORMAL}) == "batches":
+        # The disk is slow first, so that the failed operation covers several pages.
+        script.add("slow_sync", node, 2 * lead_ns, at_ns=-lead_ns, params={"delay_ns": tuning.LONGEST_SLOWDOWN_NS})
+        script.pile_up(2 * lead_ns, at_ns=-lead_ns)
+    script.add(kind, node, error_ns)
+    script.light_writes(LEADER, restart_ns)
+
+    script.crash(node, FLASH, at_ns=restart_ns)
+    helpers = [peer for peer in cluster.peers_of(node) if peer not in cluster.minority]
+    script.do_without(group(helpers), SHORT, at_ns=restart_ns)
+    return script.opening(subject=node)
