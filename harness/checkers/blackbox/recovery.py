@@ -131,7 +131,7 @@ def _exits(case: Case) -> Iterable[Violation]:
         name = row.targets[0]
         bug = row.evidence.get("bug")
         printed = str(row.evidence.get("said") or "")
-        is_expected = expected and re.search(expected, printed, re.MULTILINE)
+        is_expected = expected and re.search(expected, bug or printed, re.MULTILINE)
         if name in seen or is_expected or may_stop(case, name, row.time_ns):
             continue
         if bug or row.time_ns > case.healed_ns:

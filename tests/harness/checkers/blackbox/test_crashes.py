@@ -74,6 +74,13 @@ def test_only_unprovoked_exits_are_violations(
     assert run.rules("crashes") == rules
 
 
+@pytest.mark.parametrize(("bug", "rules"), [("BUG: two leaders", ["recovery/node-ended"]), ("BUG: lease expired", [])])
+def test_expected_error_on_another_line_does_not_excuse_a_bug_line(tmp_path, bug, rules):
+    run = Run(tmp_path, "expected_errors = 'lease expired'")
+    run.note(4.3, "exit", "n1", code=1, said=f"lease expired\n{bug}", bug=bug)
+    assert run.rules("recovery") == rules
+
+
 @pytest.mark.parametrize(
     ("before", "cause", "after"),
     [
