@@ -23,8 +23,16 @@ EXIT_INTERRUPTED = 130
 
 EXIT_OUTPUT_CLOSED = 141
 """The shell's code for SIGPIPE: the reader of the output, such as ``head``, has closed the pipe."""
-USER_DISK_ERRORS = {errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENAMETOOLONG}
-"""Disk errors that only the user can fix: full, read-only, no permission."""
+_DISK_ADVICE = {
+    errno.ENOSPC: "free some disk space, or choose another directory",
+    errno.EDQUOT: "free some disk space, or choose another directory",
+    errno.EROFS: "choose a directory that is writable",
+    errno.EACCES: "check the permissions, or choose another path",
+    errno.EPERM: "check the permissions, or choose another path",
+    errno.ENAMETOOLONG: "choose a shorter name",
+}
+USER_DISK_ERRORS = set(_DISK_ADVICE)
+"""Disk errors that only the user can fix."""
 COLLECT_AFTER = 20_000
 """Allocations between two garbage collections. Python's default makes it scan the imported modules again and again."""
 
@@ -206,7 +214,7 @@ def _text_of(error: BaseException) -> str:
 
 def _disk_error_text(error: BaseException) -> str:
     """The message for a disk error that the user can fix; empty for any other error."""
-    if not isinstance(error, OSError) or error.errno not in USER_DISK_ERRORS:
+    if not isinstance(error, OSError) or error.errno is None or error.errno not in USER_DISK_ERRORS:
         return ""
     where = f"{error.filename}: " if error.filename else "output could not be written: "
-    return f"{where}{error.strerror}; free some disk space, or choose another directory"
+    return f"{where}{error.strerror}; {_DISK_ADVICE[error.errno]}"

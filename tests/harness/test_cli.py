@@ -298,6 +298,7 @@ def test_disk_error_is_reported_in_one_line(
     assert ended.code == code
     told = f"torture: somewhere: {os.strerror(number)}; "
     assert (told in ended.err, "Traceback" in ended.err) == (code == 2, code == 70)
+    assert ("disk space" in ended.err) == (number == errno.ENOSPC)
 
 
 def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
