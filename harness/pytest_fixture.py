@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import shlex
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -37,6 +38,8 @@ PASSES_TO_FORGET = 3
 FAULTS_SHOWN = 6
 NUMERIC_OPTIONS = {"nodes": int, "clients": int, "keys": int, "value_bytes": int, "seed": int, "rate": float}
 """These options may also be given as text, as on the command line."""
+_SYSTEM_FILE = re.compile(r"(?P<file>.*?\.py)(?P<rest>[:\s].*|)", re.DOTALL)
+"""``FILE.py``, optionally followed by ``:Class`` or by arguments."""
 VERDICT_PREFIXES = {"FAIL": "", "INCONCLUSIVE": "the run is inconclusive: ", "ERROR": "the harness failed: "}
 
 
@@ -165,10 +168,9 @@ class Torture:
             if isinstance(given.get(name), str | Path) and (directory / given[name]).is_file():
                 given[name] = directory / given[name]
         if isinstance(given["system"], str | os.PathLike):
-            stem, dot_py, rest = os.fspath(given["system"]).partition(".py")
-            file = directory / f"{stem}.py"
-            if dot_py and file.is_file():
-                given["system"] = shlex.quote(str(file)) + rest
+            parts = _SYSTEM_FILE.fullmatch(os.fspath(given["system"]))
+            if parts and (directory / parts["file"]).is_file():
+                given["system"] = shlex.quote(str(directory / parts["file"])) + parts["rest"]
 
     def _key(self, given: dict[str, Any]) -> str:
         """Identifies one call within a test, across sessions."""

@@ -151,3 +151,11 @@ def test_fixture_works_beside_a_projects_own_reports_package(pytester: pytest.Py
 def test_plugin_loads_under_its_released_name(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_fixture(torture): assert callable(torture)")
     pytester.runpytest_subprocess("-p", "no:torture", "-p", "harness.pytest_plugin").assert_outcomes(passed=1)
+
+
+def test_system_beside_the_test_may_have_dot_py_in_its_directory(pytester, runs):
+    file = pytester.mkdir(".pyenv") / "my_store.py"
+    file.touch()
+    pytester.makepyfile(TEST.replace("my_store.py", ".pyenv/my_store.py"))
+    pytester.runpytest_inprocess()
+    assert runs.called[0]["system"] == f"{file} --slow"
