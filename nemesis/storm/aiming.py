@@ -50,7 +50,10 @@ def triggers(scene: Scene, kind: str, context: str, subject: str, *, only_subjec
 
 
 def _alternatives(scene: Scene, first: str, weights: Mapping[str, float]) -> list[str]:
-    """Sites that are nearly as valuable as the first. They keep the episode from being wasted if that is not reached."""
+    """Sites that are nearly as valuable as the first.
+
+    They keep the episode from being wasted if that is not reached.
+    """
     least = weights[first] * LESS
     remaining = {site: weight for site, weight in weights.items() if site != first and weight >= least}
     chosen = []
@@ -64,7 +67,10 @@ def _alternatives(scene: Scene, first: str, weights: Mapping[str, float]) -> lis
 def _weights(
     scene: Scene, kind: str, context: str, sites: Mapping[str, Roles], reach: Mapping[str, float]
 ) -> dict[str, float]:
-    """The weight of each site. Sometimes only *landmarks* compete: elections and the events that the system declares."""
+    """The weight of each site.
+
+    Sometimes only *landmarks* compete: elections and the events that the system declares.
+    """
     knowledge = scene.knowledge
     usual = set() if context in WITHOUT_FAULTS else knowledge.usual_sites()
     named = {*scene.election_events(), *(site for site in sites if site.startswith(SAID))} - usual

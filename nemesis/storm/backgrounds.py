@@ -1,4 +1,9 @@
-"""Backgrounds: conditions that start before an episode's stimulus, and by default last until its end."""
+"""Backgrounds: conditions that start before an episode's stimulus, and by default last until its end.
+
+The *stimulus* is the event that the episode is about, such as an election. It starts at time zero, so a negative
+``at_ns`` lies before it. Its ``Opening`` names the node that it acts on (``subject``), and says when the episode's main
+fault, the *strike*, is armed. Durations are random, from the ranges ``FLASH`` < ``BRIEF`` < ``SHORT`` < ``MEDIUM``.
+"""
 
 from collections.abc import Callable
 
@@ -8,7 +13,7 @@ from nemesis.storm.episode import FOLLOW_UP, STRUCK, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, DEGRADING, ERRORS, OUTAGES
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Part, Trait
-from nemesis.storm.script import DEAF, ISOLATE, MUTE, Script, group
+from nemesis.storm.script import DEAF, EVERY_PEER, ISOLATE, MUTE, Script, group
 from nemesis.storm.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
@@ -49,7 +54,8 @@ def lagging_minority(script: Script, opening: Opening) -> None:
         lead_ns = dice.time(MEDIUM)
         at_ns -= lead_ns
         script.light_writes(LEADER, lead_ns, at_ns=at_ns)
-    returns_on = FAULT + FOLLOW_UP if script.scene.traits >= {Trait.ERROR, Trait.NEW_QUORUM} else STRUCK
+    awaits_follow_up = script.scene.traits.issuperset((Trait.ERROR, Trait.NEW_QUORUM))
+    returns_on = FAULT + FOLLOW_UP if awaits_follow_up else STRUCK
     script.take_away(group(script.cluster.minority), WHOLE_EPISODE, at_ns=at_ns, until=returns_on)
 
 
@@ -57,7 +63,7 @@ def isolated_leader(script: Script, opening: Opening) -> None:
     """The leader is on the minority side of a partition, or its messages are dropped. Usually it has not noticed yet
     when the stimulus begins; otherwise a new leader is already elected."""
     dice = script.dice
-    allies = script.cluster.minority[1:] if dice.chance(EVENLY) else []
+    allies = script.cluster.minority[1:] if dice.chance(EVENLY) else []  # with the leader, still a minority
     side = group([LEADER, *allies])
     shape = ISOLATE if dice.chance(USUALLY) else MUTE
     if dice.chance(USUALLY):
@@ -94,9 +100,9 @@ def late_links(script: Script, opening: Opening) -> None:
     node = opening.subject if opening.subject and dice.chance(EVENLY) else script.scene.node()
     at_ns = -dice.downtime()
     way = "out" if dice.chance(SOMETIMES) else "in"
-    peers = script.cluster.peers_of(node) if dice.chance(EVENLY) else [""]
+    peers = script.cluster.peers_of(node) if dice.chance(EVENLY) else [EVERY_PEER]
     for peer in peers:
-        script.delay(node, WHOLE_EPISODE, ANY_LENGTH, way, peer, at_ns=at_ns)
+        script.delay(node, WHOLE_EPISODE, by=ANY_LENGTH, way=way, peer=peer, at_ns=at_ns)
 
 
 def failing_disk(script: Script, opening: Opening) -> None:
@@ -172,11 +178,10 @@ _DISRUPTIVE = {Trait.PRECISE: NEVER}
 # Operator actions break most when their requests or replies are lost.
 _ON_LEADER = {**_DISRUPTIVE, Trait.MINORITY_DOWN: NEVER, Trait.OPERATOR: MORE}
 _SHIFTS_TIMING = {Trait.INTRICATE: LESS}
-_DOWN = (Trait.MINORITY_DOWN,)
 BACKGROUNDS: dict[str, Background] = {
     "": Part(
         lambda script, opening: None,
-        CENTRAL,
+        weight=CENTRAL,
         affinity={
             Trait.INTRICATE: MORE,
             Trait.MINORITY_DOWN: MORE,
@@ -186,11 +191,11 @@ BACKGROUNDS: dict[str, Background] = {
         },
     ),
     "lagging minority": Part(
-        build=lagging_minority,
+        lagging_minority,
         weight=MAJOR,
         needs=OUTAGES,
-        nodes=SMALLEST_CLUSTER,
-        traits=(Trait.LAGGING, *_DOWN),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.LAGGING, Trait.MINORITY_DOWN),
         affinity={
             Trait.INTRICATE: NEVER,
             Trait.NEW_QUORUM: FAR_MORE,
@@ -199,25 +204,34 @@ BACKGROUNDS: dict[str, Background] = {
         },
     ),
     "isolated leader": Part(
-        build=isolated_leader,
+        isolated_leader,
         weight=NORMAL,
         needs=("partition",),
-        nodes=SMALLEST_CLUSTER,
-        traits=_DOWN,
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.MINORITY_DOWN,),
         affinity={**_ON_LEADER, Trait.DEPOSES: NEVER},
     ),
-    "deaf leader": Part(deaf_leader, NORMAL, ("partition", "delay"), SMALLEST_CLUSTER, _DOWN, _ON_LEADER),
-    "cut links": Part(cut_links, NORMAL, ("partition", "drop"), SMALLEST_CLUSTER, affinity=_DISRUPTIVE),
-    "late links": Part(late_links, MAJOR, ("delay",), PAIR, affinity=_DISRUPTIVE),
-    "failing disk": Part(failing_disk, NORMAL, ERRORS, affinity=_DISRUPTIVE),
-    "degraded": Part(degraded, MINOR, DEGRADING, affinity=_DISRUPTIVE),
+    "deaf leader": Part(
+        deaf_leader,
+        weight=NORMAL,
+        needs=("partition", "delay"),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.MINORITY_DOWN,),
+        affinity=_ON_LEADER,
+    ),
+    "cut links": Part(
+        cut_links, weight=NORMAL, needs=("partition", "drop"), min_nodes=SMALLEST_CLUSTER, affinity=_DISRUPTIVE
+    ),
+    "late links": Part(late_links, weight=MAJOR, needs=("delay",), min_nodes=PAIR, affinity=_DISRUPTIVE),
+    "failing disk": Part(failing_disk, weight=NORMAL, needs=ERRORS, affinity=_DISRUPTIVE),
+    "degraded": Part(degraded, weight=MINOR, needs=DEGRADING, affinity=_DISRUPTIVE),
 }
 """These can cause elections or errors by themselves, so an episode gets one, and only rarely a second."""
 CONDITIONS: dict[str, Background] = {
-    "slow links": Part(slow_links, LESS, ("delay",), PAIR, affinity=_SHIFTS_TIMING),
-    "slow disks": Part(slow_disks, LESS, ("slow_sync",), affinity=_SHIFTS_TIMING),
-    "wrong clock": Part(wrong_clock, MINOR, ("clock_jump",), affinity=_SHIFTS_TIMING),
-    "busy clients": Part(busy_clients, FAR_LESS, ("surge",)),
-    "operator at work": Part(operator_at_work, LESS, (ACTION,)),
+    "slow links": Part(slow_links, weight=LESS, needs=("delay",), min_nodes=PAIR, affinity=_SHIFTS_TIMING),
+    "slow disks": Part(slow_disks, weight=LESS, needs=("slow_sync",), affinity=_SHIFTS_TIMING),
+    "wrong clock": Part(wrong_clock, weight=MINOR, needs=("clock_jump",), affinity=_SHIFTS_TIMING),
+    "busy clients": Part(busy_clients, weight=FAR_LESS, needs=("surge",)),
+    "operator at work": Part(operator_at_work, weight=LESS, needs=(ACTION,)),
 }
 """Mild backgrounds, each of which is added independently. Its weight is the odds of that."""

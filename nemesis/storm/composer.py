@@ -1,8 +1,8 @@
 """Composes a fresh episode from a stimulus, a strike, a follow-up and backgrounds, in that order.
 
 Each choice takes the option tried least often relative to its weight, so a campaign covers the combinations evenly.
-A *sweep* instead starts from an untested site, and dictates the stimulus and the strike (``sweeps.py``). Parts influence
-each other only through their *traits* (``parts.py``).
+A *sweep* instead starts from an untested site, and dictates the stimulus and the strike (``sweeps.py``). Parts
+influence each other only through their *traits* (``parts.py``).
 """
 
 import math
@@ -155,7 +155,10 @@ def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> 
 
 
 def _with_probe(episode: Episode, scene: Scene) -> Episode:
-    """If a leader may be replaced while it is up, send requests to every node then. They show whether it still serves."""
+    """If a leader may be replaced while it is up, send requests to every node then.
+
+    They show whether it still serves.
+    """
     event = scene.election()
     outlasts_election = any(
         fault.kind in OUTAGES and fault.kind not in CRASHES and fault.linger_ns for fault in episode.faults

@@ -37,6 +37,7 @@ def gain(discoveries: Sequence[Discovery]) -> float:
 
 
 def remaining_value(memory: Memory, discovery: Discovery) -> float:
+    """The value now. It falls quickly with the number of episodes that have reached the site."""
     return value(discovery) * memory.priority(discovery.site) / memory.reached.get(discovery.site, 1) ** 2
 
 
@@ -47,7 +48,7 @@ def keep(scene: Scene, key: str, episode: Episode, discoveries: Sequence[Discove
     repeatable = len(faults) <= tuning.MOST_FAULTS and not any(fault.kind in ONLY_ON_REQUEST for fault in faults)
     if not (memory.use_corpus and discoveries and faults and repeatable):
         return
-    best = sample(scene.dice.draw, discoveries, len(discoveries))
+    best = sample(scene.dice.draw, discoveries, len(discoveries))  # shuffled, to break ties at random
     best.sort(key=lambda discovery: -remaining_value(memory, discovery))
     entry = Entry(episode, tuple(best[: tuning.DISCOVERIES_KEPT]), cost, tuple(scene.cluster.nodes))
     scene.knowledge.add(Memory(corpus={key: entry}))

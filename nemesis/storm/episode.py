@@ -1,4 +1,8 @@
-"""An episode as data: one fault scenario, which can be stored, changed and played again."""
+"""An episode as data: one fault scenario, which can be stored, changed and played again.
+
+Its *stimulus* pushes the system out of its steady state, for example by cutting off the leader. Its *strike* is a fault
+at one step of the system's reaction, and its *follow-up* exposes the damage. *Backgrounds* hold meanwhile.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 
@@ -18,9 +22,13 @@ LOAD = "load"
 LATE_STRIKE = "late-strike"
 """Begins the name of a strike that stays armed during the verification, which is when nodes finish their recovery."""
 STRUCK = FAULT + STRIKE
+"""The event that the strike has begun, for use as a trigger."""
 WHOLE_EPISODE = -1
 """Placeholder duration of a background fault. The player sets the real one when the rest of the episode is over."""
+TRIGGER_NODE = "it"
+"""The target that means the node whose event has fired the fault's own trigger."""
 STRUCK_NODE = "@struck"
+"""The node that the strike has hit. The player fills it in, so only faults that it schedules later can use it."""
 
 
 class Opening(msgspec.Struct, frozen=True):
@@ -40,7 +48,9 @@ class Hit(msgspec.Struct, frozen=True):
     """What a follow-up knows about the strike."""
 
     kind: str = ""
+    """The fault kind; empty if the episode has no strike."""
     event: str = STRUCK
+    """The event that the strike has begun. It belongs to the struck node."""
     repeats: bool = False
     """Whether every trigger may fire. Otherwise they are alternatives, and the first disarms the others."""
     nodes: tuple[str, ...] = ()
@@ -66,6 +76,10 @@ class Episode(msgspec.Struct, frozen=True, omit_defaults=True):
     mutation: str = ""
     during_verification: tuple[Fault, ...] = ()
     """Late strikes that are armed when the first verification begins."""
+
+    @property
+    def has_strike(self) -> bool:
+        return bool(self.hit.kind)
 
     @property
     def all_faults(self) -> tuple[Fault, ...]:

@@ -1,4 +1,12 @@
-"""Follow-ups: faults that expose the damage of a strike before the cluster can repair it."""
+"""Follow-ups: faults that expose the damage of a strike before the cluster can repair it.
+
+The *strike* is an episode's main fault, and a ``Hit`` describes it. Which node it hits is not known in advance, so:
+
+* a fault that is scheduled with the strike waits for ``hit.event``, whose ``TRIGGER_NODE`` is the struck node;
+* a fault that is scheduled afterwards uses the placeholder ``STRUCK_NODE``.
+
+Durations are random, from the ranges ``FLASH`` < ``BRIEF`` < ``SHORT`` < ``MEDIUM`` (``tuning.py``).
+"""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -6,7 +14,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from nemesis.storm import aiming
-from nemesis.storm.episode import FOLLOW_UP, LATE_STRIKE, STRUCK_NODE, Episode, Hit, peer_aliases
+from nemesis.storm.episode import FOLLOW_UP, LATE_STRIKE, STRUCK_NODE, TRIGGER_NODE, Episode, Hit, peer_aliases
 from nemesis.storm.kinds import CRASHES, ERRORS, OUTAGES, STALL
 from nemesis.storm.memory import SUBJECT, aftermath
 from nemesis.storm.parts import Part, Trait, class_of
@@ -43,7 +51,11 @@ FollowUp = Part[Callable[[Stages, Hit], None]]
 
 
 def with_follow_up(episode: Episode, scene: Scene, follow_up: FollowUp, hit: Hit) -> Episode:
-    stages = Stages(Script(scene, FOLLOW_UP), Script(scene, LATE_STRIKE), Script(scene, FOLLOW_UP))
+    stages = Stages(
+        at_strike=Script(scene, FOLLOW_UP),
+        during_recovery=Script(scene, LATE_STRIKE),
+        after_recovery=Script(scene, FOLLOW_UP),
+    )
     follow_up.build(stages, hit)
     return replace(
         episode,
@@ -68,7 +80,7 @@ def restart_it(stages: Stages, hit: Hit) -> None:
         kind = script.scene.prefer("kill", EVENLY, *CRASHES)
     after_ns = script.dice.time(MEDIUM)
     for event in [f"agent {node} {hit.event}" for node in hit.nodes] or [hit.event]:
-        script.add(kind, "it", FLASH, on=event, after_ns=after_ns)
+        script.add(kind, TRIGGER_NODE, FLASH, on=event, after_ns=after_ns)
 
 
 def rely_on_it(stages: Stages, hit: Hit) -> None:
@@ -80,15 +92,15 @@ def rely_on_it(stages: Stages, hit: Hit) -> None:
         if script.dice.chance(USUALLY):  # outlast the error: a node may acknowledge only after a later sync succeeds
             after_ns += script.dice.short_ns
     if class_of(hit.kind) != Trait.CRASH and script.dice.chance(USUALLY):
-        script.crash("it", on=hit.event, after_ns=after_ns)
-    script.do_without(_others(script.scene), SHORT, on=hit.event, after_ns=after_ns)
+        script.crash(TRIGGER_NODE, on=hit.event, after_ns=after_ns)
+    script.take_away_until_served(_others(script.scene), SHORT, on=hit.event, after_ns=after_ns)
 
 
 def go_on_without_it(stages: Stages, hit: Hit) -> None:
     """Keep the struck node unavailable until the others serve again. They may first restart from their disks."""
     script = stages.at_strike
     kind = hit.kind if hit.kind in OUTAGES else script.scene.kind("partition")
-    script.do_without("it", SHORT, kind, on=hit.event)
+    script.take_away_until_served(TRIGGER_NODE, SHORT, kind, on=hit.event)
     if script.dice.chance(USUALLY if Trait.LAGGING in script.scene.traits else SOMETIMES):
         script.crash(_others(script.scene), SHORT, on=hit.event)
 
@@ -105,7 +117,7 @@ def strike_again(stages: Stages, hit: Hit) -> None:
     else:
         triggers = aiming.triggers(scene, kind, context, STRUCK_NODE, only_subject=True)
     for trigger in triggers:
-        script.add(kind, "it", BRIEF, on=trigger)
+        script.add(kind, TRIGGER_NODE, BRIEF, on=trigger)
 
 
 def rely_on_it_later(stages: Stages, hit: Hit) -> None:
@@ -113,32 +125,32 @@ def rely_on_it_later(stages: Stages, hit: Hit) -> None:
     of those writes. This exposes bad state that one recovery leaves on disk and only the next recovery reads."""
     script = stages.after_recovery
     peers = peer_aliases(len(script.cluster.members))
-    spare = len(script.cluster.minority)
+    minority_size = len(script.cluster.minority)
+    lagging = peers[-minority_size:]
+    up_to_date = peers[:-minority_size]
     writing_ns = script.dice.moment_ns + script.dice.time(MEDIUM)
-    script.take_away(group(peers[-spare:]), writing_ns)
+    script.take_away(group(lagging), writing_ns)
     script.light_writes(STRUCK_NODE, writing_ns)
     script.crash(STRUCK_NODE, FLASH, at_ns=writing_ns)
-    script.do_without(group(peers[:-spare]), SHORT, at_ns=writing_ns)
+    script.take_away_until_served(group(up_to_date), SHORT, at_ns=writing_ns)
 
 
-_FOLLOWED = (Trait.FOLLOWED,)
-_NEW_QUORUM = (Trait.FOLLOWED, Trait.NEW_QUORUM)
 FOLLOW_UPS: dict[str, FollowUp] = {
-    "": Part(lambda stages, hit: None, MAJOR, affinity={Trait.CRASH: LESS, Trait.ERROR: LESS}),
+    "": Part(lambda stages, hit: None, weight=MAJOR, affinity={Trait.CRASH: LESS, Trait.ERROR: LESS}),
     "restart it": Part(
         restart_it,
-        NORMAL,
-        CRASHES,
+        weight=NORMAL,
+        needs=CRASHES,
         traits=(Trait.FOLLOWED, Trait.RESTARTS),
         affinity={Trait.CRASH: NEVER, Trait.REPEATED: NEVER, Trait.OUTAGE: LESS, Trait.ERROR: MORE, Trait.STALL: MORE},
     ),
     "rely on it": Part(
         rely_on_it,
-        NORMAL,
-        OUTAGES,
-        SMALLEST_CLUSTER,
-        _NEW_QUORUM,
-        {
+        weight=NORMAL,
+        needs=OUTAGES,
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.FOLLOWED, Trait.NEW_QUORUM),
+        affinity={
             Trait.CRASH: MORE,
             Trait.ERROR: MORE,
             Trait.DURABILITY: MORE,
@@ -149,25 +161,26 @@ FOLLOW_UPS: dict[str, FollowUp] = {
     ),
     "go on without it": Part(
         go_on_without_it,
-        MAJOR,
-        OUTAGES,
-        PAIR,
-        _NEW_QUORUM,
-        {Trait.ERROR: NEVER, Trait.REPEATED: NEVER, Trait.STALL: LESS, Trait.INTERRUPTS: LESS},
+        weight=MAJOR,
+        needs=OUTAGES,
+        min_nodes=PAIR,
+        traits=(Trait.FOLLOWED, Trait.NEW_QUORUM),
+        affinity={Trait.ERROR: NEVER, Trait.REPEATED: NEVER, Trait.STALL: LESS, Trait.INTERRUPTS: LESS},
     ),
     "strike again": Part(
         strike_again,
-        NORMAL,
-        CRASHES,
-        traits=_FOLLOWED,
+        weight=NORMAL,
+        needs=CRASHES,
+        traits=(Trait.FOLLOWED,),
         affinity={Trait.STALL: NEVER, Trait.DISTURBANCE: NEVER, Trait.OUTAGE: LESS},
     ),
     "rely on it later": Part(
         rely_on_it_later,
-        NORMAL,
-        CRASHES,
-        SMALLEST_CLUSTER,
-        _FOLLOWED,
-        {Trait.STALL: NEVER, Trait.OUTAGE: LESS, Trait.DURABILITY: MORE},
+        weight=NORMAL,
+        needs=CRASHES,
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.FOLLOWED,),
+        affinity={Trait.STALL: NEVER, Trait.OUTAGE: LESS, Trait.DURABILITY: MORE},
     ),
 }
+"""The option "" is no follow-up. ``affinity`` scales a weight by the traits of the stimulus and the strike."""

@@ -1,4 +1,8 @@
-"""Mutations: ways to derive a new episode from one in the corpus."""
+"""Mutations: ways to derive a new episode from one in the corpus.
+
+A corpus ``Entry`` is an episode with its *discoveries*: the sites that it was the first to reach. A discovery is
+``late`` if it came after the episode's strike. ``episode.py`` defines the parts of an episode.
+"""
 
 import dataclasses
 import random
@@ -63,14 +67,15 @@ def strike_at_discovery(scene: Scene, entry: Entry) -> Episode:
     # An episode rarely repeats all of its discoveries, so the strike also waits at equally rare ones.
     similar = [one.site for one in values if one.late == discovery.late and values[one] == values[discovery]]
     sites = sample(scene.dice.draw, similar, ALTERNATIVES)
-    outline = Outline(scene)
     if risk_of(discovery.site) and scene.has("power"):
-        outline.take("", Trait.PRECISE, Trait.DURABILITY)
+        outline = Outline(scene.having(Trait.PRECISE, Trait.DURABILITY))
         kind = outline.choose_kind(("power",))
     else:
+        outline = Outline(scene)
         kind = outline.choose_kind(_STRIKING)
     follow_up = outline.choose("follow-up", FOLLOW_UPS)
     episode = entry.episode
+    # A late site needs the old strike, so the new one is added under a name of its own. Otherwise it replaces that.
     name = f"{LATE_STRIKE}-{len(episode.during_recovery)}" if discovery.late else STRIKE
     script = Script(outline.scene, name)
     hit = strike_at(script, Aim(kind, replace(episode.opening, strike_ns=0)), sites)
@@ -126,10 +131,10 @@ def splice(scene: Scene, entry: Entry) -> Episode:
 
 
 MUTATIONS: dict[str, Part[Callable[[Scene, Entry], Episode]]] = {
-    "varied": Part(vary_details, MAJOR),
-    "struck at a discovery": Part(strike_at_discovery, CENTRAL, _STRIKING),
+    "varied": Part(vary_details, weight=MAJOR),
+    "struck at a discovery": Part(strike_at_discovery, weight=CENTRAL, needs=_STRIKING),
     "fault added": Part(add_fault),
-    "fault dropped": Part(drop_fault, MINOR),
-    "fault repeated": Part(repeat_fault, nodes=PAIR),
+    "fault dropped": Part(drop_fault, weight=MINOR),
+    "fault repeated": Part(repeat_fault, min_nodes=PAIR),
     "spliced": Part(splice),
 }

@@ -20,8 +20,14 @@ class Offer(msgspec.Struct, frozen=True):
     processes: tuple[tuple[str, str], ...] = ()
     """(node, name) of each process of the nodes that have several."""
     undoes: dict[str, str] = {}
-    """Action -> the action that it undoes."""
+    """Action -> the action that it undoes, such as "add" -> "remove"."""
     processors: int = 1
+
+    def is_undo(self, action: str) -> bool:
+        return action in self.undoes
+
+    def has_undo(self, action: str) -> bool:
+        return action in self.undoes.values()
 
     def removals(self) -> list[str]:
         """The actions that take a node out of the cluster and can be undone."""

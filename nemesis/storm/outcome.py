@@ -20,9 +20,10 @@ class Outcome:
     seed: int
     scenario: str
     is_routine: bool
-    """Whether it is a measurement, a chore or the first episode of a stimulus, whose discoveries are no merit."""
+    """Whether it earns no credit: a measurement, a forced action, or a stimulus whose sites are all still new."""
     struck_node: int | None = None
     struck_sites: list[tuple[str, str]] = field(default_factory=list)
+    """The fault kind and the site of each strike that has fired."""
     restarts: int = 0
     operations: int = 0
     bytes_sent: int = 0
@@ -65,7 +66,8 @@ def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequenc
     if outcome.is_routine:
         return
     credited = (BRED, episode.mutation) if episode.parent else (FRESH, *episode.parts)
-    knowledge.add(Memory(parts=dict.fromkeys(credited, Totals(1, outcome.cost, corpus.gain(discoveries)))))
+    totals = Totals(episodes=1, cost=outcome.cost, gain=corpus.gain(discoveries))
+    knowledge.add(Memory(parts=dict.fromkeys(credited, totals)))
     played = _as_played(episode, outcome)
     if not causes_in(knowledge.known, played):
         corpus.keep(scene, corpus.key_of(outcome.seed, outcome.scenario), played, discoveries, outcome.cost)
@@ -79,7 +81,7 @@ def _has_added_action(episode: Episode) -> bool:
 
 def _as_played(episode: Episode, outcome: Outcome) -> Episode:
     """The episode without the strikes that did not fire, which would lead its mutations elsewhere."""
-    if episode.hit.kind and outcome.struck_node is None:
+    if episode.has_strike and outcome.struck_node is None:
         return episode.without_strike()
 
     def missed(fault: Fault) -> bool:

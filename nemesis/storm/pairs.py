@@ -99,5 +99,5 @@ def needed_disk_fails(script: Script) -> Opening:
 
     script.crash(node, FLASH, at_ns=restart_ns)
     helpers = [peer for peer in cluster.peers_of(node) if peer not in cluster.minority]
-    script.do_without(group(helpers), SHORT, at_ns=restart_ns)
+    script.take_away_until_served(group(helpers), SHORT, at_ns=restart_ns)
     return script.opening(subject=node)

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
 from typing import Generic, TypeVar
 
@@ -30,6 +30,7 @@ class Trait(StrEnum):
     LAGGING = "lagging"
     """``Cluster.minority`` misses all writes until the strike."""
     UNSTRUCK = "unstruck"
+    """The episode has no strike."""
     PRECISE = "precise"
     """The strike waits for particular steps, from which other faults could keep the node."""
     INTERRUPTS = "interrupts"
@@ -70,16 +71,20 @@ def class_of(kind: str) -> Trait:
 
 @dataclass(frozen=True)
 class Part(Generic[Build]):
+    """One option for an episode's stimulus, strike, follow-up or background, and when to choose it."""
+
     build: Build
+    """The function that writes its faults."""
+    _: KW_ONLY
     weight: float = NORMAL
     needs: tuple[str, ...] = ()
     """One of these fault kinds must be enabled."""
-    nodes: int = 1
-    """The minimum cluster size."""
+    min_nodes: int = 1
     traits: tuple[Trait, ...] = ()
     affinity: Mapping[Trait, float] = field(default_factory=dict)
     """Factors on the weight, for the traits of the parts that are already chosen."""
     requires: Trait | None = None
+    """A trait that one of those parts must have."""
 
     def weight_with(self, traits: Collection[str]) -> float:
         if self.requires and self.requires not in traits:

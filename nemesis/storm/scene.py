@@ -1,4 +1,7 @@
-"""What a part may read when an episode is generated: the cluster, the enabled fault kinds and the knowledge."""
+"""Everything that the generation of an episode may read: the cluster, the enabled fault kinds and the knowledge.
+
+``episode.py`` defines an episode and its parts, and ``parts.py`` their traits.
+"""
 
 import re
 from collections.abc import Collection, Mapping
@@ -20,18 +23,21 @@ _ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
 
 
 class Cluster:
-    """The nodes, by their aliases. ``removed`` have left the cluster."""
+    """The nodes, by their aliases. ``members`` are in the cluster, and an operator has taken out the ``removed`` ones.
+
+    Five members are ``@leader``, two ``up_to_date`` followers, and a ``minority`` of two that an episode may let lag.
+    """
 
     def __init__(self, size: int, removed: Collection[str] = ()) -> None:
-        everyone = follower_aliases(size)
-        self.followers = [node for node in everyone if node not in removed] or everyone
-        self.removed = [node for node in everyone if node not in self.followers]
+        all_followers = follower_aliases(size)
+        self.followers = [node for node in all_followers if node not in removed] or all_followers
+        self.removed = [node for node in all_followers if node not in self.followers]
         self.members = [LEADER, *self.followers]
         self.nodes = [*self.members, *self.removed]
-        spare = max(1, len(self.followers) // 2)
-        self.minority = self.followers[-spare:]
+        minority_size = max(1, len(self.followers) // 2)
+        self.minority = self.followers[-minority_size:]
         """As many followers as can fail without losing the quorum."""
-        self.up_to_date = self.followers[:-spare]
+        self.up_to_date = self.followers[:-minority_size]
         self.follower = next(iter(self.followers), LEADER)
         """One follower, outside the minority if possible."""
 
@@ -66,7 +72,7 @@ class Scene:
         """The parts that are possible here, weighted by their affinities and their measured yield."""
         weights = {}
         for name, part in parts.items():
-            possible = len(self.cluster.members) >= part.nodes and (not part.needs or self.has(*part.needs))
+            possible = len(self.cluster.members) >= part.min_nodes and (not part.needs or self.has(*part.needs))
             weight = part.weight_with(self.traits)
             if possible and weight:
                 weights[name] = weight * self.knowledge.yield_factor(name)
@@ -104,6 +110,7 @@ class Scene:
         return [SAID + name for name in names] or self.knowledge.election_sites()
 
     def election(self) -> str | None:
+        """A trigger for "there is a new leader", chosen at random; None if that cannot be observed."""
         events = self.election_events()
         if events:
             return self.dice.pick(events)
@@ -112,14 +119,19 @@ class Scene:
     def action_weights(self) -> dict[str, float]:
         """The weight of each operator action.
 
-        Pairs such as "remove" and "add" get less. The first costs a second episode to undo it, and the scheduler runs the
-        second anyway when it is due. Expensive actions, such as a bulk load, get less too.
+        Pairs such as "remove" and "add" get less. The first costs a second episode to undo it, and the scheduler runs
+        the second anyway when it is due. Expensive actions, such as a bulk load, get less too.
         """
         if not self.has(ACTION):
             return {}
-        paired = dict.fromkeys(self.offer.undoes.values(), MINOR) | dict.fromkeys(self.offer.undoes, MARGINAL)
         weights = {}
         for name in self.offer.actions:
-            excess = max(1, self.knowledge.cost(f"{ACTION} {name}") / HIGH_COST)
-            weights[name] = paired.get(name, NORMAL) / excess
+            if self.offer.is_undo(name):
+                weight = MARGINAL
+            elif self.offer.has_undo(name):
+                weight = MINOR
+            else:
+                weight = NORMAL
+            excess_cost = max(1, self.knowledge.cost(f"{ACTION} {name}") / HIGH_COST)
+            weights[name] = weight / excess_cost
         return weights

@@ -3,6 +3,9 @@
 * The run starts by measuring the failover time, unless the campaign already knows it; later faults are scaled to it.
 * It is extended until the measurement is done, each requested kind has been used, and ``storm.scenarios`` episodes have
   run. A few more episodes are added while no operation has succeeded during a fault.
+
+An *episode* is one fault scenario (``episode.py``). ``_generate`` lists the run's episodes as a coroutine: it yields a
+predicate whenever it must wait, and ``advance`` resumes it once that holds.
 """
 
 from collections.abc import Callable
@@ -28,8 +31,9 @@ from nemesis.storm.live_plan import LivePlan
 from nemesis.storm.memory import ELECTION, LEADING, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
-from nemesis.storm.player import OUTAGE_NS, Player, Steps
+from nemesis.storm.player import OUTAGE_NS, Player
 from nemesis.storm.scene import Cluster, Scene
+from nemesis.storm.scheduled_faults import Steps
 from nemesis.storm.script import ISOLATE, Script
 from nemesis.storm.selection import next_episode
 from nemesis.storm.stimuli import action_stimulus
@@ -72,9 +76,11 @@ class StormScheduler(LivePlan):
         self._player: Player | None = None
         self._numbers = count(1)
         self._counted_episodes = 0
+        """Those that count towards ``storm.scenarios``."""
         self._verified = True
         """Whether the latest verification passed."""
         self._extending = bool(self._kinds or self._to_upgrade)
+        """Whether required episodes remain, for which the run may exceed its planned duration."""
         self._steps = self._generate() if self._extending else iter(())
         self._awaited: Callable[[], bool] = lambda: True
 
@@ -128,14 +134,23 @@ class StormScheduler(LivePlan):
 
     def _generate(self) -> Steps:
         yield from self._warm_up()
-        for kind in self._storm.kinds * tuning.TRIES:
-            if kind in self._kinds and kind not in self._took_effect:
-                scene = self._scene()
-                yield from self._play(scene, single(scene, kind, scene.dice.moment_ns))
+        yield from self._use_requested_kinds()
         while self._to_upgrade:
             yield from self._upgrade(self._to_upgrade.pop(0))
             if self._kinds:
                 yield from self._search(self._scene())
+        yield from self._search_until_the_end()
+        self._extending = False
+
+    def _use_requested_kinds(self) -> Steps:
+        """Inject each kind that the user has named by itself, and retry those that had no effect."""
+        for kind in self._storm.kinds * tuning.TRIES:
+            if kind in self._kinds and kind not in self._took_effect:
+                scene = self._scene()
+                yield from self._play(scene, single(scene, kind, scene.dice.moment_ns))
+
+    def _search_until_the_end(self) -> Steps:
+        """Play the required number of episodes, and then more while the planned time has room for two failovers."""
         while self._kinds:
             if self._counted_episodes >= self._least_episodes():
                 self._extending = False
@@ -143,13 +158,13 @@ class StormScheduler(LivePlan):
             if not self._extending and self.now_ns + 2 * scene.dice.failover_ns > self._planned_ns:
                 break
             yield from self._search(scene)
-        self._extending = False
 
     def _warm_up(self) -> Steps:
+        """Record the sites that are reached without faults, and then measure the failover time."""
         self._survey.start()
         yield lambda: self.now_ns >= min(tuning.WARM_UP_NS, self._planned_ns // 4)
         self._survey.end({self.node_of(LEADER, self.now_ns): LEADING} if self._offer.names_leader else {})
-        self._survey.take_discoveries()  # they are no merit of the first episode
+        self._survey.take_discoveries()  # discards them, so that the first episode is not credited with them
         can_fail_over = len(self.names) >= PAIR and self._kinds.keys() & OUTAGES and self._offer.failover_ns
         if can_fail_over and self._knowledge.count(MEASURED) < tuning.MEASUREMENTS:
             yield from self._measure_failover() if self._offer.names_leader else self._measure_outages()
@@ -187,7 +202,7 @@ class StormScheduler(LivePlan):
         if kind and scene.dice.chance(EVENLY):
             episode = single(scene, kind, scene.dice.patience_ns)
         else:
-            episode = Episode((), Script(scene, STIMULUS).opening(), ())
+            episode = Episode(parts=(), opening=Script(scene, STIMULUS).opening(), faults=())
         yield from self._play(scene, replace(episode, parts=("rolling upgrade",), faults=(upgrade, *episode.faults)))
 
     def _measure_failover(self) -> Steps:
@@ -202,19 +217,19 @@ class StormScheduler(LivePlan):
         script.probe_all(linger_ns, on=FAILOVER)
         episode = Episode(("first failover",), script.opening(), tuple(script.faults), context=ELECTION)
         player = self._start(scene, episode)
-        outage = player.indexes[0]
+        outage = player.faults.indexes[0]
         self._survey.begin(ELECTION, all_lines=True)
 
         def undecided() -> bool:
             return outage in self.busy() and outage not in self.waited_ns
 
         crash_ns = limit_ns // 4
-        yield lambda: not undecided() or self.now_ns > player.from_ns + limit_ns - crash_ns
+        yield lambda: not undecided() or self.now_ns > player.faults.from_ns + limit_ns - crash_ns
         if undecided() and kind not in CRASHES:
             script = Script(scene, STIMULUS)
             script.crash(LEADER, crash_ns, until=FAILOVER, linger_ns=scene.dice.failover_ns)
-            player.extend(script.faults)
-        yield player.settled
+            player.faults.add_now(script.faults)
+        yield player.poll_settled
         self._survey.end(player.roles(LEADER), election=outage in self.waited_ns)
         if outage in self.waited_ns:
             self._knowledge.add(Memory(failovers_ns=[self.waited_ns[outage]]))
@@ -229,7 +244,7 @@ class StormScheduler(LivePlan):
             script = Script(self._scene(), STIMULUS)
             linger_ns = script.dice.time(WITHIN_FAILOVER)
             script.take_away(f"agent:{name}", self._offer.failover_ns, until=SERVED, linger_ns=linger_ns)
-            outage = len(self.plan.faults)
+            outage = len(self.plan.faults)  # the index that this fault will get
             yield from self._play(script.scene, Episode(("first outage",), script.opening(), tuple(script.faults)))
             if outage not in self.waited_ns:
                 break
@@ -247,6 +262,7 @@ class StormScheduler(LivePlan):
         return Scene(self._offer, self._kinds, cluster, self._knowledge, Dice(draw, self._knowledge.failover_ns))
 
     def _next_alias(self, name: str) -> str:
+        """The alias, such as ``@follower1``, that the node will have in the next episode."""
         return self.alias_of(self.names.index(name), self.next_start_ns())
 
     def _start(self, scene: Scene, episode: Episode, *, counts: bool = True) -> Player:

@@ -21,6 +21,7 @@ from nemesis.triggers import SERVED
 ISOLATE: Parameters = {"shape": "isolate"}
 MUTE: Parameters = {"shape": "one_way", "direction": "mute"}
 DEAF: Parameters = {"shape": "one_way", "direction": "deaf"}
+EVERY_PEER = ""
 
 Length = int | Span
 """Nanoseconds, or a range to choose them from."""
@@ -37,7 +38,10 @@ class Script:
         self.faults: list[Fault] = []
 
     def opening(self, **fields: Any) -> Opening:
-        """When and where a strike may follow the stimulus. Its window and grace period are short unless they are given."""
+        """When and where a strike may follow the stimulus.
+
+        Its window and grace period are short unless they are given.
+        """
         usual_ns = self.dice.short_ns // 2
         return Opening(**{"window_ns": usual_ns, "grace_ns": usual_ns, **fields})
 
@@ -108,9 +112,9 @@ class Script:
             limit_ns = self.dice.patience_ns + linger_ns
             self.take_away(target, limit_ns, kind, until=election, linger_ns=linger_ns, **when)
         else:
-            self.do_without(target, linger_ns + self.dice.failover_ns, kind, **when)
+            self.take_away_until_served(target, linger_ns + self.dice.failover_ns, kind, **when)
 
-    def do_without(self, target: str, linger: Length, kind: str | None = None, **when: Any) -> None:
+    def take_away_until_served(self, target: str, linger: Length, kind: str | None = None, **when: Any) -> None:
         """Make the target unavailable until the other nodes have served writes for ``linger``."""
         linger_ns = self._nanoseconds(linger)
         limit_ns = self.dice.patience_ns + self.scene.knowledge.restart_ns + linger_ns
@@ -123,7 +127,9 @@ class Script:
 
     # Messages.
 
-    def delay(self, target: str, length: Length, by: Length, way: str = "in", peer: str = "", **when: Any) -> None:
+    def delay(
+        self, target: str, length: Length, by: Length, way: str = "in", peer: str = EVERY_PEER, **when: Any
+    ) -> None:
         """Delay the target's messages by a constant time."""
         params: Parameters = {"delay_ns": self._nanoseconds(by), "jitter_ns": 0, "way": way, "peer": peer}
         self.add("delay", target, length, params=params, **when)

@@ -1,7 +1,8 @@
-"""Stimuli: events that push a system out of its steady state. Each returns the opening that it makes for a strike.
+"""Stimuli: events that push a system out of its steady state.
 
-Times count from the start of the stimulus, so a fault with a negative ``at_ns`` prepares it. The named probabilities
-and ranges of durations are in ``tuning.py``.
+Each returns an ``Opening``: the node that it acts on, and when the episode's main fault (the *strike*) may follow.
+Times count from the start of the stimulus, so a fault with a negative ``at_ns`` prepares it. Durations are random, from
+ranges such as ``FLASH`` < ``BRIEF`` < ``SHORT`` < ``MEDIUM`` < ``LONG``. ``tuning.py`` has those and the probabilities.
 """
 
 from collections.abc import Callable
@@ -12,13 +13,13 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.storm import tuning
-from nemesis.storm.episode import STRUCK, Opening
+from nemesis.storm.episode import STRUCK, TRIGGER_NODE, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE
 from nemesis.storm.pairs import eventful_absence, needed_disk_fails
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
-from nemesis.storm.script import ISOLATE, MUTE, Script, group
+from nemesis.storm.script import EVERY_PEER, ISOLATE, MUTE, Script, group
 from nemesis.storm.tuning import (
     ANY_LENGTH,
     AROUND_FAILOVER,
@@ -138,14 +139,15 @@ def leader_churn(script: Script) -> Opening:
     for trigger in triggers:
         after_ns = 0 if at_once else int(hop_ns * dice.uniform(*tuning.PROTOCOL_HOPS))
         _cut_off_new_leader(script, kind, event, on=trigger, after_ns=after_ns)
-        script.light_writes("it", dice.moment_ns, on=trigger)  # so that each term leaves entries
+        script.light_writes(TRIGGER_NODE, dice.moment_ns, on=trigger)  # so that each term leaves entries
         if voters_restart:
             script.crash("others", FLASH, on=trigger, after_ns=after_ns)
         at_once = dice.chance(RARELY if at_once else EVENLY)
     if scene.has(ACTION) and dice.chance(SOMETIMES):
         name = scene.choose("action at each leader", scene.action_weights())
-        for moment in (None, *triggers):
-            script.act(name, on=moment)
+        script.act(name)
+        for trigger in triggers:
+            script.act(name, on=trigger)
     return opening
 
 
@@ -158,7 +160,7 @@ def _cut_off_new_leader(script: Script, kind: str | None, event: str, **when: An
     if allies and kind and event != FAILOVER:
         script.take_away(f"others:{group(allies)}", dice.patience_ns, kind, ISOLATE, until=event, **when)
     else:
-        script.take_away("it", dice.patience_ns, kind, until=event, **when)
+        script.take_away(TRIGGER_NODE, dice.patience_ns, kind, until=event, **when)
 
 
 def congestion(script: Script) -> Opening:
@@ -169,9 +171,9 @@ def congestion(script: Script) -> Opening:
     script.delay(LEADER, AROUND_FAILOVER, by=AROUND_FAILOVER, way="out")
     for _ in cluster.members:
         node = dice.pick(cluster.members)
-        peer = dice.pick(cluster.peers_of(node)) if dice.chance(EVENLY) else ""
+        peer = dice.pick(cluster.peers_of(node)) if dice.chance(EVENLY) else EVERY_PEER
         way = "out" if dice.chance(SOMETIMES) else "in"
-        script.delay(node, AROUND_FAILOVER, AROUND_FAILOVER, way, peer, at_ns=dice.within(dice.patience_ns))
+        script.delay(node, AROUND_FAILOVER, by=AROUND_FAILOVER, way=way, peer=peer, at_ns=dice.within(dice.patience_ns))
         if restarts and dice.chance(EVENLY):
             script.crash(dice.pick(cluster.members), at_ns=dice.within(dice.patience_ns))
     return script.opening(window_ns=dice.patience_ns)
@@ -189,7 +191,7 @@ def late_replies(script: Script) -> Opening:
     hop_ns = min(dice.time(SLOW_HOP), tuning.LONGEST_SLOWDOWN_NS)
     script.delay(node, lead_ns, by=hop_ns, way="out", at_ns=-lead_ns)  # keeps more requests in flight
     for place, peer in enumerate(script.cluster.peers_of(node)):
-        early_ns = lead_ns * (place % 2)
+        early_ns = lead_ns if place % 2 else 0
         delay_ns = min(late_ns + early_ns, LONGEST_NS)
         script.delay(peer, delay_ns + dice.failover_ns, by=delay_ns, way="out", peer=node, at_ns=-early_ns)
     if node == LEADER:
@@ -309,7 +311,7 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
 
 
 def action_stimulus(name: str, node: str = "", weight: float = NORMAL) -> dict[str, Stimulus]:
-    return {f"{ACTION} {name}": Part(partial(operator_action, name, node), weight, traits=(Trait.OPERATOR,))}
+    return {f"{ACTION} {name}": Part(partial(operator_action, name, node), weight=weight, traits=(Trait.OPERATOR,))}
 
 
 def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
@@ -325,27 +327,41 @@ def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
 _WAITING = (Trait.FAULTLESS, Trait.PERIODIC)
 _INTRICATE = (Trait.INTRICATE, Trait.MINORITY_DOWN)
 STIMULI: dict[str, Stimulus] = {
-    STEADY: Part(steady_load, MAJOR, traits=(Trait.FAULTLESS,)),
-    QUIET: Part(quiet_period, MINOR, traits=_WAITING, affinity={Trait.NO_SURGES: MORE}),
-    SURGE: Part(surge, MAJOR, ("surge",), traits=_WAITING),
-    ELECTION: Part(election, CENTRAL, OUTAGES, PAIR, (Trait.DEPOSES,)),
-    "leader churn": Part(leader_churn, CENTRAL, OUTAGES, PAIR, (Trait.DEPOSES, *_INTRICATE)),
-    "eventful absence": Part(eventful_absence, CENTRAL, (ACTION, "clock_jump"), SMALLEST_CLUSTER, _INTRICATE),
-    "needed disk fails": Part(needed_disk_fails, MAJOR, ERRORS, SMALLEST_CLUSTER, _INTRICATE),
-    "congestion": Part(congestion, MAJOR, ("delay",), PAIR, _INTRICATE),
-    "late replies": Part(late_replies, MAJOR, ("delay",), SMALLEST_CLUSTER, _INTRICATE),
-    "split": Part(split, NORMAL, ("partition",), PAIR, _INTRICATE),
-    NODE_RESTART: Part(restart, NORMAL, CRASHES),
-    "blackout": Part(blackout, MINOR, CRASHES, PAIR),
-    "catch-up": Part(catch_up, NORMAL, OUTAGES, PAIR, (Trait.MINORITY_DOWN, Trait.RETRIED)),
-    "state transfer": Part(state_transfer, MAJOR, OUTAGES, SMALLEST_CLUSTER, (Trait.MINORITY_DOWN, Trait.RETRIED)),
-    "late delivery": Part(late_delivery, MAJOR, ("delay", "hold"), PAIR, _INTRICATE),
+    STEADY: Part(steady_load, weight=MAJOR, traits=(Trait.FAULTLESS,)),
+    QUIET: Part(quiet_period, weight=MINOR, traits=_WAITING, affinity={Trait.NO_SURGES: MORE}),
+    SURGE: Part(surge, weight=MAJOR, needs=("surge",), traits=_WAITING),
+    ELECTION: Part(election, weight=CENTRAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES,)),
+    "leader churn": Part(
+        leader_churn, weight=CENTRAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES, *_INTRICATE)
+    ),
+    "eventful absence": Part(
+        eventful_absence, weight=CENTRAL, needs=(ACTION, "clock_jump"), min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE
+    ),
+    "needed disk fails": Part(
+        needed_disk_fails, weight=MAJOR, needs=ERRORS, min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE
+    ),
+    "congestion": Part(congestion, weight=MAJOR, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE),
+    "late replies": Part(late_replies, weight=MAJOR, needs=("delay",), min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE),
+    "split": Part(split, weight=NORMAL, needs=("partition",), min_nodes=PAIR, traits=_INTRICATE),
+    NODE_RESTART: Part(restart, weight=NORMAL, needs=CRASHES),
+    "blackout": Part(blackout, weight=MINOR, needs=CRASHES, min_nodes=PAIR),
+    "catch-up": Part(
+        catch_up, weight=NORMAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.MINORITY_DOWN, Trait.RETRIED)
+    ),
+    "state transfer": Part(
+        state_transfer,
+        weight=MAJOR,
+        needs=OUTAGES,
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.MINORITY_DOWN, Trait.RETRIED),
+    ),
+    "late delivery": Part(late_delivery, weight=MAJOR, needs=("delay", "hold"), min_nodes=PAIR, traits=_INTRICATE),
     "long outage": Part(
         long_outage,
-        MARGINAL * LESS,
-        OUTAGES,
-        PAIR,
-        _INTRICATE,
+        weight=MARGINAL * LESS,
+        needs=OUTAGES,
+        min_nodes=PAIR,
+        traits=_INTRICATE,
         affinity={Trait.NO_FAILOVER: NEVER, Trait.FAILOVER_UNSEEN: FAR_MORE},
     ),
 }

@@ -1,6 +1,8 @@
-"""Strikes: the ways to aim one kind of fault at the steps that an episode's stimulus causes.
+"""Strikes: the ways to aim an episode's main fault at the steps (*sites*) that its stimulus makes the nodes take.
 
-Faults use the plan's targets: ``it`` is the node that reached the trigger's site, and ``others`` are its peers.
+Each gets an ``Aim``, adds faults to the script, and returns a ``Hit``, which tells the follow-up what to wait for. The
+*subject* is the node that the stimulus acts on. ``TRIGGER_NODE`` is the one that reaches the site, and ``others`` are
+its peers. ``parts.py`` defines the traits, and ``tuning.py`` the weights and the ranges of durations.
 """
 
 from collections.abc import Callable, Sequence
@@ -11,26 +13,25 @@ from nemesis.disk_risks import risk_of
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, FILE
 from nemesis.storm import aiming, tuning
-from nemesis.storm.episode import FOLLOW_UP, STRUCK, Hit, Opening
+from nemesis.storm.episode import STRUCK, TRIGGER_NODE, Hit, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL
-from nemesis.storm.memory import BASELINE, LEADING, OTHER, STALL_AND_CRASH, SUBJECT
+from nemesis.storm.memory import SUBJECT
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import DEAF, ISOLATE, Script
+from nemesis.storm.stalls import stall_at_lines
 from nemesis.storm.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
     BRIEF,
     CENTRAL,
-    DOWNTIME,
     EVENLY,
     FAR_LESS,
     FAR_MORE,
     FLASH,
     LEASE,
     LESS,
-    LINES_PER_NODE,
     MAJOR,
     MEDIUM,
     MINOR,
@@ -49,6 +50,7 @@ from nemesis.triggers import FAULT, event_of
 
 class Aim(NamedTuple):
     kind: str
+    """The fault kind to strike with."""
     opening: Opening
     context: str = ""
     """The stimulus with its background, which may reach more sites than the stimulus alone."""
@@ -70,7 +72,7 @@ def at_any_site(script: Script, aim: Aim) -> Hit:
     """Strike at a site that the stimulus is known to reach, or now and then at a random time."""
     scene, dice = script.scene, script.dice
     if aim.kind == STALL:
-        hit = _stall_at_lines(script, aim.opening)
+        hit = stall_at_lines(script, aim.opening)
         if hit.nodes:
             return hit
     with_background = scene.knowledge.sites_in(aim.context) and dice.chance(SOMETIMES)
@@ -100,7 +102,7 @@ def strike_at(script: Script, aim: Aim, triggers: Sequence[str]) -> Hit:
     at_ns = aim.opening.strike_ns
     if not triggers:
         at_ns += dice.within(dice.within(aim.opening.window_ns))  # most happens early
-        script.add(kind, target, length_ns, at_ns=at_ns, process=process, params=_parameters(scene, kind, ""))
+        script.add(kind, target, length_ns, at_ns=at_ns, process=process, params=_parameters(scene, kind, site=""))
     for trigger in triggers:
         site = event_of(trigger)
         when: dict[str, Any] = {"on": trigger, "at_ns": at_ns, "after_ns": _delay_ns(scene, kind, site)}
@@ -114,7 +116,7 @@ def strike_at(script: Script, aim: Aim, triggers: Sequence[str]) -> Hit:
 def _target(scene: Scene, aim: Aim, triggers: Sequence[str]) -> str:
     """The node at the site, or now and then another target, whose fault that node then has to cope with."""
     subject = aim.opening.subject
-    here = "it"
+    here = TRIGGER_NODE
     if not triggers:
         here = subject if subject and scene.dice.chance(EVENLY) else scene.node()
     followed = Trait.FOLLOWED in scene.traits
@@ -144,6 +146,7 @@ def _process(scene: Scene, kind: str, target: str) -> tuple[str, str]:
 
 
 def _delay_ns(scene: Scene, kind: str, site: str) -> int:
+    """The time from the site to the fault."""
     is_exact = Trait.PRECISE in scene.traits and not risk_of(site)  # a risk does harm once others have acted on it
     return 0 if is_exact or kind in (STALL, *ERRORS) else scene.dice.instant()
 
@@ -162,6 +165,7 @@ def _parameters(scene: Scene, kind: str, site: str) -> Parameters:
 
 
 def _length_ns(scene: Scene, kind: str, *, brief: bool) -> int:
+    """How long the fault lasts. ``brief``: a follow-up needs the node back soon."""
     dice = scene.dice
     if kind in CRASHES and brief:
         lagging_return_first = Trait.LAGGING in scene.traits and dice.chance(EVENLY)  # and so are first to campaign
@@ -175,57 +179,6 @@ def _length_ns(scene: Scene, kind: str, *, brief: bool) -> int:
     return dice.time(SHORT if brief and kind in OUTAGES else ANY_LENGTH)
 
 
-def _stall_at_lines(script: Script, opening: Opening) -> Hit:
-    """Stall threads at several source lines, if any are known. Most lines are harmless, and a stall costs little."""
-    cluster, subject = script.cluster, opening.subject
-    # The followers are listed twice, which makes them twice as likely.
-    groups = (cluster.followers, cluster.followers, cluster.members, [subject or script.scene.node()])
-    nodes = script.dice.pick([group for group in groups if group and (not subject or subject in group)])
-    stalled = []
-    for node in nodes:
-        lines = _lines_to_stall(script.scene, opening, node, len(nodes))
-        if lines:
-            _stall_node(script, opening, node, lines, is_alone=len(nodes) == 1)
-            stalled.append(node)
-    if stalled:
-        script.probe_all(script.dice.short_ns - script.dice.within(script.dice.moment_ns), at_ns=opening.strike_ns)
-    return Hit(STALL, repeats=True, nodes=tuple(stalled))
-
-
-def _role(scene: Scene, node: str) -> str:
-    return LEADING if node == LEADER and scene.offer.names_leader else OTHER
-
-
-def _lines_to_stall(scene: Scene, opening: Opening, node: str, nodes: int) -> list[str]:
-    """Untried lines of the stimulus, or else of the steady state, for one of the ``nodes`` nodes that are stalled."""
-    dice = scene.dice
-    role = _role(scene, node)
-    restarts = Trait.RESTARTS in scene.traits
-    label = STALL_AND_CRASH if restarts else STALL
-    count = LINES_PER_NODE if restarts else max(1, tuning.LINES_PER_EPISODE // nodes)
-    lines = aiming.untried_lines(scene, scene.stimulus, SUBJECT if node == opening.subject else role, label, count)
-    if not lines or dice.chance(SOMETIMES):
-        lines = aiming.untried_lines(scene, BASELINE, role, label, count)
-    return lines
-
-
-def _stall_node(script: Script, opening: Opening, node: str, lines: Sequence[str], *, is_alone: bool) -> None:
-    """Add a stall for each line. If the follow-up restarts the node, the stalls last until then."""
-    scene, dice = script.scene, script.dice
-    # Under steady load, wait until requests are in flight, and stagger the stalls: one early in a pipeline keeps
-    # requests from the later lines. For the same reason the leader comes after its followers.
-    step_ns = dice.short_ns // tuning.LINES_PER_EPISODE if Trait.FAULTLESS in scene.traits else 0
-    first_step = LINES_PER_NODE
-    if _role(scene, node) == LEADING and not is_alone:
-        first_step += LINES_PER_NODE
-    for step, line in enumerate(lines, first_step):
-        when: dict[str, Any] = {"on": f"agent {node} {line}", "at_ns": opening.strike_ns + step * step_ns}
-        if Trait.RESTARTS in scene.traits:
-            script.add(STALL, "it", dice.short_ns + dice.moment_ns, until=f"agent {node} {FAULT}{FOLLOW_UP}", **when)
-        else:
-            script.add(STALL, "it", DOWNTIME, **when)
-
-
 def at_first_sign(script: Script, aim: Aim) -> Hit:
     """Strike when the stimulus first shows in any node's log, or a few messages later, so that it cannot finish.
 
@@ -234,8 +187,8 @@ def at_first_sign(script: Script, aim: Aim) -> Hit:
     scene, dice = script.scene, script.dice
     sites = aiming.telltale_sites(scene)
     if not sites:
-        return strike_at(script, aim, ())
-    targets = {LEADER: MORE, "it": NORMAL}
+        return strike_at(script, aim, triggers=())
+    targets = {LEADER: MORE, TRIGGER_NODE: NORMAL}
     targets.setdefault(aim.opening.subject or LEADER, MORE)
     target = scene.choose("interrupted", targets)
     brief = Trait.FOLLOWED in scene.traits and aim.kind in CRASHES  # a brief partition would only delay the work
@@ -260,6 +213,19 @@ def at_each_step(script: Script, aim: Aim) -> Hit:
     """Strike the subject at several steps of its recovery: its own, and those that other nodes take for it. Recovery
     is retried after each strike and gets further each time, so one expensive episode tests several steps."""
     scene, subject = script.scene, aim.opening.subject
+    own, peers = _recovery_steps(scene, aim)
+    length = BRIEF if aim.kind in CRASHES else ANY_LENGTH
+    for triggers, count in ((own, tuning.OWN_STEPS), (peers, tuning.PEERS_STEPS)):
+        for _ in range(min(count, len(triggers))):
+            trigger = scene.choose("interrupted step", triggers)
+            del triggers[trigger]
+            script.take_away(subject, length, aim.kind, on=trigger, at_ns=aim.opening.strike_ns)
+    return Hit(aim.kind, repeats=True)
+
+
+def _recovery_steps(scene: Scene, aim: Aim) -> tuple[dict[str, float], dict[str, float]]:
+    """Trigger -> weight, for the subject's own steps and for those of its peers."""
+    subject = aim.opening.subject
     knowledge = scene.knowledge
     usual = knowledge.usual_sites()
     own: dict[str, float] = {}
@@ -275,32 +241,36 @@ def at_each_step(script: Script, aim: Aim) -> Hit:
             own[f"agent {subject} {site}"] = weight
         elif site not in usual:
             peers[site] = weight
-    length = BRIEF if aim.kind in CRASHES else ANY_LENGTH
-    for triggers, count in ((own, tuning.OWN_STEPS), (peers, tuning.PEERS_STEPS)):
-        for _ in range(min(count, len(triggers))):
-            trigger = scene.choose("interrupted step", triggers)
-            del triggers[trigger]
-            script.take_away(subject, length, aim.kind, on=trigger, at_ns=aim.opening.strike_ns)
-    return Hit(aim.kind, repeats=True)
+    return own, peers
 
 
 _INTERRUPTING = (Trait.PRECISE, Trait.INTERRUPTS)
 STRIKES: dict[str, Strike] = {
     "": Part(
         lambda script, aim: Hit(),
-        LESS,
+        weight=LESS,
         traits=(Trait.UNSTRUCK,),
         affinity={Trait.FAULTLESS: FAR_LESS, Trait.INTRICATE: FAR_MORE, Trait.OPERATOR: CENTRAL, Trait.DEPOSES: MORE},
     ),
     "at a site": Part(at_any_site),
     "cut off at the first sign": Part(
-        at_first_sign, MAJOR, ("partition",), PAIR, _INTERRUPTING, requires=Trait.OPERATOR
+        at_first_sign, weight=MAJOR, needs=("partition",), min_nodes=PAIR, traits=_INTERRUPTING, requires=Trait.OPERATOR
     ),
     "stopped at the first sign": Part(
-        at_first_sign, MINOR, ("pause", *CRASHES), PAIR, _INTERRUPTING, requires=Trait.OPERATOR
+        at_first_sign,
+        weight=MINOR,
+        needs=("pause", *CRASHES),
+        min_nodes=PAIR,
+        traits=_INTERRUPTING,
+        requires=Trait.OPERATOR,
     ),
     "at each step": Part(
-        at_each_step, MAJOR, ("partition", *CRASHES), PAIR, (Trait.REPEATED, *_INTERRUPTING), requires=Trait.RETRIED
+        at_each_step,
+        weight=MAJOR,
+        needs=("partition", *CRASHES),
+        min_nodes=PAIR,
+        traits=(Trait.REPEATED, *_INTERRUPTING),
+        requires=Trait.RETRIED,
     ),
 }
 """A strike that ``needs`` certain fault kinds uses one of them."""

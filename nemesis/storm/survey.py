@@ -17,6 +17,8 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import BASELINE, ELSEWHERE, LINES_KNOWN, OTHER, SUCCESSOR, Discovery, Hits, Memory, Roles
 from nemesis.storm.tuning import COMMON_EPISODES, FALSE_ELECTION_VOTES
 
+NO_CONTEXT = ""
+
 
 @runtime_checkable
 class CodeHost(Protocol):
@@ -32,7 +34,7 @@ class Survey:
         self._site_host = backend if isinstance(backend, SiteHost) else None
         self._code_host = backend if isinstance(backend, CodeHost) else None
         self._knowledge = knowledge
-        self._context = ""
+        self._context = NO_CONTEXT
         self._records_rare_lines = False
         """Whether the backend watches only the rare lines, instead of all that the context has not yet reached."""
         self._reached: dict[str, int] = {}
@@ -49,7 +51,7 @@ class Survey:
         self.begin(BASELINE, all_lines=True)
 
     def begin(self, context: str, *, all_lines: bool = False) -> None:
-        """Attribute what follows to this context, or with "" to none.
+        """Attribute what follows to this context, which may be ``NO_CONTEXT``.
 
         ``all_lines``: the context is undisturbed, so its full set of lines may be recorded.
         """
@@ -88,10 +90,11 @@ class Survey:
             self._known_roles[site].update(hits)
         self._reached |= dict.fromkeys(sites, 1)
         self._remember(sites, novel)
-        self._context = ""
+        self._context = NO_CONTEXT
 
     def _remember(self, sites: dict[str, Roles], novel: dict[str, Roles]) -> None:
-        """Store the sites under the current context, and the novel ones that do not belong there under ``ELSEWHERE``."""
+        """Store the sites under the current context, and the novel ones that do not belong there under
+        ``ELSEWHERE``."""
         if self._context:
             # A rare line that ran by accident would be a poor target in this context.
             typical = {site: hits for site, hits in sites.items() if not self._is_rare_line(site)}

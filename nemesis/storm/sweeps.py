@@ -1,4 +1,8 @@
-"""Sweeps: systematic crash tests that start from the least tested sites, and not from a stimulus."""
+"""Sweeps: systematic crash tests that start from the least tested sites, and not from a stimulus.
+
+A *site* is a step of the program, such as a rename. A *stimulus* is an event that leads there, such as an election, and
+a *strike* is a fault at the site.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -83,7 +87,10 @@ def kinds_at(scene: Scene, site: str) -> dict[str, float]:
 
 
 def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dict[str, float]]:
-    """File site -> stimulus -> the expected value of a crash there."""
+    """File site -> stimulus -> the expected value of a crash there.
+
+    It is high if the stimulus is among the most reliable ways to the site, and if few crashes were aimed there before.
+    """
     rates: dict[str, dict[str, float]] = defaultdict(dict)
     for stimulus in stimuli:
         for site in knowledge.sites_in(stimulus):
@@ -95,7 +102,9 @@ def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dic
         crashes = _followed_strikes(knowledge, site, "power") + MINOR * _followed_strikes(knowledge, site, "kill")
         priority = knowledge.known.priority(site)
         for stimulus, rate in by_stimulus.items():
-            promise = rate / max(by_stimulus.values()) / (1 + crashes + knowledge.misses(stimulus, site))
+            relative_rate = rate / max(by_stimulus.values())
+            tries = 1 + crashes + knowledge.misses(stimulus, site)
+            promise = relative_rate / tries
             scores[site][stimulus] = priority * knowledge.reach(stimulus, site) * promise**tuning.SHARPNESS
     return scores
 

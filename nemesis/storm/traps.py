@@ -1,7 +1,7 @@
 """Traps: crashes that an episode adds in case a node happens to reach a site. Nothing waits for them.
 
-A sweep spends a whole episode on one site. A trap costs nothing unless it fires, and then only a restart. It also catches
-states that need an earlier fault at the right moment, which no stimulus reaches reliably.
+A sweep spends a whole episode on one site. A trap costs nothing unless it fires, and then only a restart. It also
+catches states that need an earlier fault at the right moment, which no stimulus reaches reliably.
 """
 
 import math
@@ -12,7 +12,7 @@ from nemesis.disk_risks import SYNC_AFTER_ERROR, SYNC_OVER_INHERITED, risk_of
 from nemesis.draws import sample
 from nemesis.sites import FILE
 from nemesis.storm import tuning
-from nemesis.storm.episode import LATE_STRIKE, Episode
+from nemesis.storm.episode import LATE_STRIKE, TRIGGER_NODE, Episode
 from nemesis.storm.kinds import CRASHES, ERRORS
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
@@ -49,7 +49,7 @@ def _with_crash_in_recovery(episode: Episode, scene: Scene) -> Episode:
     script = Script(scene, CRASH_IN_RECOVERY)
     for kind, site in sample(scene.dice.draw, crashes, tuning.ALTERNATIVES):
         if all(fault.trigger != site for fault in script.faults):
-            script.add(kind, "it", FLASH, on=site)
+            script.add(kind, TRIGGER_NODE, FLASH, on=site)
     return replace(episode, during_verification=tuple(script.faults))
 
 

@@ -20,8 +20,8 @@ ALL_ACTIONS = 7.5  # divided among the operator actions
 ONE_ACTION = 3.0  # at most
 
 CHOICE_OFFSET = 0.1
-"""Added to the count of every option. Each choice draws anew, which would otherwise let the lightest options win far too
-early. A much larger offset starves them, because most decisions are made only a few times."""
+"""Added to the count of every option. Each choice draws anew, which would otherwise let the lightest options win far
+too early. A much larger offset starves them, because most decisions are made only a few times."""
 
 # Factors on a weight.
 NEVER = 0.0
@@ -47,6 +47,7 @@ class Span(NamedTuple):
     of_failover: bool = False
 
 
+# With a failover time of one second, ``Dice.short_ns`` is 500 ms, so a ``FLASH`` lasts 2.5 to 50 ms.
 FLASH = Span(0.005, 0.1)
 SLOWDOWN = Span(0.015, 0.13)
 BRIEF = Span(0.02, 0.4)
