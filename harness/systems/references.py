@@ -7,7 +7,7 @@ import dis
 from collections.abc import Iterator, Set
 from types import CodeType
 
-_ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR")
+_ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 _VARIABLE_STORES = ("STORE_FAST", "STORE_DEREF")
 _NO_NEW_VALUE = ("EXTENDED_ARG", "NOP", "PRECALL", "PUSH_NULL")
 
@@ -23,6 +23,7 @@ def own_attributes(method: CodeType, other_names: Set[str]) -> Iterator[str]:
     """The attributes that a method reads from its own object or class, which may also go by ``other_names``.
 
     That includes ``self.x``, ``super().x``, ``type(self).x`` and ``me = self; me.x``, but not ``self.session.x``.
+    Less direct aliases, such as ``a = b = self`` or a conditional expression, may be missed.
     """
     self_name = _parameters(method)[:1]
     return _attributes_of({*self_name, "super", "__class__", *other_names}, method)
@@ -42,7 +43,8 @@ def _attributes_of(owners: Set[str], code: CodeType) -> Iterator[str]:
             is_owner = is_owner and in_type_or_super
             in_type_or_super = False
         else:
-            is_owner = operation.startswith("LOAD_") and argument in owners
+            loads_name = operation.startswith("LOAD_") and operation != "LOAD_CONST"
+            is_owner = loads_name and argument in owners
         if operation == "LOAD_GLOBAL" and argument in ("type", "super"):
             in_type_or_super = True
     for inner in _inner_code(code):
@@ -56,6 +58,9 @@ def _instructions(code: CodeType) -> Iterator[tuple[str, str]]:
         if operation.count("_FAST") == 2:  # Python 3.13 joins two instructions, as in STORE_FAST_LOAD_FAST
             halves = [f"{word}_FAST" for word in operation.split("_") if word in ("LOAD", "STORE")]
             yield from zip(halves, instruction.argval, strict=True)
+        elif operation == "LOAD_SUPER_ATTR":  # Python 3.12 joins the call of ``super`` with the load that follows
+            yield "CALL", ""
+            yield "LOAD_ATTR", instruction.argval
         elif operation not in _NO_NEW_VALUE:
             yield operation, str(instruction.argval)
 
