@@ -11,7 +11,11 @@ from harness.compose.project import Project
 from harness.systems.container import RESERVED, SCRATCH_VOLUMES
 from harness.systems.from_compose.deferred import DeferredText, deferred_text
 
-DATA = re.compile(r"data|db|var/lib|stor|state|wal|raft|log|snap|bitnami|persist|disk", re.IGNORECASE)
+DATA = re.compile(
+    r"data|db|var/lib|stor|state|raft|snap|bitnami|persist|disk"
+    r"|(log|wal)(dir|file)?s?(?![a-z])",  # binlog and waldir, but not logstash or wallet
+    re.IGNORECASE,
+)
 CONFIGURATION = re.compile(
     r"^/etc/|initdb|entrypoint|\.d$|[/_-](conf|config|cert|ssl|tls|script|init|plugin|secret|migration|bin|sql)s?(/|$)"
 )

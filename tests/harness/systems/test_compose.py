@@ -264,3 +264,14 @@ def test_addresses_belong_to_a_service_or_are_noted(tmp_path, hosts):
     unknown_host, advertised = facts["not_translated"]
     assert unknown_host.startswith("b: extra_hosts: far")
     assert advertised.startswith("b: it advertises")
+
+
+@pytest.mark.parametrize(
+    ("target", "is_disk"),
+    [("/usr/share/logstash/pipeline", False), ("/opt/wallet", False), ("/kafka-logs", True), ("/pg_wal", True)],
+)
+def test_directory_with_files_becomes_a_disk_only_if_its_path_suggests_data(tmp_path, target, is_disk):
+    write(tmp_path, {"mine/file": "text"})
+    system, _ = init(tmp_path, f"services: {{a: {{image: store, volumes: ['./mine:{target}']}}}}")
+    assert (target in system.image["a"].more_volumes) == is_disk
+    assert (target in system.image["a"].mounts) != is_disk
