@@ -1,10 +1,10 @@
 """Loads the black-box system that a plan names."""
 
 from collections.abc import Iterable
-from pathlib import Path
 
 import msgspec
 
+from harness.own_files import file_of, is_own_file
 from harness.plugins.registry import plugin_for
 from harness.systems.find import load, located
 from harness.systems.hooks import misspelt_hooks
@@ -25,10 +25,12 @@ def system_title(plan: Plan) -> str:
 def system_used(plan: Plan) -> SystemUsed:
     """Return the plan's system. If its workload file is missing, look in the directory where the plan was made."""
     used = named_system(plan)
-    file, suffix, rest = used.workload.partition(".py")
-    if not suffix or Path(file + suffix).exists():
+    name, _, _ = used.workload.partition("@")
+    if not is_own_file(name) or file_of(name).exists():
         return used
-    return msgspec.structs.replace(used, workload=f"{located(Path(file + suffix), used)}{rest}")
+    _, _, class_name = name.rpartition(".py")  # with its colon, or empty
+    options = used.workload.removeprefix(name)
+    return msgspec.structs.replace(used, workload=f"{located(file_of(name), used)}{class_name}{options}")
 
 
 def system_of(plan: Plan) -> System:

@@ -11,8 +11,9 @@ import pytest
 from harness.errors import UserError
 from harness.runs.plan_file import read_plan, stale_copy_note
 from harness.runs.system_plan import PlanOptions, plan_for
+from harness.systems.resolve import system_used
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, decode_plan, encode_plan
+from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, SystemUsed, decode_plan, encode_plan
 
 SYSTEM = """
 from harness.systems.system import System
@@ -90,3 +91,11 @@ def test_options_never_silently_contradict_a_plan(system: Path) -> None:
         read_plan(written(system.parent, {"cluster": {"nodes": 3}}), PlanOptions(str(system), nodes=5))
     with pytest.raises(UserError, match="built-in Paxos"):
         read_plan(written(system.parent, encode_plan(Plan())), PlanOptions(str(system)))
+
+
+@pytest.mark.parametrize("rest", ["", ":Mine", "@keys=2", ":Mine@keys=2"])
+def test_workload_is_found_in_a_directory_with_py_in_its_name(tmp_path, rest):
+    (tmp_path / ".pyenv").mkdir()
+    (tmp_path / ".pyenv/load.py").touch()
+    used = SystemUsed("etcd", workload=f".pyenv/load.py{rest}", directory=str(tmp_path))
+    assert system_used(Plan(system=used)).workload == f"{tmp_path}/.pyenv/load.py{rest}"
