@@ -97,9 +97,10 @@ class MaelstromCommand(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         options = {name for param in self.params for name in param.opts}
+        flags = {name for param in self.params if getattr(param, "is_flag", False) for name in param.opts}
         with maelstrom_codes(ctx, LIKE_MAELSTROM in args):
             try:
-                return super().parse_args(ctx, maelstrom_words(args, options, note))
+                return super().parse_args(ctx, maelstrom_words(args, options, note, flags))
             except click.NoSuchOption as error:
                 word = next(
                     (argument for argument in args if argument.startswith(error.option_name)), error.option_name

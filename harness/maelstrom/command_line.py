@@ -38,36 +38,49 @@ class ProgramError(UserError):
     """A program that cannot be started."""
 
 
-def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callable[[str], None]) -> list[str]:
+def maelstrom_words(
+    words: Sequence[str], options: Collection[str], note: Callable[[str], None], flags: Collection[str] = ()
+) -> list[str]:
     """Normalise the command line: drop Maelstrom's leading ``test``, and replace long dashes, with a ``note``.
 
-    Raises UserError for a flag that would be passed to the program by mistake.
+    ``flags`` are the ``options`` that take no value. Raises UserError for a misspelt option, which would be passed to
+    the program by mistake.
     """
     words = list(words)
     if words[:1] == ["test"]:
         del words[0]
     elif words and words[0] in OTHER_COMMANDS:
         raise UserError(f"`maelstrom {words[0]}` is not supported: {OTHER_COMMANDS[words[0]]}")
-    for position, word in enumerate(words[: words.index("--") if "--" in words else None]):
-        if word.startswith(tuple(LONG_DASHES) + tuple(f"-{dash}" for dash in LONG_DASHES)):
-            name, equals, value = word.lstrip(LONG_DASHES + "-").partition("=")
-            corrected = f"-{name}" if len(name) == 1 else f"--{name}"
-            if corrected not in options:
-                raise UserError(f"{word!r} has a long dash, probably copied from a web page; type {corrected}")
-            note(
-                f"{word!r} has a long dash, probably copied from a web page; it is read as {corrected}, but Maelstrom "
-                "would ignore it"
-            )
-            words[position] = corrected + equals + value
-        elif words[max(0, position - 1)] in options:
-            continue  # the option's value
-        elif f"--{word}" in options:
-            raise UserError(f"{word!r} is missing its dashes; type --{word}")
-        elif f"-{word.partition('=')[0]}" in options:
-            raise UserError(f"{word!r} has one dash; type -{word}")
-        elif word == "test":
-            note("'test' is passed to your program; if you meant Maelstrom's subcommand, put it first or leave it out")
+    is_value = False
+    for position, word in enumerate(words):
+        if word == "--":  # the rest is for the program
+            break
+        if word.removeprefix("-").startswith(tuple(LONG_DASHES)):
+            words[position] = _with_hyphens(word, options, note)
+        elif not is_value:
+            _check_word(word, options, note)
+        is_value = words[position] in options and words[position] not in flags
     return words
+
+
+def _with_hyphens(word: str, options: Collection[str], note: Callable[[str], None]) -> str:
+    name, equals, value = word.lstrip(LONG_DASHES + "-").partition("=")
+    corrected = f"-{name}" if len(name) == 1 else f"--{name}"
+    problem = f"{word!r} has a long dash, probably copied from a web page"
+    if corrected not in options:
+        raise UserError(f"{problem}; type {corrected}")
+    note(f"{problem}; it is read as {corrected}, but Maelstrom would ignore it")
+    return corrected + equals + value
+
+
+def _check_word(word: str, options: Collection[str], note: Callable[[str], None]) -> None:
+    if f"--{word}" in options:
+        raise UserError(f"{word!r} is missing its dashes; type --{word}")
+    name, _, _ = word.partition("=")
+    if f"-{name}" in options:
+        raise UserError(f"{word!r} has one dash; type -{word}")
+    if word == "test":
+        note("'test' is passed to your program; if you meant Maelstrom's subcommand, put it first or leave it out")
 
 
 def node_names(count: int | None, listed: Sequence[str], file: Path | None, note: Callable[[str], None]) -> list[str]:

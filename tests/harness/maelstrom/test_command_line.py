@@ -5,9 +5,11 @@ from __future__ import annotations
 import zipfile
 from pathlib import Path
 
+import click
 import pytest
 
 from harness.backends.maelstrom.program import last_output
+from harness.cli import torture
 from harness.errors import UserError
 from harness.maelstrom.command_line import command_at, maelstrom_words, program_at
 from harness.maelstrom.messages import explain_malformed
@@ -137,3 +139,9 @@ def test_line_that_is_not_a_message_is_explained(line: bytes, kind: str, told: s
     found = explain_malformed(line)
     assert found[0] == kind
     assert told in found[1]
+
+
+def test_word_after_a_flag_is_not_taken_for_its_value():
+    command = torture.get_command(click.Context(torture), "maelstrom")
+    with pytest.raises(UserError, match="type --node-count"):
+        command.make_context("maelstrom", ["-w", "echo", "--bin", "n", "--log-stderr", "node-count", "3"])
