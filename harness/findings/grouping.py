@@ -1,10 +1,13 @@
 """Sorts the failures of a campaign into findings. It runs nothing and writes nothing.
 
-A failure that no signature explains joins the *open* group for its symptom. When its first member has been shrunk,
-it either turns out to belong to an older group, or gives its group a signature. The other members are then sorted again.
+A *signature* is a symptom with the faults that cause it (``signature.py``).
 
-One bug often has several small causes. So new groups are *listed* as one finding, with all their plans, unless their causes
-point to different bugs. Known findings get no such benefit of the doubt.
+A failure that no signature explains joins the *open* group for its symptom. When its first member has been shrunk,
+it either turns out to belong to an older group, or gives its group a signature. The other members are then sorted
+again.
+
+One bug often has several small causes. So new groups are *listed* as one finding, with all their plans, unless their
+causes point to different bugs. Known findings get no such benefit of the doubt.
 """
 
 from collections.abc import Sequence
@@ -33,6 +36,7 @@ class Member(Generic[Run]):
     """The faults that may have caused the failure."""
     run: Run
     count: int = 1
+    """How many failures it stands for; more than one only beyond ``MAX_WAITING``."""
 
 
 @dataclass(eq=False)
@@ -57,7 +61,10 @@ class Grouping(Generic[Run]):
             self.groups.append(Group(finding, [one.signature for one in entries]))
 
     def explanation(self, member: Member[Run]) -> Group[Run] | None:
-        """The group that the failure belongs to. A new finding comes before a known one, which must not hide anything."""
+        """The group that the failure belongs to.
+
+        A new finding comes before a known one, which must not hide anything.
+        """
         for group in sorted(self.groups, key=lambda group: group.finding.status == KNOWN):
             if any(one.explains(member.failure.symptom, member.before) for one in group.signatures):
                 return group
@@ -88,7 +95,8 @@ class Grouping(Generic[Run]):
     def _open_group(self, member: Member[Run]) -> Group[Run]:
         """Likely duplicates have a group of their own, so that a different bug does not wait behind them.
 
-        Those of a known finding have one for each job, because each of them must be shrunk before the campaign can pass.
+        Those of a known finding have one for each job, because each of them must be shrunk before the campaign can
+        pass.
         """
         symptom = member.failure.symptom
         fitting = []
@@ -97,7 +105,8 @@ class Grouping(Generic[Run]):
                 continue
             if self.is_likely_duplicate(group.first) == self.is_likely_duplicate(member):
                 fitting.append(group)
-        if len(fitting) >= (self._jobs if self.may_be_known(member) else 1):
+        most_groups = self._jobs if self.may_be_known(member) else 1
+        if len(fitting) >= most_groups:
             return min(fitting, key=lambda group: len(group.waiting))
         similar = (one.name for one in self._known if one.signature.has_symptom(symptom))
         group = Group(Finding(NEW, title(symptom), (symptom,), resembles=next(similar, "")), is_open=True)
@@ -134,10 +143,14 @@ class Grouping(Generic[Run]):
                 group.signatures += other.signatures
 
     def findings(self) -> list[Finding]:
-        """New findings first. Failures without a cause are listed with a new finding of their symptom, never a known one."""
+        """New findings first.
+
+        Failures without a cause are listed with a new finding of their symptom, never a known one.
+        """
         new: list[Finding] = []
-        for group in sorted(self.groups, key=lambda group: (not group.signatures, -_failure_rate(group.finding))):
-            finding = replace(group.finding)
+        most_reliable_first = sorted(self.groups, key=lambda one: (not one.signatures, -_failure_rate(one.finding)))
+        for group in most_reliable_first:
+            finding = replace(group.finding)  # a copy, because later groups may be merged into it
             if finding.status == KNOWN:
                 continue
             same = [one for one in new if _signature(one).has_symptom(finding.symptoms[0])]

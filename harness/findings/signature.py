@@ -1,11 +1,11 @@
 """The signature of a finding, and the rule that decides whether a failure belongs to it.
 
-A signature is a symptom and a *cause*: the kinds of fault in the shrunk plan, with their sites. Causes are compared by their
-effects, because a partition, a delay and a drop can all take a node away.
+A signature is a symptom and a *cause*: the kinds of fault in the shrunk plan, with their sites. Causes are compared by
+their effects, because a partition, a delay and a drop can all take a node away.
 
 * A failure belongs to a finding only if it has the symptom, and the faults before it had the effects of the cause.
-* If many bugs could have that symptom, those faults must also offer no other explanation. A stale read after a clock jump is
-  not attributed to a finding that needs no clock jump, until shrinking has removed the jump.
+* If many bugs could have that symptom, those faults must also offer no other explanation. A stale read after a clock
+  jump is not attributed to a finding that needs no clock jump, until shrinking has removed the jump.
 """
 
 import re
@@ -180,6 +180,9 @@ def _source_files(cause: Cause) -> set[str]:
 
 
 def _data_files(cause: Cause) -> set[str]:
-    """What the files at the crash sites are for, such as "snap" for `file:sync snap/*.tmp/meta` and `file:write snap.1`."""
+    """What the files at the crash sites are for.
+
+    For example, it is "snap" for both `file:sync snap/*.tmp/meta` and `file:write snap.1`.
+    """
     paths = (site.partition(" ")[2] for site in _crash_sites(cause) if site.startswith(FILE))
     return {re.split(r"/\*|[. ]", path)[0] for path in paths if path != "*"}

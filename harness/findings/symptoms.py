@@ -1,4 +1,8 @@
-"""Extracts the symptoms of a failed run, and compares them."""
+"""Extracts the symptoms of a failed run, and compares them.
+
+A *symptom* is the part of a violation that stays the same from run to run. From strict to loose, two symptoms can be
+equal, *the same* (``is_same``: their rules may differ), or *similar* (``is_similar``: their anomalies too).
+"""
 
 import itertools
 import operator
@@ -43,12 +47,16 @@ _UUID = re.compile(r"(?i)\b[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\b")
 _CUT_WORDS = re.compile(r"(?<=^.{100}).*…$")
 _WILDCARDS = re.compile(r"-?\*(?:\W*\*)*")
 _PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
+"""The program's message in a violation's sentence, such as "n1 printed `log not found` at 3.2 s"."""
 _EXIT = re.compile(r"died of \w+|exited with code -?\d+")
 _ERROR_WORD = re.compile(r"(?i)error|fatal|panic|assert|exception")
 _COMMON_ERROR = re.compile(r"(?i)time.?out|timed out|deadline|connection|closed|unavailable|\bleader\b|EOF|pipe")
 """Errors that clients see in any outage, whatever its cause."""
-_FRAME = re.compile(r"^(\S+\.\S+?)\([^()]*\)$|^\s+at ([\w.$/<>]+) ?\(|^\s+#\d+ 0x\w+ in (\w+)")
-"""A frame as Go, the JVM or Node.js, and the sanitizers print it."""
+_FRAME = re.compile(
+    r"^(\S+\.\S+?)\([^()]*\)$"  # Go: "raft.NewRaft(0xc000)"
+    r"|^\s+at ([\w.$/<>]+) ?\("  # the JVM and Node.js: "  at org.Log.open(Log.java:5)"
+    r"|^\s+#\d+ 0x\w+ in (\w+)"  # the sanitizers: "  #0 0x4f2a in log_open"
+)
 _RUNTIME_FRAME = re.compile(r"^(runtime|log|java|jdk|net/http)[./]|^__|/zap|[pP]anic|Fatal")
 _PYTHON_FRAME = re.compile(r'^\s+File ".*", line \d+, in (\S+)')
 
@@ -61,7 +69,10 @@ class Failure(msgspec.Struct, frozen=True):
     time_ns: int = 0
     """When it became detectable; 0 if unknown."""
     since_ns: int = 0
-    """The time of its earliest evidence, such as the write that was lost. The cause usually lies between the two times."""
+    """The time of its earliest evidence, such as the write that was lost.
+
+    The cause usually lies between the two times.
+    """
     consequences: tuple[Symptom, ...] = ()
     """Later anomalies of the same damage. In another run, one of them may come first."""
 
@@ -73,14 +84,25 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
     """
     has_crashed = any(one.rule.startswith("crash/") for one in violations)
     logs = Logs(directory) if has_crashed else None
-    found = []
-    for violation in violations:
-        if has_crashed and violation.rule == LATE_EXIT:
-            continue
-        evidence_ns = [times_ns(operation, started_ns)[1] for operation in violation.operations]
-        evidence_ns += [event["time_ns"] for event in violation.events if event["kind"] == "log"]
-        known_ns = [time_ns for time_ns in (violation.time_ns, *evidence_ns) if time_ns] or [0]
-        found.append(Failure(_symptom(violation, logs), violation.sentence, max(known_ns), min(known_ns)))
+    # After a crash, the report that the node has ended adds nothing.
+    relevant = [one for one in violations if not (has_crashed and one.rule == LATE_EXIT)]
+    distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
+    return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
+
+
+def _failure(violation: Violation, logs: Logs | None, started_ns: int) -> Failure:
+    spans_ns = [times_ns(operation, started_ns) for operation in violation.operations]
+    ends_ns = [end_ns for _, end_ns in spans_ns]
+    logged_ns = [event["time_ns"] for event in violation.events if event["kind"] == "log"]
+    known_ns = [time_ns for time_ns in (violation.time_ns, *ends_ns, *logged_ns) if time_ns] or [0]
+    return Failure(_symptom(violation, logs), violation.sentence, time_ns=max(known_ns), since_ns=min(known_ns))
+
+
+def _without_consequences(found: Sequence[Failure]) -> list[Failure]:
+    """Drop each failure that follows from an earlier one.
+
+    If it is wrong data, note it among that one's consequences.
+    """
     distinct: list[Failure] = []
     for failure in sorted(found, key=lambda one: _rank_ns(one, found)):
         symptom = failure.symptom
@@ -92,7 +114,7 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
         if are_wrong_data(origin.symptom, symptom) and symptom not in (origin.symptom, *origin.consequences):
             time_ns = min(origin.time_ns, failure.time_ns)
             distinct[origins[0]] = replace(origin, time_ns=time_ns, consequences=(*origin.consequences, symptom))
-    return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
+    return distinct
 
 
 def _rank_ns(failure: Failure, failures: Sequence[Failure]) -> int:
@@ -100,8 +122,8 @@ def _rank_ns(failure: Failure, failures: Sequence[Failure]) -> int:
     if failure.symptom.anomaly != STALE_READ:
         return failure.time_ns
     damage = (one for one in failures if is_damage(one.symptom))
-    together_ns = [one.time_ns + 1 for one in damage if abs(one.since_ns - failure.since_ns) <= TOGETHER_NS]
-    return max(failure.time_ns, min(together_ns, default=0))
+    just_after_damage_ns = [one.time_ns + 1 for one in damage if abs(one.since_ns - failure.since_ns) <= TOGETHER_NS]
+    return max(failure.time_ns, min(just_after_damage_ns, default=0))
 
 
 def _follows_from(earlier: Symptom, later: Symptom) -> bool:
@@ -123,7 +145,10 @@ def are_wrong_data(one: Symptom, other: Symptom) -> bool:
 
 
 def is_similar(one: Symptom, other: Symptom) -> bool:
-    """Whether two runs failed in the same way. One bug can lose a write in one run, and serve a stale read in the next."""
+    """Whether two runs failed in the same way.
+
+    One bug can lose a write in one run, and serve a stale read in the next.
+    """
     same_place = one.place == other.place or not one.place or not other.place
     return one.kind == other.kind and one.message == other.message and same_place
 
@@ -134,7 +159,8 @@ def is_same(one: Symptom, other: Symptom) -> bool:
 
 def is_specific(symptom: Symptom) -> bool:
     """Whether the symptom points to one place in the program. Many different bugs can lose a write."""
-    return bool(symptom.message) or (symptom.kind == symptom.rule and not symptom.anomaly)
+    has_own_rule = symptom.kind == symptom.rule  # it is in none of the broad families of ``_KIND_OF_FAMILY``
+    return bool(symptom.message) or (has_own_rule and not symptom.anomaly)
 
 
 def title(symptom: Symptom) -> str:
@@ -178,10 +204,11 @@ def _invariant(violation: Violation) -> str:
     if violation.rule != "agreement/two-values" or len(lines) != 2:
         return name
     key = re.escape(str(violation.details.get("key", "")))
+    # With the key 7, "applied 7 put x ok" has the value ["put", "x", "ok"].
     values = [re.split(rf"(?<![\w:.]){key}\b", line, maxsplit=1)[-1].split() for line in lines]
     matches = map(operator.eq, *values)
-    shared = sum(itertools.takewhile(bool, matches))
-    return f"end of {name}" if shared >= SHARED_WORDS * min(map(len, values)) else name
+    common_prefix_words = sum(itertools.takewhile(bool, matches))
+    return f"end of {name}" if common_prefix_words >= SHARED_WORDS * min(map(len, values)) else name
 
 
 def _crash(violation: Violation, logs: Logs | None) -> Symptom:
@@ -223,7 +250,10 @@ def _root_cause(after: list[str]) -> tuple[str, list[str]]:
 
 
 def _top_frame(before: list[str], after: list[str]) -> str:
-    """The program's innermost function in a stack trace, or "". Python prints it before the message, and others after it."""
+    """The program's innermost function in a stack trace, or "".
+
+    Python prints it before the message, and others after it.
+    """
     for text in reversed(before[-PYTHON_FRAME_LINES:]):
         if match := _PYTHON_FRAME.match(text):
             return match[1]

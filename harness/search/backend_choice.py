@@ -13,13 +13,16 @@ REAL_TIME = "free"
 
 
 def named_backend(plan: Plan, name: str | None) -> str:
-    """Resolve a backend's name or alias; None selects the real-time backend. Raises UserError if it cannot run the plan."""
+    """Resolve a backend's name or alias; None selects the real-time backend.
+
+    Raises UserError if it cannot run the plan.
+    """
     return find_backend(plan, None if name == REAL_TIME else name).name
 
 
 def search_backend(plan: Plan, record: Path | None = None, asked: str | None = None) -> str:
-    """Choose the backend for replay and shrinking. In order of preference: ``asked``; the system's own simulator; the backend
-    of the run, or of the shrunk run, in the directory ``record``; the real-time backend."""
+    """Choose the backend for replay and shrinking. In order of preference: ``asked``; the system's own simulator; the
+    backend of the run, or of the shrunk run, in the directory ``record``; the real-time backend."""
     if asked is not None:
         return named_backend(plan, asked)
     simulator = next((entry for entry in backends_for(plan) if entry.own_loop), None)

@@ -3,9 +3,10 @@
 * Workers live as long as the campaign. The executor may be anything with the interface of ``concurrent.futures``.
 * If a worker dies, the unfinished tasks run again, each alone. If that fails too, the campaign ends and keeps what it
   found, unless a planted bug caused the crash, which counts as a failed run.
-* On a deterministic backend a sample of the runs is repeated, and the digests are compared. For an in-memory simulator a
-  mismatch is a bug of the harness and ends the campaign. For real programs it is a leak of nondeterminism: every recorded
-  history is still valid, so the campaign goes on and reports it, and the first run of each finding is repeated too.
+* On a deterministic backend a sample of the runs is repeated, and the digests are compared. For an in-memory simulator
+  a mismatch is a bug of the harness and ends the campaign. For real programs it is a leak of nondeterminism: every
+  recorded history is still valid, so the campaign goes on and reports it, and the first run of each finding is repeated
+  too.
 * Shrinking a finding occupies one worker, while the others go on searching (``triage.py``).
 """
 
@@ -31,17 +32,19 @@ from harness.search.interrupt import deferred_interrupts
 from harness.search.memory import CampaignMemory
 from harness.search.pool import WORKER_BYTES, Pool, local_executor
 from harness.search.runner import HANG_S, Runner, discard_record, runner_for
+from harness.search.shrink_budget import ShrinkBudget
 from harness.search.shrink_job import Shrunk, run_shrink_job
 from harness.search.tally import CampaignResult, CampaignState, FailureCluster
 from harness.search.tasks import RunRow, Task, code_hash, run_alone, run_batch
-from harness.search.triage import FailedTask, ShrinkBudget, Triage
+from harness.search.triage import FailedTask, Triage
 from nemesis.plan import Plan
 
 BATCH = 2
 """The number of in-memory runs per batch. Larger batches would leave workers idle at the end of a campaign."""
 RERUN_ONE_IN = 100
 RERUN_PROGRAMS_ONE_IN = 25
-"""Runs of real programs are repeated more often, because they can leak nondeterminism and their campaigns are shorter."""
+"""Runs of real programs are repeated more often, because they can leak nondeterminism and their campaigns are
+shorter."""
 MAX_CONSECUTIVE_ERRORS = 3
 """The campaign stops after this many consecutive runs with the verdict ERROR."""
 STOPPED_S = 2.0
@@ -69,13 +72,13 @@ def run_campaign(
     known: Sequence[Known] = (),
     shrink_s: float | None = None,
 ) -> CampaignResult:
-    """Run tasks until they end, ``seconds`` have passed or the user interrupts. ``runner``: by default the simulator of the
-    default system. ``system``: a name for reports. ``repeat_all``: check the digest of every run, not of a sample.
-    ``fail_fast``: start no run after the first new finding. ``memory``: what earlier campaigns have learned. ``shrink_s``: the
-    longest time for which a finding is shrunk; by default that depends on how slow the system is.
+    """Run tasks until they end, ``seconds`` have passed or the user interrupts. ``runner``: by default the simulator of
+    the default system. ``system``: a name for reports. ``repeat_all``: check the digest of every run, not of a sample.
+    ``fail_fast``: start no run after the first new finding. ``memory``: what earlier campaigns have learned.
+    ``shrink_s``: the longest time for which a finding is shrunk; by default that depends on how slow the system is.
 
-    A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were found:
-    then its message is in the result's ``trouble``.
+    A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were
+    found: then its message is in the result's ``trouble``.
     """
     runner = runner or runner_for(search_backend(Plan()))
     kept = CampaignStore(store, name, seed, runner)
@@ -108,10 +111,14 @@ class _Work(NamedTuple):
 
 
 class _Batch(msgspec.Struct, frozen=True):
-    """If the batch repeats one task, ``digest`` is that of the first run."""
-
     tasks: list[Task]
-    digest: str = ""
+
+
+class _Repeat(msgspec.Struct, frozen=True):
+    """A task that runs again, to check that it gives the ``digest`` of its first run."""
+
+    task: Task
+    digest: str
 
 
 @dataclass
@@ -138,10 +145,10 @@ class _Campaign:
         # A queued run starts even after the time limit, so slow runs are not queued.
         self._batch_size = BATCH if self._runner.in_memory else 1
         self._max_pending = 2 * self._jobs if self._runner.in_memory else self._jobs
-        self._errors = 0
+        self._consecutive_errors = 0
         self._mismatches: list[tuple[Task, str]] = []
-        self._pool: Pool[_Batch | Group[FailedTask]] = Pool(self._make_executor)
-        """A call runs either a batch of tasks, or the shrinking of a group of failures."""
+        self._pool: Pool[_Batch | _Repeat | Group[FailedTask]] = Pool(self._make_executor)
+        """A call runs a batch of tasks, a repeat, or the shrinking of a group of failures."""
 
     def run(self, progress: Progress | None) -> None:
         try:
@@ -156,11 +163,11 @@ class _Campaign:
         except (HarnessFault, UserError) as error:
             self.error = error
         # Keep what was finished before the interrupt or the error.
-        for batch, rows in self._pool.finished():
-            if isinstance(batch, Group):
-                self._triage.finish(batch, rows)
-            elif not batch.digest:
-                self._add_all(batch.tasks, rows)
+        for call, outcome in self._pool.finished():
+            if isinstance(call, Group):
+                self._triage.finish(call, outcome)
+            elif isinstance(call, _Batch):
+                self._add_all(call.tasks, outcome)
 
     def result(self, system: str) -> CampaignResult:
         state = self.state
@@ -250,37 +257,43 @@ class _Campaign:
         done = self._pool.collect(timeout_s)
         waited_s = time.monotonic() - began_s
         if waited_s > timeout_s + STOPPED_S:
-            self.state.started_s += waited_s
+            self.state.started_s += waited_s  # the stop does not count against the time limit
         first_error: HarnessFault | UserError | None = None
-        for batch, result in done:
+        for call, result in done:
             try:
-                if isinstance(batch, Group):
-                    self._finish_shrink(batch, result)
+                if isinstance(call, Group):
+                    self._finish_shrink(call, result)
                 else:
-                    self._add_result(batch, result)
+                    self._add_result(call, result)
             except (HarnessFault, UserError) as error:  # a batch that ended at the same time may have found something
                 first_error = first_error or error
         if first_error is not None:
             raise first_error
-        if self._errors >= MAX_CONSECUTIVE_ERRORS:
+        if self._consecutive_errors >= MAX_CONSECUTIVE_ERRORS:
             first = self.state.first[Verdict.ERROR].row
-            raise HarnessFault(f"{self._errors} runs in a row ended in an error; the first error: {first.sentence}")
+            raise HarnessFault(
+                f"{self._consecutive_errors} runs in a row ended in an error; the first error: {first.sentence}"
+            )
 
-    def _add_result(self, batch: _Batch, result: Callable[[], list[RunRow]]) -> None:
+    def _add_result(self, call: _Batch | _Repeat, result: Callable[[], list[RunRow]]) -> None:
         try:
             rows = result()
         except (HarnessFault, UserError):
             raise
-        except (Exception, SystemExit):  # one of the tasks raised it, or the worker died: run each alone
-            if not batch.digest:
-                for task in batch.tasks:
-                    self._add_all([task], [run_alone(task, *self._work, make=self._make_executor)])
-                return
-            rows = [run_alone(batch.tasks[0], *self._work, make=self._make_executor)]
-        if batch.digest:
-            self._compare(batch.tasks[0], batch.digest, rows[0])
+        except (Exception, SystemExit):  # one of the tasks raised it, or the worker died
+            self._run_each_alone(call)
+            return
+        if isinstance(call, _Repeat):
+            self._compare(call.task, call.digest, rows[0])
         else:
-            self._add_all(batch.tasks, rows)
+            self._add_all(call.tasks, rows)
+
+    def _run_each_alone(self, call: _Batch | _Repeat) -> None:
+        if isinstance(call, _Repeat):
+            self._compare(call.task, call.digest, run_alone(call.task, *self._work, make=self._make_executor))
+        else:
+            for task in call.tasks:
+                self._add_all([task], [run_alone(task, *self._work, make=self._make_executor)])
 
     def _add_all(self, tasks: list[Task], rows: list[RunRow]) -> None:
         for task, row in zip(tasks, rows, strict=True):
@@ -292,22 +305,23 @@ class _Campaign:
                 is_new = bool(row.rule) and self._triage.add(task, row)
                 if row.learned:
                     self._store.save(self._memory)
-            self._errors = self._errors + 1 if row.undecided == Verdict.ERROR else 0
-            if self._is_repeated(row, is_new) and not self.interrupted and self.error is None:
+            self._consecutive_errors = self._consecutive_errors + 1 if row.undecided == Verdict.ERROR else 0
+            if self._should_repeat(row, is_new) and not self.interrupted and self.error is None:
                 # Repeat the stored plan, as a replay would.
                 stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
-                self._pool.submit(_Batch([stored], row.digest), run_batch, [stored], *self._work)
+                self._pool.submit(_Repeat(stored, row.digest), run_batch, [stored], *self._work)
                 self.state.repeating += 1
 
-    def _is_repeated(self, row: RunRow, is_new_finding: bool) -> bool:
+    def _should_repeat(self, row: RunRow, is_new_finding: bool) -> bool:
         if not row.digest or row.undecided == Verdict.ERROR:
             return False
         if self._repeat_all:
             return True
         if self._runner.in_memory:
             return self.state.runs % RERUN_ONE_IN == 1
-        first = 1 if self._seconds is None else 0  # under a time limit, do not spend one of few runs on a repeat
-        return is_new_finding or self.state.runs % RERUN_PROGRAMS_ONE_IN == first
+        # The sample is runs 1, 26, … Under a time limit it is 25, 50, …, so that a short campaign repeats none.
+        remainder = 1 if self._seconds is None else 0
+        return is_new_finding or self.state.runs % RERUN_PROGRAMS_ONE_IN == remainder
 
     def _compare(self, task: Task, digest: str, row: RunRow) -> None:
         discard_record(row.directory)

@@ -126,7 +126,10 @@ class CampaignStore:
                 self._runner.keep(plan, attempt, kept)
 
     def close(self, *, keep_scratch: bool) -> None:
-        """Store the pending runs. Set ``keep_scratch`` if an error message may refer to the logs of an unfinished run."""
+        """Store the pending runs.
+
+        Set ``keep_scratch`` if an error message may refer to the logs of an unfinished run.
+        """
         self._rows.close()
         self._keep_pending()
         if not keep_scratch or not any(self.scratch.iterdir()):

@@ -1,7 +1,7 @@
 """Run campaigns on a Dask cluster, through the interface of ``concurrent.futures``.
 
-Workers need the same version of this package: each batch carries a hash of the code and refuses to run with another. Planted
-bugs from a user's file are sent as source text.
+Workers need the same version of this package: each batch carries a hash of the code and refuses to run with another.
+Planted bugs from a user's file are sent as source text.
 """
 
 import logging
@@ -25,7 +25,10 @@ Result = TypeVar("Result")
 
 
 class DaskExecutor(Executor):
-    """Runs calls on the workers of the scheduler at ``address``. Raises UserError if there is none, or it has no workers."""
+    """Runs calls on the workers of the scheduler at ``address``.
+
+    Raises UserError if there is none, or it has no workers.
+    """
 
     def __init__(self, address: str) -> None:
         try:

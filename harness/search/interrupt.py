@@ -1,7 +1,8 @@
 """Ctrl-C or SIGTERM while workers are busy: the first signal stops the work, and the second exits the program.
 
-Workers ignore Ctrl-C, because the campaign handles it, and they may be in the middle of a long run. So they are killed: a plain
-executor shutdown waits for them, even at interpreter exit, and an interrupt during that wait can make it hang forever.
+Workers ignore Ctrl-C, because the campaign handles it, and they may be in the middle of a long run. So they are killed:
+a plain executor shutdown waits for them, even at interpreter exit, and an interrupt during that wait can make it hang
+forever.
 """
 
 import contextlib
@@ -54,8 +55,8 @@ def _is_duplicate() -> bool:
 
 @contextlib.contextmanager
 def deferred_interrupts() -> Iterator[None]:
-    """Defer interrupts until the block ends. A fork needs this: Python ignores exceptions in fork hooks, so an interrupt
-    there would be lost. The forked process must call ``unblock_interrupts``."""
+    """Defer interrupts until the block ends. A fork needs this: Python ignores exceptions in fork hooks, so an
+    interrupt there would be lost. The forked process must call ``unblock_interrupts``."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, INTERRUPTS)
     try:
         yield
@@ -68,7 +69,10 @@ def unblock_interrupts() -> None:
 
 
 def stop_workers(executor: Executor) -> None:
-    """Kill the workers after an interrupt, without waiting for their tasks. Another interrupt then ends the program at once."""
+    """Kill the workers after an interrupt, without waiting for their tasks.
+
+    Another interrupt then ends the program at once.
+    """
     if threading.current_thread() is threading.main_thread():
         signal.signal(signal.SIGINT, _exit_now)
         signal.signal(signal.SIGTERM, _exit_now)

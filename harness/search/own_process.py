@@ -1,6 +1,7 @@
 """Calls a function in a long-lived child process of the calling thread.
 
-Dask runs tasks in threads of a daemon process. Backends need a main thread, and a daemon may not use ``multiprocessing``.
+Dask runs tasks in threads of a daemon process. Backends need a main thread, and a daemon may not use
+``multiprocessing``.
 """
 
 import contextlib
@@ -18,7 +19,10 @@ _thread = threading.local()
 
 
 def call_in_own_process(function: Callable[..., Any], *arguments: Any) -> Any:
-    """Returns or raises what the function does. Raises WorkerDied if the process dies; the next call starts a new one."""
+    """Returns or raises what the function does.
+
+    Raises WorkerDied if the process dies; the next call starts a new one.
+    """
     child: subprocess.Popen[bytes] | None = getattr(_thread, "child", None)
     if child is None or child.poll() is not None:
         command = [sys.executable, "-P", "-m", __name__]
@@ -36,8 +40,8 @@ def call_in_own_process(function: Callable[..., Any], *arguments: Any) -> Any:
 
 
 def _serve() -> None:
-    """Serve calls until the parent closes the pipe. The pipes are moved off the standard streams, which the functions may
-    use."""
+    """Serve calls until the parent closes the pipe. The pipes are moved off the standard streams, which the functions
+    may use."""
     with os.fdopen(os.dup(0), "rb") as calls, os.fdopen(os.dup(1), "wb") as answers, contextlib.suppress(EOFError):
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.dup2(2, 1)

@@ -27,7 +27,10 @@ from harness.ipc.children import die_with_parent
 from harness.search.interrupt import deferred_interrupts, stop_workers, unblock_interrupts
 
 WORKER_BYTES = 4 << 30
-"""The limit on a worker's address space. A run needs a few hundred MB; the limit keeps a leak from exhausting the machine."""
+"""The limit on a worker's address space.
+
+A run needs a few hundred MB; the limit keeps a leak from exhausting the machine.
+"""
 REAP_S = 5.0
 """The longest wait for a dead worker's exit code."""
 
@@ -51,7 +54,10 @@ class _RecordingContext(ForkContext):
 
 
 class LocalExecutor(ProcessPoolExecutor):
-    """Local worker processes. They are forked at the first ``submit``, with interrupts deferred so that none is lost."""
+    """Local worker processes.
+
+    They are forked at the first ``submit``, with interrupts deferred so that none is lost.
+    """
 
     def __init__(
         self,
@@ -72,7 +78,8 @@ class LocalExecutor(ProcessPoolExecutor):
         """Describe how a worker died unexpectedly. Returns "" if none did, or if that is unknown."""
         deadline_s = time.monotonic() + REAP_S
         for worker in self._context.processes:
-            # A thread of the executor may have reaped it, and not noted its exit code yet. So ``join`` would return too early.
+            # A thread of the executor may have reaped it, and not noted its exit code yet.
+            # So ``join`` would return too early.
             while (code := worker.exitcode) is None and time.monotonic() < deadline_s:
                 time.sleep(0.001)
             if code == -signal.SIGKILL:
@@ -89,7 +96,10 @@ def local_executor(jobs: int, worker_bytes: int | None = WORKER_BYTES) -> LocalE
 
 
 def _init_worker(parent: int, max_bytes: int | None) -> None:
-    """Make the worker die with its parent, ignore Ctrl-C, and exit on SIGTERM as the executor expects. Limit its memory."""
+    """Make the worker die with its parent, ignore Ctrl-C, and exit on SIGTERM as the executor expects.
+
+    Limit its memory.
+    """
     try:
         die_with_parent(parent)
     except OSError:
@@ -112,7 +122,10 @@ def _end_with_parent(parent: int) -> None:
 
 
 def _call(function: Callable[..., Any], *arguments: Any) -> Any:
-    """Run a call in a worker. An exception that cannot be unpickled would break the executor, as if the worker had died."""
+    """Run a call in a worker.
+
+    An exception that cannot be unpickled would break the executor, as if the worker had died.
+    """
     try:
         return function(*arguments)
     except Exception as error:
@@ -130,7 +143,10 @@ class WorkerDied(Exception):
 
 
 class Pool(Generic[Key]):
-    """Submits calls to workers and collects their results. Use it as a context manager, so that no worker is left behind."""
+    """Submits calls to workers and collects their results.
+
+    Use it as a context manager, so that no worker is left behind.
+    """
 
     def __init__(self, make: Callable[[], Executor]) -> None:
         self._make = make
@@ -142,7 +158,10 @@ class Pool(Generic[Key]):
         return len(self._pending)
 
     def submit(self, key: Key, function: Callable[..., Any], *arguments: Any) -> None:
-        """Submit a call, whose result ``collect`` returns with ``key``. Raises HarnessFault if no worker can be started."""
+        """Submit a call, whose result ``collect`` returns with ``key``.
+
+        Raises HarnessFault if no worker can be started.
+        """
         try:
             executor = self._executor = self._executor or self._make()
             future = executor.submit(_call, function, *arguments)
@@ -154,7 +173,8 @@ class Pool(Generic[Key]):
         self._pending[future] = key, executor
 
     def collect(self, timeout_s: float | None = None) -> Iterator[tuple[Key, Callable[[], Any]]]:
-        """Wait for finished calls: (key, a function that returns the result or raises the error, possibly WorkerDied)."""
+        """Wait for finished calls: (key, a function that returns the result or raises the error, possibly
+        WorkerDied)."""
         done, _ = concurrent.futures.wait(self._pending, timeout_s, concurrent.futures.FIRST_COMPLETED)
         return self._results(done)
 
@@ -168,8 +188,8 @@ class Pool(Generic[Key]):
     def run(
         self, calls: Iterable[tuple[Key, Callable[..., Any], Any]], jobs: int
     ) -> Iterator[tuple[Key, Callable[[], Any]]]:
-        """Run all ``calls`` (key, function, argument), with at most ``2 * jobs`` pending, and yield results as ``collect``
-        does."""
+        """Run all ``calls`` (key, function, argument), with at most ``2 * jobs`` pending, and yield results as
+        ``collect`` does."""
         waiting = iter(calls)
         while True:
             for call in islice(waiting, 2 * jobs - len(self)):

@@ -29,11 +29,17 @@ DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
 KINDS = {"durability": (DATA,), "linearizability": (DATA,), "consistency": (DATA,), "recovery": (NO_RECOVERY,)}
 """First part of a rule -> kind of failure. One bug shows as different rules from run to run, but as one kind."""
 UNUSABLE_DISK_RULES = ("recovery/node-lost", "recovery/node-ended")
-"""Rules broken when a node cannot use its disk after a power cut. A missing sync may show as these or as lost writes."""
+"""Rules broken when a node cannot use its disk after a power cut.
+
+A missing sync may show as these or as lost writes.
+"""
 
 
 class RecordedRunner:
-    """See ``Runner``. If ``wanted`` is given, only the violations that it selects count, and all count as the same failure."""
+    """See ``Runner``.
+
+    If ``wanted`` is given, only the violations that it selects count, and all count as the same failure.
+    """
 
     in_memory = False
 

@@ -1,6 +1,7 @@
 """Replay: run a plan again on a backend of its own system, and compare with what was recorded.
 
-On a deterministic backend a replay is exact: the same verdict and the same digest. In real time it may take several tries.
+On a deterministic backend a replay is exact: the same verdict and the same digest. In real time it may take several
+tries.
 """
 
 import os
@@ -101,7 +102,10 @@ def replay(path: Path, *, world: str | None = None, tries: int = 1) -> ReplayRes
 def replay_plan(
     plan: Plan, *, name: str, run: Path | None = None, world: str | None = None, tries: int = 1
 ) -> ReplayResult:
-    """``run``: the record to compare with. ``world``: a backend. In real time it stops at the first reproduced failure."""
+    """``run``: the record to compare with.
+
+    ``world``: a backend. In real time it stops at the first reproduced failure.
+    """
     if tries < 1:
         raise UserError(f"--tries {tries}: at least one try is needed")
     rule, digest = (None, None) if run is None else recorded(run)
@@ -173,7 +177,10 @@ def _other_harness(run: Path) -> str:
 
 
 def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = str.__eq__) -> bool:
-    """Whether a try broke the recorded rule, or no rule after a recorded pass. Without a record: whether it broke any."""
+    """Whether a try broke the recorded rule, or no rule after a recorded pass.
+
+    Without a record: whether it broke any.
+    """
     if rule is None:
         return bool(one.rules)
     if rule == "harness/worker" and "crash/exit" in one.rules:

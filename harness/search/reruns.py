@@ -1,6 +1,7 @@
 """Finds out which faults a failure needs, by running its plan again without each of them.
 
-This is done only on a deterministic backend and for a short plan that the user wrote. ``torture shrink`` does it for any plan.
+This is done only on a deterministic backend and for a short plan that the user wrote. ``torture shrink`` does it for
+any plan.
 """
 
 import threading
@@ -20,6 +21,7 @@ from harness.search.recorded_runner import RecordedRunner
 from harness.search.runner import Runner
 from harness.search.tally import CampaignResult
 from nemesis.plan import Plan, PlanError, load_plan
+from nemesis.port import UNPLANNED
 from reports.wording import count
 
 FINAL_CUT = -1
@@ -86,7 +88,7 @@ def explain_first_failure(runner: Runner, campaign: CampaignResult, announce: Ca
 
 def _after_final_cut(directory: Path, time_ns: int) -> bool:
     rows = RecordedRun(directory).faults()
-    return any(row.fault < 0 and row.edge == "begin" and row.time_ns <= time_ns for row in rows)
+    return any(row.fault == UNPLANNED and row.edge == "begin" and row.time_ns <= time_ns for row in rows)
 
 
 def _recurs(runner: Runner, plan: Plan, rule: str) -> bool | None:

@@ -54,7 +54,8 @@ class PlanRetest(msgspec.Struct):
     not_reached: dict[str, int] = {}
     """Site or fault -> the number of variations that missed it."""
     chance: float | None = None
-    """The probability that an unfixed bug passes this many variations; None if the plan has no measured failure rate."""
+    """The probability that an unfixed bug passes this many variations; None if the plan has no measured failure
+    rate."""
     run: str = ""
     """The directory of a variation that failed."""
 
@@ -86,8 +87,8 @@ class RetestResult(msgspec.Struct, frozen=True):
 def chance_of_passing(measured: Reproducer, runs: int) -> float:
     """The probability that an unfixed bug passes ``runs`` variations in a row.
 
-    The failure rate is itself an estimate from a few runs, so this averages over all rates, weighted by how well they fit
-    (Laplace's rule of succession). That is more cautious than raising the measured pass rate to a power.
+    The failure rate is itself an estimate from a few runs, so this averages over all rates, weighted by how well they
+    fit (Laplace's rule of succession). That is more cautious than raising the measured pass rate to a power.
     """
     passed = max(0, measured.reached - measured.failed)
     return prod((passed + 1 + run) / (measured.reached + 2 + run) for run in range(runs))
@@ -98,9 +99,10 @@ class Retest:
 
     def __init__(self, name: str, plan: Plan, known: Sequence[Signature], keep: Callable[[Plan, Attempt], str]) -> None:
         self.result = PlanRetest(name)
-        # A site that is gone is an error in a fault that the user wrote. Here it means "not reached".
+        # A site that is gone is an error in a fault that the user wrote. A ``scenario`` marks the fault as generated,
+        # so that its site merely counts as not reached.
         self._plan = replace(plan, faults=tuple(replace(one, scenario=one.scenario or "retest") for one in plan.faults))
-        self._measured = plan.reproducer or Reproducer((), "")
+        self._measured = plan.reproducer or Reproducer(symptoms=(), backend="")
         self._known = known
         self._keep = keep
         self._failure = ""
@@ -127,21 +129,28 @@ class Retest:
         result.variations += 1
         same = [one for one in attempt.failures if self._is_the_bug(one.symptom)]
         others = [one for one in attempt.failures if not self._is_known(plan, attempt, one)]
-        if same or others:
-            if not result.failed and (same or not result.failed_otherwise):
-                self._failure = (same or others)[0].sentence
-                result.run = self._keep(plan, attempt)
-            result.failed += bool(same)
-            result.failed_otherwise += not same
+        if same:
+            if not result.failed:  # this replaces an example of another failure
+                self._keep_example(plan, attempt, same[0])
+            result.failed += 1
+        elif others:
+            if not result.failed and not result.failed_otherwise:
+                self._keep_example(plan, attempt, others[0])
+            result.failed_otherwise += 1
         elif attempt.verdict is Verdict.ERROR:
             self._errors.append(attempt.sentence)
         else:
             missed = _not_reached(plan, attempt)
-            result.reached += not missed
+            if not missed:
+                result.reached += 1
             for what in missed:
                 result.not_reached[what] = result.not_reached.get(what, 0) + 1
         if self._measured.variations:
             result.chance = chance_of_passing(self._measured, result.reached)
+
+    def _keep_example(self, plan: Plan, attempt: Attempt, failure: Failure) -> None:
+        self._failure = failure.sentence
+        self.result.run = self._keep(plan, attempt)
 
     def _is_the_bug(self, symptom: Symptom) -> bool:
         """Without a recorded symptom, any failure is."""
@@ -159,7 +168,7 @@ class Retest:
         if result.failed or len(self._errors) >= MAX_ERRORS or result.failed_otherwise >= LEAST_REACHED:
             return True
         runs_per_visit = (self._measured.variations + 1) / (self._measured.reached + 1)
-        if not result.reached:
+        if not result.reached:  # give up when the sites should have been reached many times
             return result.variations >= ceil(LEAST_REACHED * runs_per_visit)
         return result.reached >= LEAST_REACHED and self._is_enough(TARGET_CHANCE)
 
@@ -199,7 +208,7 @@ def _not_reached(plan: Plan, attempt: Attempt) -> list[str]:
         event = event_of(fault.trigger)
         if index in attempt.begun or not event:
             missed.append(f"an effect of fault {index}, {fault.params.get('name', fault.kind)}")
-        elif not missed or not event.startswith(FAULT):
+        elif not missed or not event.startswith(FAULT):  # do not list a fault that only waited for a missed one
             missed.append(f"`{event}`")
     if attempt.unchecked and not missed:
         return [f"a verdict of the check {attempt.unchecked}"]

@@ -55,6 +55,8 @@ class Begun(msgspec.Struct, frozen=True):
 
 
 class Attempt(msgspec.Struct, frozen=True):
+    """The outcome of one run of a plan. Times count from the start of the load."""
+
     rule: str
     """The rule of the first violation; empty if there is none."""
     sentence: str
@@ -110,7 +112,7 @@ class Attempt(msgspec.Struct, frozen=True):
         ]
         if not similar:
             return None
-        failure = min(similar, key=lambda one: one.symptom != symptom)
+        failure = next((one for one in similar if one.symptom == symptom), similar[0])
         return replace(
             self,
             rule=failure.symptom.rule,
@@ -136,8 +138,8 @@ class Runner(Protocol):
     """Name -> description, for the coverage points that are known before any run."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
-        """Run the plan. A record goes into a new directory below ``scratch``; with None it is discarded. ``generated``: the
-        scheduler may adapt the plan. ``limit_s`` bounds in-memory runs; others have a watchdog."""
+        """Run the plan. A record goes into a new directory below ``scratch``; with None it is discarded. ``generated``:
+        the scheduler may adapt the plan. ``limit_s`` bounds in-memory runs; others have a watchdog."""
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
         """If running the plan could hang or kill this process, run it in a separate one. Otherwise return None."""
@@ -157,7 +159,10 @@ class Runner(Protocol):
 
 
 Move = tuple[str, Plan]
-"""A shrinking step: (name, candidate plan). The name identifies the step across plans, so a failed step is not retried."""
+"""A shrinking step: (name, candidate plan).
+
+The name identifies the step across plans, so a failed step is not retried.
+"""
 
 
 class Best(Protocol):
@@ -203,7 +208,10 @@ class Tactics(Protocol):
         """Offer ever smaller plans to ``best``, which raises an exception when its budget ends."""
 
     def variation(self, plan: Plan, number: int) -> Plan:
-        """A variation of a shrunk plan. Measuring and retesting use the same kind, so that the measured rate applies."""
+        """A variation of a shrunk plan.
+
+        Measuring and retesting use the same kind, so that the measured rate applies.
+        """
 
 
 def runner_for(backend: str) -> Runner:

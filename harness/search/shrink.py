@@ -1,18 +1,17 @@
 """Shrinking: the smallest plan that still fails in the same way, on any backend.
 
-The backend's ``Tactics`` offer the candidates. This module runs them, keeps the best plan, enforces the budget, and finally
-measures how often the result fails. With several jobs, candidates run side by side and the first one in order that fails is
-taken, so on a deterministic backend the number of jobs affects only how soon the budget runs out.
+The backend's ``Tactics`` offer the candidates. This module runs them, keeps the best plan, enforces the budget, and
+finally measures how often the result fails. With several jobs, candidates run side by side and the first one in order
+that fails is taken, so on a deterministic backend the number of jobs affects only how soon the budget runs out.
 """
 
 import itertools
 import math
-import statistics
 import tempfile
 import time
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
+from typing import TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -24,6 +23,7 @@ from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.causes import SHORT_PLAN
 from harness.search.runner import Attempt, Runner, Tactics, discard_record, runner_for
+from harness.search.shrink_clock import ShrinkClock
 from harness.search.tactics import in_order
 from harness.search.trials import Trials, missed_faults
 from nemesis.describe import describe
@@ -32,12 +32,10 @@ from nemesis.plan import Plan, PlanError, encode_plan, validate
 from nemesis.reproducer import Reproducer, Symptom
 
 BUDGET = 400
-MEASURING_SHARE = (0.12, 0.3)
-"""The least and the most of a time limit that is set aside for measuring the result."""
-RECENT_BATCHES = 6
 ENOUGH_FAILURES = 5
 MAX_MEASURED_FACTOR = 5
-"""A plan that rarely fails is measured until it has failed ``ENOUGH_FAILURES`` times, or for this many times as long."""
+"""A plan that rarely fails is measured until it has failed ``ENOUGH_FAILURES`` times, or for this many times as
+long."""
 FIRST_MEASURED = 1_000_000
 """The number of the first measured variation. The search has not seen these, so its luck does not inflate the rate."""
 SEEDS_TO_REPRODUCE = 8
@@ -46,6 +44,7 @@ SEEDS_WITHOUT_UNUSED = 3
 """An unused fault can affect the timing, so a plan without it gets this many tries."""
 MAX_CONSECUTIVE_ERRORS = 3
 """A candidate whose run ends in ERROR is rejected; this many in a row end the shrink."""
+T = TypeVar("T")
 
 
 class ShrinkResult(msgspec.Struct, frozen=True):
@@ -66,7 +65,8 @@ class ShrinkResult(msgspec.Struct, frozen=True):
     """A description of each remaining fault."""
     backend: str = "simulator"
     shown: int = 0
-    """How many of ``share_runs`` further runs of the plan failed too; on a deterministic backend, with the same digest."""
+    """How many of ``share_runs`` further runs of the plan failed too; on a deterministic backend, with the same
+    digest."""
     share_runs: int = 0
     stopped: str = ""
     """Why shrinking ended early; empty if it did not."""
@@ -102,9 +102,10 @@ class Shrinker:
     """Shrinks one plan. ``plan`` and ``last`` are always the best plan so far and its run, even after an interrupt.
 
     ``budget`` and ``seconds`` bound the search. ``progress`` is called with each smaller plan. Runs are recorded below
-    ``scratch``, and only the record of ``last`` is kept there. ``as_recorded``: count only violations that a record shows.
-    ``measure``: store the failure rate in the plan. ``enough`` ends the search when it accepts a plan and its run.
-    ``is_other_bug`` rejects a candidate although it has the symptom. The causes of ``older_findings`` are tried early.
+    ``scratch``, and only the record of ``last`` is kept there. ``as_recorded``: count only violations that a record
+    shows. ``measure``: store the failure rate in the plan. ``enough`` ends the search when it accepts a plan and its
+    run. ``is_other_bug`` rejects a candidate although it has the symptom. The causes of ``older_findings`` are tried
+    early.
     """
 
     def __init__(
@@ -138,21 +139,19 @@ class Shrinker:
         self._trials: Trials
         self._symptom = Symptom("", "")
         self._consequences: tuple[Symptom, ...] = ()
-        self._measures = measure
+        self._should_measure = measure
         self._enough = enough
         self._is_other_bug = is_other_bug
-        self._measured: Reproducer | None = None
+        self._measurement: Reproducer | None = None
         self._scratch = scratch
-        self._seconds = seconds
-        self._began_s = time.monotonic()
-        self._recent_s: deque[float] = deque(maxlen=RECENT_BATCHES)
+        self._clock = ShrinkClock(seconds)
         self._faults_before = len(plan.faults)
         self._tried: set[bytes] = set()
-        self._errors = 0
+        self._consecutive_errors = 0
 
     def shrink(self, recorded: Attempt | None = None, *, other_seeds: bool = False) -> ShrinkResult:
-        """``recorded``: a failed run of the plan on this backend, so the first run can be skipped. ``other_seeds``: if the plan
-        passes, try it under other seeds. Raises UserError if the plan cannot be run to its end."""
+        """``recorded``: a failed run of the plan on this backend, so the first run can be skipped. ``other_seeds``: if
+        the plan passes, try it under other seeds. Raises UserError if the plan cannot be run to its end."""
         with (
             tempfile.TemporaryDirectory(prefix="torture-shrink-") as temporary,
             Trials(self.runner, self._tactics, self._jobs, self._scratch or Path(temporary)) as self._trials,
@@ -168,29 +167,29 @@ class Shrinker:
                 stopped = str(stop)
             if not self.rule:
                 return self.result(stopped)
-            if self._measures:
+            if self._should_measure:
                 self._drop_unused_faults()
             shown = self._repeat()
-            if self._measures:
+            if self._should_measure:
                 self._measure()
             return replace(self.result(stopped), shown=shown, share_runs=self._tactics.final_runs)
 
     def _reproducer(self) -> Reproducer:
         symptoms = tuple(one.symptom for one in self.last.failures[:1])
-        return self._measured or Reproducer(symptoms, self.runner.backend, lines=self.last.lines)
+        return self._measurement or Reproducer(symptoms, self.runner.backend, lines=self.last.lines)
 
     def result(self, stopped: str) -> ShrinkResult:
         begun, faults = self.last.begun, self.plan.faults
         targets = [begun[index].targets if index in begun else () for index in range(len(faults))]
         reproducer = self._reproducer()
         return ShrinkResult(
-            plan=replace(self.plan, reproducer=reproducer) if self._measures and self.rule else self.plan,
+            plan=replace(self.plan, reproducer=reproducer) if self._should_measure and self.rule else self.plan,
             rule=self.last.rule or None,
             sentence=self.last.sentence if self.rule else "",
             faults_before=self._faults_before,
             faults_after=len(faults),
             replays=self.replays,
-            wall_s=time.monotonic() - self._began_s,
+            wall_s=self._clock.elapsed_s(),
             minimal=bool(self.rule) and not stopped,
             sentences=tuple(map(describe, faults, itertools.count(), targets)) if self.rule else (),
             backend=self.runner.backend,
@@ -201,28 +200,24 @@ class Shrinker:
         )
 
     def count_replay(self) -> None:
+        """Charge one run to the budget. Ends the search if the runs or the time are used up."""
         if self.replays >= self.budget:
             raise _Stop(f"the budget of {self.budget} runs was used up (--budget)")
-        if self.rule and not self._has_time_for(self._measuring_s()):
-            raise _Stop(f"the time limit of {self._seconds:g} s was reached (--for)")
+        closing_runs = self._tactics.final_runs + self._tactics.measured_runs
+        if self.rule and not self._clock.has_time_for_batch(self._clock.measuring_s(closing_runs / self._trials.jobs)):
+            raise _Stop(f"the time limit of {self._clock.limit_s:g} s was reached (--for)")
         self.replays += 1
 
-    def _has_time_for(self, reserve_s: float = 0) -> bool:
-        """Whether one more batch of runs would leave that much of the time limit."""
-        used_s = time.monotonic() - self._began_s
-        return self._seconds is None or used_s + self._run_s() + reserve_s <= self._seconds
-
-    def _run_s(self) -> float:
-        return statistics.median(self._recent_s or [0])
-
-    def _measuring_s(self) -> float:
-        runs = self._tactics.final_runs + self._tactics.measured_runs
-        least_s, most_s = (share * (self._seconds or 0) for share in MEASURING_SHARE)
-        return min(max(least_s, self._run_s() * runs / self._trials.jobs), most_s)
+    def _batches(self, items: Iterable[T]) -> Iterator[list[T]]:
+        """One item for each job at a time. They are taken lazily, because taking one may charge the budget."""
+        remaining = iter(items)
+        while batch := list(itertools.islice(remaining, self._trials.jobs)):
+            yield batch
 
     # -- steps --------------------------------------------------------------------------------------------------------
 
     def _begin(self, recorded: Attempt | None, other_seeds: bool) -> None:
+        """Get a failed run to start from. ``rule`` stays empty if the plan passes."""
         if recorded is not None and recorded.rule:
             self._start_from(self.plan, recorded)
             return
@@ -264,23 +259,20 @@ class Shrinker:
     def _measure(self) -> None:
         """Run variations of the result. They are not charged to the budget."""
         least = self._tactics.measured_runs
-        numbers = iter(range(FIRST_MEASURED, FIRST_MEASURED + least * MAX_MEASURED_FACTOR))
-        while batch := [
-            self._tactics.variation(self.plan, one) for one in itertools.islice(numbers, self._trials.jobs)
-        ]:
+        numbers = range(FIRST_MEASURED, FIRST_MEASURED + least * MAX_MEASURED_FACTOR)
+        for batch in self._batches(self._tactics.variation(self.plan, number) for number in numbers):
             so_far = self._reproducer()
             is_measured = so_far.variations >= least and so_far.failed >= ENOUGH_FAILURES
-            if is_measured or not self._has_time_for():
+            if is_measured or not self._clock.has_time_for_batch():
                 return
             for attempt in self._run(batch):
                 discard_record(attempt.directory)
-                self._measured = _counted(self._reproducer(), self.plan, attempt, self._showing(attempt))
+                self._measurement = _counted(self._reproducer(), self.plan, attempt, self._showing(attempt))
 
     def _repeat(self) -> int:
         """How many further runs of the result fail as well. They are not charged to the budget."""
         shown = 0
-        plans = iter([self.plan] * self._tactics.final_runs)
-        while batch := list(itertools.islice(plans, self._trials.jobs)):
+        for batch in self._batches([self.plan] * self._tactics.final_runs):
             self.replays += len(batch)
             for attempt in self._run(batch):
                 failure = self._showing(attempt)
@@ -288,15 +280,15 @@ class Shrinker:
                     self.last = failure
                 else:
                     discard_record(attempt.directory)
-                shown += failure is not None and attempt.digest == self.last.digest
+                if failure is not None and attempt.digest == self.last.digest:
+                    shown += 1
         return shown
 
     # -- running candidates -------------------------------------------------------------------------------------------
 
     def take_first(self, candidates: Iterable[Plan]) -> int | None:
         """Make the first candidate that still fails the best plan. Returns its position, or None if all pass."""
-        runs = self._runs_of(candidates)
-        while batch := list(itertools.islice(runs, self._trials.jobs)):
+        for batch in self._batches(self._runs_of(candidates)):
             attempts = self._run([plan for _, plan in batch])
             taken = None
             for (position, plan), attempt in zip(batch, attempts, strict=True):
@@ -310,11 +302,12 @@ class Shrinker:
                 discard_record(attempt.directory)
             if taken is not None:
                 return taken
-            if self._errors >= MAX_CONSECUTIVE_ERRORS:
-                raise _Stop(f"{self._errors} runs in a row ended in an error: {attempts[-1].sentence}")
+            if self._consecutive_errors >= MAX_CONSECUTIVE_ERRORS:
+                raise _Stop(f"{self._consecutive_errors} runs in a row ended in an error: {attempts[-1].sentence}")
         return None
 
     def failing(self, plans: Sequence[Plan]) -> list[tuple[Plan, Attempt]]:
+        """Run the plans, and return those that fail in the same way. The best plan stays as it is."""
         valid = list(filter(is_valid, plans))
         for _ in valid:
             self.count_replay()
@@ -367,25 +360,22 @@ class Shrinker:
         began_s = time.monotonic()
         attempts = self._trials.run(plans, forgiving=bool(self.rule))
         if plans:
-            self._recent_s.append((time.monotonic() - began_s) / math.ceil(len(plans) / self._trials.jobs))
+            batches = math.ceil(len(plans) / self._trials.jobs)
+            self._clock.note_batch((time.monotonic() - began_s) / batches)
         for attempt in attempts:
-            self._errors = self._errors + 1 if attempt.verdict is Verdict.ERROR else 0
+            self._consecutive_errors = self._consecutive_errors + 1 if attempt.verdict is Verdict.ERROR else 0
         return attempts
 
 
 def _counted(so_far: Reproducer, plan: Plan, attempt: Attempt, failure: Attempt | None) -> Reproducer:
     """Add one variation's outcome. ``failure``: the attempt, if it failed in the same way."""
-    symptoms = so_far.symptoms
-    if failure and not any(is_same(one, failure.failures[0].symptom) for one in symptoms):
-        symptoms += (failure.failures[0].symptom,)
-    has_failed = failure is not None
-    return replace(
-        so_far,
-        symptoms=symptoms,
-        variations=so_far.variations + 1,
-        reached=so_far.reached + (has_failed or not missed_faults(plan, attempt)),
-        failed=so_far.failed + has_failed,
-    )
+    counted = replace(so_far, variations=so_far.variations + 1)
+    if failure is None:
+        return counted if missed_faults(plan, attempt) else replace(counted, reached=counted.reached + 1)
+    symptom = failure.failures[0].symptom
+    if not any(is_same(known, symptom) for known in counted.symptoms):
+        counted = replace(counted, symptoms=(*counted.symptoms, symptom))
+    return replace(counted, reached=counted.reached + 1, failed=counted.failed + 1)
 
 
 def is_valid(plan: Plan) -> bool:

@@ -34,7 +34,10 @@ class ShrinkJob(msgspec.Struct, frozen=True):
     signatures: tuple[Signature, ...]
     """Shrinking ends as soon as one of these explains the failure."""
     ruled_out: tuple[Signature, ...]
-    """Findings whose cause the failed run lacked. A candidate that one of them explains has run into that bug instead."""
+    """Findings whose cause the failed run lacked.
+
+    A candidate that one of them explains has run into that bug instead.
+    """
 
     @property
     def older_findings(self) -> list[Signature]:

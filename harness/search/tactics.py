@@ -81,17 +81,17 @@ def _untried(moves: Iterable[Move], failed: set[str], offered: list[str]) -> Ite
 
 def drop_early_faults(best: Best) -> None:
     """Try to keep only the latest few faults, or else the later half, three quarters or seven eighths."""
-    if _keep_latest(best, range(FEW_FAULTS + 1), persist=False):
+    if _keep_latest(best, range(FEW_FAULTS + 1), several_seeds=False):
         return
     while (count := len(best.plan.faults)) > FEW_FAULTS:
-        if not _keep_latest(best, sorted({count // 2, count - count // 4, count - count // 8}), persist=True):
+        if not _keep_latest(best, sorted({count // 2, count - count // 4, count - count // 8}), several_seeds=True):
             return
 
 
-def _keep_latest(best: Best, counts: Iterable[int], *, persist: bool) -> bool:
+def _keep_latest(best: Best, counts: Iterable[int], *, several_seeds: bool) -> bool:
     latest = in_order(best)
     subsets = (sorted(latest[max(0, len(latest) - keep) :]) for keep in counts if keep < len(best.plan.faults))
-    return _take_subset(best, subsets, persist)
+    return _take_subset(best, subsets, several_seeds)
 
 
 def leave_out_faults(best: Best, replays: int) -> None:
@@ -103,7 +103,7 @@ def leave_out_faults(best: Best, replays: int) -> None:
         # The subsets are generated as they are run, so the limit on replays also holds within a round.
         starts = itertools.takewhile(lambda _: best.replays < last_replay, range(0, count, size))
         subsets = ([*range(start), *range(start + size, count)] for start in starts)
-        if _take_subset(best, subsets, persist=size == 1 and count > FEW_FAULTS):
+        if _take_subset(best, subsets, several_seeds=size == 1 and count > FEW_FAULTS):
             pieces = max(2, pieces - 1)
         elif size == 1:
             return
@@ -111,12 +111,12 @@ def leave_out_faults(best: Best, replays: int) -> None:
             pieces = min(count, pieces * 2)
 
 
-def _take_subset(best: Best, subsets: Iterable[Sequence[int]], persist: bool) -> bool:
-    """``persist``: try each subset under several seeds."""
+def _take_subset(best: Best, subsets: Iterable[Sequence[int]], several_seeds: bool) -> bool:
+    """Adopt the first subset of the faults that still fails. Returns whether there was one."""
     plan = best.plan
     candidates = (
         replace(plan, faults=tuple(plan.faults[index] for index in kept), seed=plan.seed + step)
         for kept in subsets
-        for step in range(SEEDS if persist else 1)
+        for step in range(SEEDS if several_seeds else 1)
     )
     return best.take_first(candidates) is not None

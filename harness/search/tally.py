@@ -43,7 +43,10 @@ class CampaignResult(msgspec.Struct):
     wall_s: float
     interrupted: bool
     clusters: list[FailureCluster]
-    """The failures by rule, the most frequent first. Each has ``rule``, ``count`` and the ``directory`` of its first run."""
+    """The failures by rule, the most frequent first.
+
+    Each has ``rule``, ``count`` and the ``directory`` of its first run.
+    """
     strategies: dict[str, int]
     directory: str
     """Where the campaign is stored."""
@@ -74,7 +77,10 @@ class CampaignResult(msgspec.Struct):
 
     @property
     def verdict(self) -> Verdict:
-        """FAIL if a finding is new. PASS only if the campaign was complete, had no ERROR, and most runs were conclusive."""
+        """FAIL if a finding is new.
+
+        PASS only if the campaign was complete, had no ERROR, and most runs were conclusive.
+        """
         return Verdict(campaign_verdict(self))
 
     @property

@@ -1,7 +1,8 @@
 """What a campaign's worker does: it runs each task and returns a summary (``RunRow``).
 
 Tasks and rows are plain data, so a worker may be a local process or on a Dask cluster. A batch carries the hash of the
-harness's code, and a worker with different code refuses it. System files and users' planted bugs travel inside the plan.
+harness's code, and a worker with different code refuses it. System files and users' planted bugs travel inside the
+plan.
 """
 
 from __future__ import annotations
@@ -224,8 +225,8 @@ def run_alone(
     *,
     make: Callable[[], Executor] | None = None,
 ) -> RunRow:
-    """Run one task in an executor of its own, by default a process. If a planted bug crashes the process, the row reports
-    that as a failure. Raises HarnessFault if the crash has another cause."""
+    """Run one task in an executor of its own, by default a process. If a planted bug crashes the process, the row
+    reports that as a failure. Raises HarnessFault if the crash has another cause."""
     make = make or functools.partial(local_executor, 1)
     try:
         rows: list[RunRow] = call_in_new_worker(make, run_batch, [task], hang_s, code, runner, scratch)

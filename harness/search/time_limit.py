@@ -22,9 +22,9 @@ class Hang(BaseException):
 def time_limit(seconds: float) -> Iterator[None]:
     """Raise Hang in the block after ``seconds`` of real time.
 
-    In the main thread this uses a signal, which also interrupts blocking calls. In other threads, such as a Dask worker's, it
-    uses an asynchronous exception, which interrupts only Python code. Time is counted in short ticks, so the time for which
-    the process is stopped (Ctrl-Z, a sleeping laptop) counts as one tick.
+    In the main thread this uses a signal, which also interrupts blocking calls. In other threads, such as a Dask
+    worker's, it uses an asynchronous exception, which interrupts only Python code. Time is counted in short ticks, so
+    the time for which the process is stopped (Ctrl-Z, a sleeping laptop) counts as one tick.
     """
     tick_s = min(LONGEST_TICK_S, seconds / 10)
     ticks = math.ceil(seconds / tick_s)
@@ -60,7 +60,7 @@ def time_limit(seconds: float) -> Iterator[None]:
     finally:
         ended.set()
         watcher.join()
-        throw(thread, None)
+        throw(thread, None)  # withdraws a Hang that has not been delivered yet
 
 
 @contextlib.contextmanager

@@ -1,10 +1,10 @@
-"""What a campaign does with its failed runs: it groups them, keeps a run of each finding, and decides what to shrink next.
+"""What a campaign does with its failed runs: it groups them, keeps a run of each finding, and picks what to shrink.
 
-A group is *open* until its first failure has been shrunk, and so has a cause (``harness/findings/grouping.py``).
+A *member* is one failure of a run. A group of them is *open* until its ``first`` has been shrunk, and so has a cause.
+Its ``waiting`` members are then sorted again, and may start other groups (``harness/findings/grouping.py``).
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,26 +19,12 @@ from harness.search.campaign_store import CampaignStore
 from harness.search.causes import SHORT_PLAN, suspected_cause
 from harness.search.memory import CampaignMemory
 from harness.search.runner import Attempt, Runner, discard_record
+from harness.search.shrink_budget import ShrinkBudget
 from harness.search.shrink_job import ShrinkJob, Shrunk
 from harness.search.shrinking.excerpt import FailedRun
 from harness.search.tasks import RunRow, Task
 from nemesis.plan import Plan
 
-SHRINK_S = 240.0
-"""The time of one worker for one finding. It equals two minutes of `torture shrink` on two cores."""
-LONG_RUNS = 12
-"""A slow system gets as much time as this many runs like the failed one take, if that is more."""
-LONGEST_SHARE = 0.05
-"""That extension ends at this share of the workers' time."""
-SHORTEST_SHRINK_S = 20.0
-SHARE = 0.5
-"""The share of the workers' time that shrinking may take."""
-VERDICT_SHARE = 0.8
-"""That share, for failures which fail the build unless shrinking shows that they are known."""
-VERDICT_OVERRUN = 2
-"""Those may be shrunk for this many allowances beyond the campaign's time limit."""
-DUPLICATE_SHARE = 0.25
-"""A likely duplicate of a new finding is shrunk only while shrinking has taken less than this share of the time so far."""
 SPARE_RECORDS = 10
 """How many records of an open group wait on the disk. The other runs are repeated if they turn out to be needed."""
 
@@ -49,46 +35,6 @@ class FailedTask(NamedTuple):
 
     def plan(self) -> Plan:
         return self.row.plan or self.task.make_plan()
-
-
-@dataclass
-class ShrinkBudget:
-    """All times are those of one worker, except the campaign's ``limit_s`` and ``elapsed_s``."""
-
-    jobs: int
-    limit_s: float | None
-    each_s: float | None = None
-    """The limit for one finding, if the user has set one."""
-    spent_s: float = 0.0
-    """Shrinks in progress count with their whole allowance."""
-
-    def allowance_s(
-        self, elapsed_s: float, *, is_over: bool, is_repeat: bool, decides_verdict: bool, run_s: float = 0
-    ) -> float:
-        """How long a shrink that starts now may take; 0 if it must wait.
-
-        ``is_over``: the search has ended. ``is_repeat``: the failure probably duplicates a new finding.
-        ``decides_verdict``: it resembles a known finding, and fails the build unless shrinking confirms that. Such a
-        shrink may overrun the budget and the time limit. ``run_s``: what the failed run cost.
-        """
-        total_s = (self.limit_s or elapsed_s) * self.jobs
-        each_s = self._full_allowance_s(run_s, total_s)
-        if is_repeat and self.spent_s > DUPLICATE_SHARE * elapsed_s * self.jobs + each_s:
-            return 0
-        budget_s = VERDICT_SHARE * total_s + each_s if decides_verdict else SHARE * total_s
-        left_s = budget_s - self.spent_s
-        if self.limit_s is not None:
-            overrun_s = VERDICT_OVERRUN * each_s if decides_verdict else 0
-            left_s = min(left_s, self.limit_s + overrun_s - elapsed_s)
-        # Without a time limit the budget grows, so it is better to wait for a full allowance.
-        can_grow = self.limit_s is None and not is_over
-        least_s = each_s if can_grow else min(each_s, SHORTEST_SHRINK_S)
-        return min(left_s, each_s) if left_s >= least_s else 0
-
-    def _full_allowance_s(self, run_s: float, total_s: float) -> float:
-        if self.each_s is not None:
-            return self.each_s
-        return max(SHRINK_S, min(LONG_RUNS * run_s, LONGEST_SHARE * total_s))
 
 
 class Triage:
@@ -102,7 +48,7 @@ class Triage:
         self._store = store
         self._memory = memory
         self._budget = budget
-        self._steer()
+        self._avoid_known_causes()
 
     @property
     def has_new_finding(self) -> bool:
@@ -140,13 +86,20 @@ class Triage:
             Member(failure, suspected_cause(plan, attempt.showing(failure.symptom) or attempt), run)
             for failure in attempt.symptoms or attempt.failures[:1]
         ]
-        members.sort(key=lambda member: self.grouping.has_seen(member.failure.symptom))
-        return sorted(members, key=lambda member: self.grouping.explanation(member) is None)
+
+        def rank(member: Member[FailedTask]) -> tuple[bool, bool]:
+            is_unexplained = self.grouping.explanation(member) is None
+            return is_unexplained, self.grouping.has_seen(member.failure.symptom)
+
+        return sorted(members, key=rank)
 
     def next_job(
         self, elapsed_s: float, *, is_over: bool, only_for_verdict: bool
     ) -> tuple[Group[FailedTask], ShrinkJob] | None:
-        """The next failure to shrink, if there is one and the budget allows it."""
+        """The next failure to shrink, if there is one and the budget allows it.
+
+        ``only_for_verdict``: shrink only failures that may turn out to be known, and so let the campaign pass.
+        """
         if not self._runner.deterministic:
             return None
         waiting = [group for group in self.grouping.groups if group.is_open and group not in self.shrinking]
@@ -175,13 +128,15 @@ class Triage:
             self.grouping.close(group, Signature(group.finding.symptoms, group.first.before), is_minimal=False)
         else:
             result = shrunk.result
-            self._budget.spent_s += result.wall_s - allowed_s
+            self._budget.spent_s += result.wall_s - allowed_s  # it was charged its whole allowance in advance
             symptoms = tuple(dict.fromkeys((*group.finding.symptoms, *shrunk.result.plan.reproducer.symptoms)))
             self.grouping.close(group, Signature(symptoms, shrunk.cause), is_minimal=result.faults_after <= SHORT_PLAN)
-            if group in self.grouping.groups and result.faults_after <= max(SHORT_PLAN, result.faults_before // 4):
+            was_merged = group not in self.grouping.groups
+            is_worth_keeping = result.faults_after <= max(SHORT_PLAN, result.faults_before // 4)
+            if is_worth_keeping and not was_merged:
                 self._store_shrunk(group, shrunk)
         self._update_store(before, spare)
-        self._steer()
+        self._avoid_known_causes()
 
     def _update_store(self, groups_before: list[Group[FailedTask]], spare: list[Member[FailedTask]]) -> None:
         """Keep a run of each group that has appeared, and delete the runs that no group needs any more."""
@@ -234,7 +189,7 @@ class Triage:
         finding.variations = shrunk.result.variations
         finding.variations_failed = shrunk.result.variations_failed
 
-    def _steer(self) -> None:
+    def _avoid_known_causes(self) -> None:
         causes = [one.cause for group in self.grouping.groups for one in group.signatures if one.cause]
         self._memory.avoid([[(step.fault, step.site) for step in cause] for cause in causes])
 
@@ -242,4 +197,5 @@ class Triage:
         """Tell the search that an episode has only found an old failure again."""
         run = FailedRun(plan, attempt)
         if episodes := run.episodes():
-            self._memory.repeated(plan.seed, plan.faults[episodes[run.first_suspect_episode()][0]].scenario)
+            first_fault, *_ = episodes[run.first_suspect_episode()]
+            self._memory.repeated(plan.seed, plan.faults[first_fault].scenario)

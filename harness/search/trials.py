@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
-from typing import Self
+from typing import Self, TypeVar
 
 from msgspec.structs import replace
 
@@ -21,6 +21,8 @@ from nemesis.faults import KINDS, Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 
+T = TypeVar("T")
+
 
 class Trials:
     """Use it as a context manager. Runs are recorded below ``scratch``. ``cluster``: a Dask scheduler's address."""
@@ -34,7 +36,7 @@ class Trials:
         self._pool: Pool[int] = Pool(self._executor)
 
     def _executor(self) -> Executor:
-        return local_executor(self.jobs, None) if self._cluster is None else DaskExecutor(self._cluster)
+        return local_executor(self.jobs, worker_bytes=None) if self._cluster is None else DaskExecutor(self._cluster)
 
     def __enter__(self) -> Self:
         return self
@@ -44,19 +46,25 @@ class Trials:
 
     def run(self, plans: Sequence[Plan], *, forgiving: bool = False) -> list[Attempt]:
         """Return the attempts in order. If ``forgiving``, a plan that cannot be run gets the verdict ERROR."""
-        results: dict[int, Callable[[], Attempt]] = {}
-        for index, plan in enumerate(plans):
-            call = functools.partial(self._tactics.attempt, self._runner, plan, self._scratch)
-            if self._cluster is not None:
-                self._pool.submit(index, _remote_attempt, self._runner, self._tactics, plan, code_hash())
-            elif self.jobs == 1:
-                results[index] = call
-            else:
-                self._pool.submit(index, call)
+        if self._cluster is not None:
+            results = self._on_cluster(plans)
+        else:
+            calls = [functools.partial(self._tactics.attempt, self._runner, plan, self._scratch) for plan in plans]
+            results = calls if self.jobs == 1 else self._in_workers(calls)  # one job runs them here, in ``_outcome``
+        return [_outcome(result, forgiving) for result in results]
+
+    def _on_cluster(self, plans: Sequence[Plan]) -> Sequence[Callable[[], Attempt]]:
+        calls = [functools.partial(_remote_attempt, self._runner, self._tactics, plan, code_hash()) for plan in plans]
+        return [functools.partial(self._fetched, result) for result in self._in_workers(calls)]
+
+    def _in_workers(self, calls: Sequence[Callable[[], T]]) -> Sequence[Callable[[], T]]:
+        """Run all calls in the pool. Returns a function for each, which returns its result or raises its error."""
+        for index, call in enumerate(calls):
+            self._pool.submit(index, call)
+        results: dict[int, Callable[[], T]] = {}
         while len(self._pool):
-            for index, result in self._pool.collect():
-                results[index] = result if self._cluster is None else functools.partial(self._fetched, result)
-        return [_outcome(results[index], forgiving) for index in range(len(plans))]
+            results.update(self._pool.collect())
+        return [results[index] for index in range(len(calls))]
 
     def _fetched(self, result: Callable[[], tuple[Attempt, bytes]]) -> Attempt:
         attempt, archive = result()

@@ -1,7 +1,7 @@
 """Finds the sites that a node had just passed when a fault began.
 
-A fault at a fixed time hits a narrow window by luck, and any change to the plan or the program moves that window. A fault that
-waits for the site at the start of the window hits it every time.
+A fault at a fixed time hits a narrow window by luck, and any change to the plan or the program moves that window. A
+fault that waits for the site at the start of the window hits it every time.
 """
 
 from collections import Counter

@@ -1,7 +1,7 @@
 """Cuts a short, self-contained plan out of a failed run.
 
-The faults of an episode share their ``from_ns``. They name nodes by *aliases* such as ``@leader``, which are bound at that
-time, so an episode can be moved to another time or seed.
+The faults of an episode share their ``from_ns``. They name nodes by *aliases* such as ``@leader``, which are bound at
+that time, so an episode can be moved to another time or seed.
 """
 
 import re
@@ -46,7 +46,10 @@ class FailedRun:
         return self.plan.final_power_cut and cut_ns is not None and cut_ns <= self.failed_ns
 
     def episodes(self) -> list[list[int]]:
-        """The suspects, grouped as they were generated, in order. A fault that the user wrote is an episode of its own."""
+        """The suspects, grouped as they were generated, in order.
+
+        A fault that the user wrote is an episode of its own.
+        """
         by_start: dict[int, list[int]] = {}
         for index in self.suspects:
             from_ns = self.plan.faults[index].from_ns
@@ -57,7 +60,8 @@ class FailedRun:
         """The position of the episode that was in progress at the violation's earliest evidence."""
         since_ns = self.attempt.cause_ns or self.failed_ns
         starts_ns = [min(self.begun[index].time_ns for index in episode) for episode in self.episodes()]
-        return max(0, sum(start_ns <= since_ns for start_ns in starts_ns) - 1)
+        started = [position for position, time_ns in enumerate(sorted(starts_ns)) if time_ns <= since_ns]
+        return max(started, default=0)
 
     def end_ns(self, index: int) -> int:
         """When the fault ended, or else shortly after the violation."""
@@ -106,15 +110,18 @@ class FailedRun:
         return fault
 
     def prefix(self) -> Plan:
-        """The plan up to the violation. Nothing before the cut changes, so on a deterministic backend it still fails."""
+        """The plan up to the violation.
+
+        Nothing before the cut changes, so on a deterministic backend it still fails.
+        """
         faults = tuple(fault for fault in self.plan.faults if (fault.at_ns or fault.from_ns or 0) <= self.failed_ns)
         return replace(self.plan, faults=faults, duration_ns=min(self.plan.duration_ns, self.failed_ns + COOL_DOWN_NS))
 
     def excerpt(self, kept: Sequence[int], *, warm_up_ns: int | None = None, same_nodes: bool = False) -> Plan:
         """The plan with only these faults, in this order. It ends soon after them.
 
-        With ``warm_up_ns``, they move to that time, and long pauses shrink. With ``same_nodes`` they become one episode, so
-        that faults which hit the same node still do, whoever leads.
+        With ``warm_up_ns``, they move to that time, and long pauses shrink. With ``same_nodes`` they become one
+        episode, so that faults which hit the same node still do, whoever leads.
         """
         faults = [self._standing_alone(index, kept) for index in kept]
         ends_ns = [self.end_ns(index) for index in kept]
@@ -125,13 +132,19 @@ class FailedRun:
         if same_nodes:
             faults = [_counted_from(faults[0].from_ns, fault) for fault in faults]
         quiet_ns = max((end - shift for end, shift in zip(ends_ns, shifts_ns, strict=True)), default=warm_up_ns or 0)
-        # Leave as much time as the violation took to show, and time for a trigger that fires later under another seed.
-        delay_ns = min(self.failed_ns, self.plan.duration_ns - COOL_DOWN_NS) - max(ends_ns, default=0)
+        duration_ns = quiet_ns + self._tail_ns(faults, max(ends_ns, default=0))
+        return replace(self.plan, faults=tuple(faults), duration_ns=duration_ns // MILLISECOND * MILLISECOND)
+
+    def _tail_ns(self, faults: Sequence[Fault], last_end_ns: int) -> int:
+        """How long an excerpt goes on after its faults, of which the last ended at ``last_end_ns`` in this run.
+
+        It leaves as much time as the violation took to show, and time for a trigger that fires later than it did here.
+        """
+        delay_ns = min(self.failed_ns, self.plan.duration_ns - COOL_DOWN_NS) - last_end_ns
         slack_ns = COOL_DOWN_NS if any(fault.trigger or fault.until for fault in faults) else 0
         if self.suspects or self.needs_final_cut:  # otherwise the bug needs nothing but time
             delay_ns = min(delay_ns, GAP_NS)
-        duration_ns = quiet_ns + max(slack_ns, delay_ns) + COOL_DOWN_NS
-        return replace(self.plan, faults=tuple(faults), duration_ns=duration_ns // MILLISECOND * MILLISECOND)
+        return max(slack_ns, delay_ns) + COOL_DOWN_NS
 
     def _standing_alone(self, index: int, kept: Collection[int]) -> Fault:
         """The fault without its references to the faults that are left out."""
@@ -174,12 +187,14 @@ class FailedRun:
         return replace(fault, trigger=first.trigger, after_ns=after_ns, wait_ns=first.wait_ns, within_ns=0)
 
     def _in_aliases_of(self, from_ns: int | None, fault: Fault) -> Fault:
+        """The fault on the same nodes, named as in the episode that starts at ``from_ns``."""
         renamed = {alias: self.aliases([node], from_ns) for alias, node in self.names(fault.from_ns).items()}
         followers = ",".join(new for old, new in renamed.items() if old != LEADER)
         return bind_aliases(fault, renamed | {FOLLOWERS: followers})
 
 
 def _revealed_aliases(fault: Fault, begun: Begun) -> dict[str, str]:
+    """Alias -> node, from comparing the planned target and trigger with the nodes in the record."""
     revealed = {}
     target = re.fullmatch(r"agent:(@leader|@follower\d+)", fault.target)
     if target and begun.targets:
@@ -192,7 +207,7 @@ def _revealed_aliases(fault: Fault, begun: Begun) -> dict[str, str]:
 
 def nudge_ns(number: int) -> int:
     """A short delay that differs for each number. It gives a plan another course under the same seed."""
-    return number * 37 % 200 * MILLISECOND
+    return number * 37 % 200 * MILLISECOND  # coprime, so all 200 values occur, and neighbours are far apart
 
 
 def start_ns(fault: Fault) -> int:

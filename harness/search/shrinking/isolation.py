@@ -27,6 +27,7 @@ class Setting(NamedTuple):
     """A longer and heavier load builds up the state that the omitted episodes had left, such as a snapshot."""
     slow_disks: bool = False
     anchored: bool = False
+    """Whether one timed fault waits for a site instead (``anchors.py``)."""
 
 
 SETTINGS = (
@@ -48,7 +49,9 @@ def excerpts(run: FailedRun, seeds: Iterator[int]) -> Iterator[Plan]:
     for number, plan in enumerate(_episodes_alone(run, seeds), 1):
         yield plan
         if number % EXCERPTS_PER_RACE == 0:
-            yield from (replace(race, seed=next(seeds)) for race in itertools.islice(races, 1))
+            race = next(races, None)
+            if race is not None:
+                yield replace(race, seed=next(seeds))
 
 
 def _episodes_alone(run: FailedRun, seeds: Iterator[int]) -> Iterator[Plan]:

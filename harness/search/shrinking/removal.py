@@ -1,13 +1,16 @@
 """Chooses which faults to leave out next, when a plan that has all the necessary faults may still pass.
 
-This is probabilistic delta debugging. Each fault has a probability of being necessary. The next candidate leaves out the set
-that is expected to remove the most faults. If it passes, those faults become more likely to be necessary, but not certain.
+This is probabilistic delta debugging. Each fault has a probability of being necessary. The next candidate leaves out
+the set that is expected to remove the most faults. If it passes, those faults become more likely to be necessary, but
+not certain.
 """
 
 from collections.abc import Iterator
 from math import prod
 from typing import NamedTuple
 
+MOST_LEFT_OUT = 199
+"""Bounds the cost of a choice, which is quadratic."""
 Beliefs = dict[int, float]
 """Index of a fault -> the probability that the failure needs it."""
 
@@ -17,17 +20,23 @@ class Removal(NamedTuple):
     beliefs: Beliefs
     """What is believed when this removal is tried, which assumes that all earlier ones have passed."""
 
+    @property
+    def kept(self) -> list[int]:
+        return [index for index in self.beliefs if index not in self.left_out]
+
 
 def removals(beliefs: Beliefs, failure_rate: float, certainty: float) -> Iterator[Removal]:
     """Yield removals until every fault is necessary with probability ``certainty``."""
     while beliefs and min(beliefs.values()) < certainty:
         doubtful_first = sorted(beliefs, key=beliefs.__getitem__)
-        choices = [doubtful_first[:size] for size in range(1, max(2, min(len(beliefs), 200)))]
+        largest = max(1, min(len(beliefs) - 1, MOST_LEFT_OUT))  # not all faults at once, unless only one is left
+        choices = [doubtful_first[:size] for size in range(1, largest + 1)]
         gains = [len(chosen) * _all_unnecessary(beliefs, chosen) for chosen in choices]
         left_out = choices[gains.index(max(gains))]
         yield Removal(frozenset(left_out), beliefs)
-        passes = 1 - failure_rate * _all_unnecessary(beliefs, left_out)
-        beliefs = beliefs | {index: min(1.0, beliefs[index] / passes) for index in left_out}
+        # The caller goes on only if that plan passed. Bayes' rule: it was sure to, if a necessary fault was missing.
+        pass_chance = 1 - failure_rate * _all_unnecessary(beliefs, left_out)
+        beliefs = beliefs | {index: min(1.0, beliefs[index] / pass_chance) for index in left_out}
 
 
 def _all_unnecessary(beliefs: Beliefs, indexes: list[int]) -> float:

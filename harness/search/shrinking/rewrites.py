@@ -1,4 +1,8 @@
-"""Rewrites of a short failing plan that make it simpler, or that may make it fail more often."""
+"""Rewrites of a short failing plan that make it simpler, or that may make it fail more often.
+
+A run's *suspects* are the indexes of the faults that began before its violation (``excerpt.py``). An *anchor* is a site
+that a node passed just before a fault began, and for which the fault can wait instead of for a time (``anchors.py``).
+"""
 
 from collections.abc import Iterator
 from itertools import zip_longest
@@ -10,6 +14,7 @@ from harness.search.runner import Anchor, Move
 from harness.search.shrinking.excerpt import GAP_NS, FailedRun, is_throughout, start_ns
 from harness.search.tactics import with_fault
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
+from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.sites import CODE, FILE, PREFIXES
 from nemesis.triggers import FAULT, event_of
@@ -35,7 +40,10 @@ MILDER_KINDS = {
     "hold": ("partition",),
     "reset": ("partition",),
 }
-"""Kinds that do less to a node, or that boxes can inject too. If none will do, the kind is part of the cause."""
+"""Kinds that do less to a node, or that boxes can inject too, the mildest first.
+
+If none will do, the kind is part of the cause.
+"""
 
 
 def busier(plan: Plan, rate: float = BUSY_RATE) -> Plan:
@@ -65,7 +73,7 @@ def with_slow_disks(plan: Plan) -> Plan:
         return plan
     if not plan.faults or not may_add(plan, "slow_sync"):
         return plan
-    slow = Fault("slow_sync", "all", at_ns=0, duration_ns=-1, params={"delay_ns": SLOW_SYNC_NS})
+    slow = Fault("slow_sync", "all", at_ns=0, duration_ns=UNTIL_THE_END, params={"delay_ns": SLOW_SYNC_NS})
     return replace(plan, faults=(*plan.faults, replace(slow, scenario=plan.faults[0].scenario)))
 
 
@@ -141,7 +149,8 @@ def can_anchor(run: FailedRun, index: int) -> bool:
 
 
 def anchored_plans(run: FailedRun) -> Iterator[Plan]:
-    """Yield plans in which one fault waits for a site: the best anchor of each fault, the latest fault first, then the rest."""
+    """Yield plans in which one fault waits for a site: the best anchor of each fault, the latest fault first, then the
+    rest."""
     timed = [index for index in run.suspects if can_anchor(run, index)]
     timed.sort(key=lambda index: -run.begun[index].time_ns)
     choices = [[anchored(run, index, anchor) for anchor in run.begun[index].anchors] for index in timed]
@@ -150,7 +159,10 @@ def anchored_plans(run: FailedRun) -> Iterator[Plan]:
 
 
 def anchored(run: FailedRun, index: int, anchor: Anchor) -> Plan:
-    """The plan in which the fault waits for the anchor. The later timed faults of its episode keep their distance from it."""
+    """The plan in which the fault waits for the anchor.
+
+    The later timed faults of its episode keep their distance from it.
+    """
     begun = run.begun[index]
     fault = run.with_named_targets(index)
     visited_ns = begun.time_ns - anchor.delay_ns
@@ -194,15 +206,17 @@ def steadier_plans(run: FailedRun) -> Iterator[Plan]:
     yield busier(plan, BUSY_RATE if plan.workload.rate < BUSY_RATE else HEAVY_RATE)
     if len(plan.faults) < FEW_FAULTS:
         yield with_slow_disks(busier(plan))
-    longer = tuple(
-        replace(fault, duration_ns=max(fault.duration_ns, 2 * fault.duration_ns), linger_ns=2 * fault.linger_ns)
-        for fault in plan.faults
-    )
+    longer = tuple(map(_twice_as_long, plan.faults))
     yield replace(plan, faults=longer, duration_ns=plan.duration_ns + GAP_NS)
     for index in run.suspects:
         fault = plan.faults[index]
         if fault.target.startswith("agent:") and KINDS[fault.kind].device != "link" and fault.kind != "action":
             yield with_fault(plan, index, replace(fault, target="all"))
+
+
+def _twice_as_long(fault: Fault) -> Fault:
+    duration_ns = UNTIL_THE_END if fault.duration_ns == UNTIL_THE_END else 2 * fault.duration_ns
+    return replace(fault, duration_ns=duration_ns, linger_ns=2 * fault.linger_ns)
 
 
 def _aimed(run: FailedRun, index: int) -> Fault:

@@ -17,10 +17,11 @@ from harness.search.campaign import run_campaign
 from harness.search.pool import local_executor
 from harness.search.retest import Retest, chance_of_passing
 from harness.search.shrink import Shrinker
+from harness.search.shrink_budget import ShrinkBudget
 from harness.search.shrink_job import ShrinkJob, run_shrink_job
 from harness.search.shrinking.tactics import BlackBoxTactics
 from harness.search.tasks import Task
-from harness.search.triage import ShrinkBudget, Triage
+from harness.search.triage import Triage
 from harness.search.trials import Trials
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload, load_plan
