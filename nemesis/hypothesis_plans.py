@@ -12,6 +12,7 @@ from collections.abc import Sequence
 
 import msgspec
 from hypothesis import strategies as st
+from hypothesis.errors import InvalidArgument
 
 from nemesis.faults import KINDS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, members
@@ -35,6 +36,9 @@ def plans(
     If ``base`` is given, it supplies the cluster and all other settings. With ``triggers=False``, every fault starts at
     a fixed time.
     """
+    if longest_ns < MILLISECOND:
+        raise InvalidArgument(f"longest_ns={longest_ns} is less than a millisecond; it counts nanoseconds")
+    shortest_ns = min(SECOND, longest_ns)
     origin = base or Plan()
     drawn = draw(st.sampled_from([cluster_of("collapsed", 3), cluster_of("collapsed", 5), cluster_of("classic", 3)]))
     plan = msgspec.structs.replace(
@@ -42,7 +46,7 @@ def plans(
         seed=draw(st.integers(0, 2**32 - 1)),
         strategy="hypothesis",
         cluster=origin.cluster if base else drawn,
-        duration_ns=draw(st.integers(SECOND // MILLISECOND, longest_ns // MILLISECOND)) * MILLISECOND,
+        duration_ns=draw(st.integers(shortest_ns // MILLISECOND, longest_ns // MILLISECOND)) * MILLISECOND,
     )
     any_fault = faults(plan, kinds=kinds, triggers=triggers)
     return msgspec.structs.replace(plan, faults=tuple(draw(st.lists(any_fault, max_size=most_faults))))

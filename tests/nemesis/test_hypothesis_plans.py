@@ -9,6 +9,7 @@ from typing import TypeVar
 import pytest
 from hypothesis import Phase, find, given, settings
 from hypothesis import strategies as st
+from hypothesis.errors import InvalidArgument
 
 from nemesis.faults import KINDS, Fault
 from nemesis.hypothesis_plans import faults, plans
@@ -36,6 +37,14 @@ def test_settings_fixed_by_the_caller_are_kept(plan: Plan) -> None:
     assert plan.name == "mine"
     assert len(plan.faults) <= 2
     assert all(fault.kind == "kill" and fault.at_ns is not None for fault in plan.faults)
+
+
+def test_plans_may_be_shorter_than_a_second():
+    plan = simplest(plans(longest_ns=SECOND // 2))
+    validate(plan)
+    assert plan.duration_ns == SECOND // 2
+    with pytest.raises(InvalidArgument, match="nanoseconds"):
+        simplest(plans(longest_ns=3))
 
 
 def test_plans_shrink_to_no_faults_and_faults_to_early_ones() -> None:
