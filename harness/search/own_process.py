@@ -13,7 +13,8 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from harness.search.pool import WorkerDied
+from harness.errors import HarnessFault
+from harness.search.pool import WorkerDied, call_with_picklable_errors
 
 _thread = threading.local()
 
@@ -47,12 +48,20 @@ def _serve() -> None:
         os.dup2(2, 1)
         while True:
             function, arguments = pickle.load(calls)
-            try:
-                answer = True, function(*arguments)
-            except Exception as error:
-                answer = False, error
-            pickle.dump(answer, answers)
+            answers.write(_answer(function, arguments))
             answers.flush()
+
+
+def _answer(function: Callable[..., Any], arguments: tuple[Any, ...]) -> bytes:
+    """Call the function, and pickle whether it returned, with its result or else its exception."""
+    try:
+        result = call_with_picklable_errors(function, *arguments)
+    except Exception as error:
+        return pickle.dumps((False, error))
+    try:
+        return pickle.dumps((True, result))
+    except Exception as error:
+        return pickle.dumps((False, HarnessFault(f"a worker cannot send its result: {error}")))
 
 
 if __name__ == "__main__":

@@ -121,7 +121,7 @@ def _end_with_parent(parent: int) -> None:
     os._exit(1)
 
 
-def _call(function: Callable[..., Any], *arguments: Any) -> Any:
+def call_with_picklable_errors(function: Callable[..., Any], *arguments: Any) -> Any:
     """Run a call in a worker.
 
     An exception that cannot be unpickled would break the executor, as if the worker had died.
@@ -164,7 +164,7 @@ class Pool(Generic[Key]):
         """
         try:
             executor = self._executor = self._executor or self._make()
-            future = executor.submit(_call, function, *arguments)
+            future = executor.submit(call_with_picklable_errors, function, *arguments)
         except BrokenExecutor as error:  # a worker died since the last submit, so this call fails like the pending ones
             future = Future()
             future.set_exception(error)

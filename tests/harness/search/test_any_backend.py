@@ -6,6 +6,7 @@ import itertools
 import os
 import random
 import tempfile
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -26,7 +27,7 @@ from harness.search.shrink import Shrinker
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
 from nemesis.faults import Fault
-from nemesis.plan import SECOND, Plan, encode_plan, load_plan
+from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
 
 BASE = replace(base_plan(PlanOptions(my_store.__file__)), duration_ns=60 * SECOND)
 LOST = "durability/lost-write"
@@ -130,6 +131,17 @@ def test_thread_reuses_its_child_process_until_it_dies() -> None:
         call_in_own_process(int, "x")
     with pytest.raises(WorkerDied):
         call_in_own_process(os._exit, 3)
+
+
+def test_child_process_reports_an_outcome_that_cannot_be_pickled_and_survives():
+    child = call_in_own_process(os.getpid)
+    with pytest.raises(HarnessFault, match="cannot send its result"):
+        call_in_own_process(threading.Event)
+    with pytest.raises(HarnessFault, match="is not a valid plan"):
+        call_in_own_process(decode_plan, b"{")
+    assert call_in_own_process(os.getpid) == child
+    with pytest.raises(WorkerDied):
+        call_in_own_process(os._exit, 0)
 
 
 def noisy_plan(seed: int) -> Plan:
