@@ -25,7 +25,10 @@ def call_in_own_process(function: Callable[..., Any], *arguments: Any) -> Any:
     Raises WorkerDied if the process dies; the next call starts a new one.
     """
     child: subprocess.Popen[bytes] | None = getattr(_thread, "child", None)
-    if child is None or child.poll() is not None:
+    if child is not None and child.poll() is not None:
+        _close(child)
+        child = None
+    if child is None:
         command = [sys.executable, "-P", "-m", __name__]
         child = _thread.child = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert child.stdin is not None and child.stdout is not None
@@ -34,10 +37,18 @@ def call_in_own_process(function: Callable[..., Any], *arguments: Any) -> Any:
         child.stdin.flush()
         returned, value = pickle.load(child.stdout)
     except (EOFError, BrokenPipeError, pickle.UnpicklingError) as error:
+        _close(child)
         raise WorkerDied(f"exit code {child.wait()}") from error
     if returned:
         return value
     raise value
+
+
+def _close(child: subprocess.Popen[bytes]) -> None:
+    assert child.stdin is not None and child.stdout is not None
+    child.stdout.close()
+    with contextlib.suppress(BrokenPipeError):  # a call may still be buffered
+        child.stdin.close()
 
 
 def _serve() -> None:
