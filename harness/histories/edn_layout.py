@@ -6,7 +6,7 @@ takes over.
 """
 
 import re
-from typing import Any, Literal, Self, cast
+from typing import Any, Literal, NamedTuple, Self, cast
 
 import msgspec
 
@@ -29,6 +29,15 @@ _TYPES: dict[str, Any] = {
     "time": int,
     "index": int,
 }
+
+
+class _Field(NamedTuple):
+    attribute: str
+    """The attribute of ``Event``, or a made-up name if the field is not needed."""
+    text_before: str
+    """All text between the previous value and this one, such as ``, :f :``."""
+    is_keyword: bool
+    """A keyword becomes a JSON string."""
 
 
 class Layout:
@@ -58,38 +67,10 @@ class Layout:
 
         Returns None if text substitution cannot convert the line.
         """
-        if line[:1] != "{" or line[-1:] != "}" or '"' in line:
+        fields = _split_fields(line, key_field)
+        if not _are_convertible(fields):
             return None
-        names = {f":{name}": name for name in ("type", "f", "process", "value", "time", "index")}
-        names[f":{key_field or 'key'}"] = "key"
-        replacements: list[tuple[str, str]] = []
-        fields: list[str] = []
-        keywords: set[str] = set()  # the fields whose value is a keyword, and so becomes a string
-        previous_end = 0
-        quote = ""
-        for match in _FIELD.finditer(line):
-            is_first = not fields
-            gap = match.start() - previous_end
-            between = line[previous_end : match.start("value")]
-            follows_separator = gap <= len(", ") and (gap > 0 or is_first)
-            if not follows_separator or between in dict(replacements):
-                return None
-            field = names.get(match["name"], f"other_{len(fields)}")
-            separator = "[" if is_first else f"{quote},"  # also closes the previous value
-            quote = '"' if match["colon"] else ""
-            if quote:
-                keywords.add(field)
-            replacements.append((between, separator + quote))
-            fields.append(field)
-            previous_end = match.end()
-        is_complete = line[previous_end:] == "}" and {"type", "f", "process", "value"} <= set(fields)
-        has_duplicates = len(set(fields)) < len(fields)
-        if not is_complete or has_duplicates:
-            return None
-        if not {"type", "f"} <= keywords or "value" in keywords:
-            return None
-        replacements.append(("}\n", f"{quote}]\n"))
-        return cls(replacements, fields)
+        return cls(_replacements(fields), [field.attribute for field in fields])
 
     def events(self, text: str, names: FunctionNames) -> list[Event] | None:
         """Parse ``text``, which consists of whole lines, into events.
@@ -97,7 +78,7 @@ class Layout:
         Returns None if any line has a different layout.
         """
         if '"' in text or "\\" in text:
-            return None
+            return None  # the replacements would change the inside of strings
         if not text.endswith("\n"):
             text += "\n"
         lines = text.count("\n")
@@ -108,7 +89,8 @@ class Layout:
                 text = text.replace(f"[{step} ", f'["{step}",')
         if "nil" in text:
             text = text.replace(" nil", " null").replace("[nil", "[null").replace(",nil,", ",null,")
-        if text.count(":") > text.count('[":'):  # a field that the first line lacked, or a keyword as a value
+        # Only steps still have a colon. Any other is a field that the first line lacked, or a keyword as a value.
+        if text.count(":") > text.count('[":'):
             return None
         try:
             events = cast("list[Event]", self.decoder.decode_lines(text.replace(" ", ",")))
@@ -120,6 +102,46 @@ class Layout:
             for event in events:
                 event.f = names[event.f]
         return events
+
+
+def _split_fields(line: str, key_field: str | None) -> list[_Field]:
+    """The fields of a line. Empty unless it is one map, without strings, that ``_FIELD`` matches throughout."""
+    if not line.startswith("{") or '"' in line:
+        return []
+    attributes = {f":{name}": name for name in ("type", "f", "process", "value", "time", "index")}
+    attributes[f":{key_field or 'key'}"] = "key"
+    fields: list[_Field] = []
+    previous_end = 0
+    for match in _FIELD.finditer(line):
+        separator = line[previous_end : match.start()]
+        if not 0 < len(separator) <= len(", "):
+            return []
+        attribute = attributes.get(match["name"], f"other_{len(fields)}")
+        text_before = line[previous_end : match.start("value")]
+        fields.append(_Field(attribute, text_before, is_keyword=bool(match["colon"])))
+        previous_end = match.end()
+    return fields if line[previous_end:] == "}" else []
+
+
+def _are_convertible(fields: list[_Field]) -> bool:
+    attributes = {field.attribute for field in fields}
+    texts = {field.text_before for field in fields}
+    if len(attributes) < len(fields) or len(texts) < len(fields):
+        return False  # a replacement must identify one field
+    keywords = {field.attribute for field in fields if field.is_keyword}
+    return {"type", "f"} <= keywords and {"process", "value"} <= attributes and "value" not in keywords
+
+
+def _replacements(fields: list[_Field]) -> list[tuple[str, str]]:
+    """Each replacement closes the previous value, and opens the next."""
+    replacements: list[tuple[str, str]] = []
+    previous_quote = ""
+    for field in fields:
+        separator = "," if replacements else "["
+        quote = '"' if field.is_keyword else ""
+        replacements.append((field.text_before, previous_quote + separator + quote))
+        previous_quote = quote
+    return [*replacements, ("}\n", f"{previous_quote}]\n")]
 
 
 def _event_type(fields: list[str]) -> type[msgspec.Struct]:

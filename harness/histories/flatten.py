@@ -1,7 +1,14 @@
 """Flatten nested records, so that every field has a name: ``{"result": {"error": "timeout"}}`` gets ``result.error``.
 
 Nothing is dropped. A map is left unflattened only if it is a value, such as a written document or a bank's balances;
-``nested_maps`` decides that. This module then converts the steps of transactions, transfers and argument lists.
+``nested_maps`` decides that. This module then converts three notations to the usual ones::
+
+    steps       {"ops": [{"op": "w", "key": 1, "value": 5}]}        ->  {"ops": [["write", 1, 5]]}
+    transfers   {"op": "transfer", "src": 1, "to": 2, "amount": 5}  ->  {"op": "transfer", "value": {"from": 1, …}}
+    arguments   {"op": "put", "args": ["x", 5]}                     ->  {"op": "put", "key": "x", "value": 5}
+
+Steps and arguments are converted in all records or, if one does not fit, in none. ``leaf`` is the last part of a
+dotted name, and ``names[word]`` is the canonical name of a function.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -12,8 +19,8 @@ from harness.histories.fields import EVENT_TYPES, ROLES, leaf, normalize_name
 from harness.histories.nested_maps import MapFlattener, Record
 
 _ARGUMENT_LISTS = frozenset(["args", "arguments", "params", "parameters"])
-
-
+_SAMPLE_RECORDS = 100
+"""The notation is inferred from this many records."""
 _TRANSFER_FIELDS = {
     "from": ("from", "source", "src", "sender", "debit"),
     "to": ("to", "target", "dest", "destination", "receiver", "credit"),
@@ -32,7 +39,8 @@ def flatten_records(
     flat = MapFlattener(rows, names, given).flatten()
     if any(name.startswith("value.") and leaf(name) in ("key", "k") for name in map(str, _field_names(flat))):
         note("the field 'value' is read as a key and its value")
-    for name in dict.fromkeys(name for row in flat[:100] for name in row if isinstance(row[name], list)):
+    list_fields = [name for row in flat[:_SAMPLE_RECORDS] for name in row if isinstance(row[name], list)]
+    for name in dict.fromkeys(list_fields):
         flat = _unpack_steps(flat, name)
     if any(_is_transfer(row) for row in flat):
         flat = [_combine_transfer(row) for row in flat]
@@ -43,8 +51,8 @@ def flatten_records(
 
 
 def _field_names(rows: Sequence[Record]) -> list[str]:
-    """The fields of the first hundred records, in order of appearance."""
-    return list(dict.fromkeys(name for row in rows[:100] for name in row))
+    """The fields of the first records, in order of appearance."""
+    return list(dict.fromkeys(name for row in rows[:_SAMPLE_RECORDS] for name in row))
 
 
 def _is_tagged_event(row: Record) -> bool:
@@ -70,7 +78,7 @@ def is_flat(rows: Iterable[Record]) -> bool:
 
 def _unpack_steps(rows: list[Record], name: str) -> list[Record]:
     """Steps that are maps, such as ``{"op": "w", "key": 1, "value": 5}``, become ``[w 1 5]``."""
-    sample = (step for row in rows[:100] if isinstance(row.get(name), list) for step in row[name])
+    sample = (step for row in rows[:_SAMPLE_RECORDS] if isinstance(row.get(name), list) for step in row[name])
     if not any(isinstance(step, Mapping) for step in sample):
         return rows
     flat: list[Record] = []
@@ -89,9 +97,10 @@ def _step(step: Any) -> list[Any] | None:
     if not isinstance(step, Mapping):
         return None
     canonical = FunctionNames()
-    function = next(iter(step), None)
-    if len(step) == 1 and canonical[function] in KNOWN_FUNCTIONS and isinstance(step[function], Mapping):
-        step = {"f": function, **step[function]}
+    if len(step) == 1:
+        ((tag, content),) = step.items()
+        if canonical[tag] in KNOWN_FUNCTIONS and isinstance(content, Mapping):  # {"Read": {"key": 1}}
+            step = {"f": tag, **content}
     words = {normalize_name(name): name for name in step}
 
     def field_for(role: str, *extra_spellings: str) -> Any:
@@ -111,6 +120,7 @@ def _step(step: Any) -> list[Any] | None:
 
 
 def _field_named(row: Record, names: tuple[str, ...]) -> str | None:
+    """The first field with one of these names. ``from_account`` counts as ``from``."""
     return next((name for name in row if leaf(name) in names or leaf(name).removesuffix("account") in names), None)
 
 
@@ -134,23 +144,23 @@ def _unpack_arguments(rows: list[Record], name: str, names: FunctionNames) -> li
     One surplus first argument is taken as the key.
     """
     fields = {leaf(field): field for field in rows[0]}
-    function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
-    if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):
+    function_field = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
+    if function_field is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):
         return rows
-    calls = [(names[strip_invisible(row.get(function))], row[name]) for row in rows if row.get(name) is not None]
+    calls = [(names[strip_invisible(row.get(function_field))], row[name]) for row in rows if row.get(name) is not None]
     if any(f not in _ARGUMENT_COUNT for f, _ in calls):
         return rows
-    extra_counts = {len(given) - _ARGUMENT_COUNT[f] for f, given in calls}
+    extra_counts = {len(arguments) - _ARGUMENT_COUNT[f] for f, arguments in calls}
     all_have_keys = extra_counts == {1}
     none_has_key = extra_counts == {0}
     if not (all_have_keys or none_has_key):
         return rows
     flat: list[Record] = []
     for row in rows:
-        given = list(row.get(name) or ())
+        arguments = list(row.get(name) or ())
         rest = {field: value for field, value in row.items() if field != name}
-        if all_have_keys and given:
-            rest["key"] = given.pop(0)
-        rest["value"] = given[0] if len(given) == 1 else given or None
+        if all_have_keys and arguments:
+            rest["key"] = arguments.pop(0)
+        rest["value"] = arguments[0] if len(arguments) == 1 else arguments or None
         flat.append(rest)
     return flat

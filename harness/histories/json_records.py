@@ -81,13 +81,10 @@ def _nested_records(outer: dict[str, Any]) -> list[dict[str, Any]]:
     {"test": {"history": [RECORD, …]}}
     """
     if "type" in outer:
-        return [outer]
+        return [outer]  # an event
     lists = {name: value for name, value in outer.items() if isinstance(value, list) and _is_record_list(name, value)}
-    first_records = (value[0] for value in lists.values() if value)
-    # In the step of a transaction, "t" means its type and not its time.
-    have_times = (_suggests_role(record.keys() - {"t"}, "call", "ret", "time") for record in first_records)
-    if _suggests_role(outer, "call", "ret") and not any(have_times):
-        return [outer]  # a transaction, and its steps
+    if _is_operation(outer, lists.values()):
+        return [outer]
     if not lists:
         return _records_in_inner_maps(outer)
     history_field = next((name for name in lists if name in _HISTORY_FIELDS), None)
@@ -102,13 +99,23 @@ def _nested_records(outer: dict[str, Any]) -> list[dict[str, Any]]:
     return [client | record for item in history for record in _nested_records(item)]
 
 
+def _is_operation(outer: dict[str, Any], lists: Iterable[list[dict[str, Any]]]) -> bool:
+    """A map with a start or an end is one operation, unless the records in its lists have times of their own."""
+    if not _suggests_role(outer, "call", "ret"):
+        return False
+    inner_names = {name for records in lists if records for name in records[0]}
+    inner_names.discard("t")  # in the step of a transaction, that is the type and not the time
+    return not _suggests_role(inner_names, "call", "ret", "time")
+
+
 def _records_in_inner_maps(outer: dict[str, Any]) -> list[dict[str, Any]]:
+    """Like ``_nested_records``, for a map without lists: the records of the first inner map that wraps any."""
     maps = {name: value for name, value in outer.items() if isinstance(value, dict)}
     for name, inner in maps.items():
         if name in _HISTORY_FIELDS:
             return _nested_records(inner)
     if _suggests_role(outer, "f"):
-        return [outer]
+        return [outer]  # it has a function, so it is an operation
     for inner in maps.values():
         nested = _nested_records(inner)
         if nested != [inner]:

@@ -6,7 +6,8 @@
     {"result": {"Ok": 5}}                  ->  {"result": 5}
     {"result": {"alice": 10, "bob": 20}}       is kept, in the history of a bank
 
-A *path* is such a dotted name. The decision rests on the usual names of fields, which ``fields.ROLES`` lists.
+A *path* is such a dotted name, and ``leaf`` its last part. A *reply* is a map under a name such as ``result`` or
+``output``. The decision rests on the usual names of fields, which ``fields.ROLES`` lists.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -23,6 +24,7 @@ _TAGGED_FUNCTION_FIELDS = frozenset({"input", "request", *ROLES["f"].split()}) -
 
 
 def _names_of(*roles: str) -> frozenset[str]:
+    """The usual field names for these roles, without "from" and "to", which a bank transfer has as data."""
     return frozenset(name for role in roles for name in [role, *ROLES[role].split()]) - {"from", "to"}
 
 
@@ -71,12 +73,13 @@ class MapFlattener:
         flat: dict[str, Any] = {}
         for name, value in record.items():
             path = prefix + str(name).removeprefix(":")
-            if not isinstance(value, Mapping) or (path in self.user_fields and path not in self.forced_paths):
+            is_named_as_whole = path in self.user_fields and path not in self.forced_paths
+            if is_named_as_whole or not isinstance(value, Mapping):
                 flat[path] = value
-            elif normalize_name(path.partition(".")[0]) in REPLIES:
+            elif _is_in_reply(path):
                 flat |= self._flatten_reply(path, value) if replies else {path: value}
             elif replies and path == "value" and _is_completion(record) and self._is_envelope(path, value):
-                flat |= self._flatten_reply("result", value)
+                flat |= self._flatten_reply("result", value)  # {"type": "ok", "value": {"status": 200, "value": 5}}
             else:
                 flat |= self._flatten_request(path, value)
         return flat
@@ -84,18 +87,12 @@ class MapFlattener:
     def _flatten_request(self, path: str, inner: Record) -> dict[str, Any]:
         """The fields that replace the map ``inner``, which is not part of a reply."""
         word = leaf(path)
-        parts = {normalize_name(part) for part in inner}
-        function: Any = next(iter(inner), None)
-        if word in _TAGGED_FUNCTION_FIELDS and len(inner) == 1 and self.names[function] in KNOWN_FUNCTIONS:
-            arguments = self._flatten_map({"args": inner[function]}, prefix="", replies=False)
-            function_field = "op" if word in _REQUESTS else path
-            return {function_field: function} | arguments
-        if word in _REQUESTS:
-            is_data = word not in ("input", "request") and parts.isdisjoint(_REQUEST_PARTS)
-        else:
-            wraps_request = word in ("payload", "data") and parts <= _REQUEST_PARTS
-            is_data = word in _DATA and not wraps_request
-        if (is_data or word in _ERRORS) and path not in self.forced_paths:
+        if word in _TAGGED_FUNCTION_FIELDS and len(inner) == 1:
+            ((function, arguments),) = inner.items()
+            if self.names[function] in KNOWN_FUNCTIONS:  # {"op": {"Put": {"key": "x"}}}
+                function_field = "op" if word in _REQUESTS else path
+                return {function_field: function, **self._flatten_map({"args": arguments}, prefix="", replies=False)}
+        if _is_data(word, inner) and path not in self.forced_paths:
             return {path: inner}
         return self._flatten_map(inner, f"{path}.", replies=False)
 
@@ -103,9 +100,8 @@ class MapFlattener:
         """Whether a map in a reply is a wrapper, with fields such as status and value, rather than the value itself."""
         if path in self.forced_paths:
             return True
-        if frozenset(inner) in self.written_shapes or inner.keys() == {
-            "tombstone"
-        }:  # what a delete leaves in a register
+        is_tombstone = inner.keys() == {"tombstone"}  # what a delete leaves in a register
+        if is_tombstone or frozenset(inner) in self.written_shapes:
             return False
         parts = {normalize_name(part) for part in inner}
         only_scalars_written = self.has_writes and not self.written_shapes  # so no read can return a map
@@ -141,6 +137,23 @@ class MapFlattener:
             fields = content if isinstance(content, Mapping) else {}
             return {f"{path}.type": tag} | self._flatten_map(fields, f"{path}.", replies=True)
         return None
+
+
+def _is_in_reply(path: str) -> bool:
+    outermost, _, _ = path.partition(".")
+    return normalize_name(outermost) in REPLIES
+
+
+def _is_data(field: str, inner: Record) -> bool:
+    """Whether a map outside a reply is one value. If the name of its field is ambiguous, its keys decide."""
+    if field in ("input", "request"):
+        return False
+    keys = set(map(normalize_name, inner))
+    if field in _REQUESTS:  # such as "args": a request if any key suggests one
+        return keys.isdisjoint(_REQUEST_PARTS)
+    if field in ("payload", "data"):  # a request only if all keys suggest one
+        return not keys <= _REQUEST_PARTS
+    return field in _DATA or field in _ERRORS
 
 
 def _values_are_requests(rows: Sequence[Record]) -> bool:

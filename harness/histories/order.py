@@ -15,18 +15,50 @@ from harness.histories.pairing import Block, Clock
 Order = Literal["auto", "time", "index", "lines"]
 
 
+class _Column:
+    """What is known so far about the times, or the indices, of a file's events."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.is_complete = True
+        """Whether every event of a client has such a number. Those of the nemesis need none."""
+        self.ascends = True
+        """Whether the numbers agree with the order of the lines."""
+        self.must_repeat = False
+        """Whether the numbers of some block span too small a range to be distinct."""
+        self._last: float = -math.inf
+
+    @property
+    def contradicts_lines(self) -> bool:
+        return self.is_complete and not self.ascends
+
+    def extend(self, numbers: list[Any], events: list[Event]) -> int | None:
+        """Add the number of each event. If the column first descends here, return that event's position."""
+        if None in numbers:
+            lacking = (event for event, number in zip(events, numbers, strict=True) if number is None)
+            self.is_complete = all(event.process == NEMESIS for event in lacking)
+            return None
+        if not self.ascends:
+            return None
+        previous = self._last
+        self._last = numbers[-1]
+        if numbers[-1] - numbers[0] + 1 < len(numbers):
+            self.must_repeat = True
+        if numbers[0] >= previous and sorted(numbers) == numbers:  # much faster than comparing pairs
+            return None
+        self.ascends = False
+        descends = [later < earlier for earlier, later in itertools.pairwise([previous, *numbers])]
+        return descends.index(True)
+
+
 class OrderTracker:
     """Tracks whether all events have a time and an index, and whether these ascend with the lines."""
 
     def __init__(self) -> None:
-        self.has_times = self.has_indices = True
-        self.times_ascend = self.indices_ascend = True
-        self.distinct = True
-        """False once the range of the indices is too small for all of them to be distinct."""
+        self.times = _Column("times")
+        self.indices = _Column("indices")
         self.first_inversion = ""
         """A message that says where the order first ran backwards."""
-        self._last_time: float = -math.inf
-        self._last_index: float = -math.inf
 
     def watch(self, blocks: Iterable[Block]) -> Iterator[Block]:
         for block in blocks:
@@ -34,60 +66,43 @@ class OrderTracker:
             yield block
 
     def add(self, block: Block) -> None:
-        """Take account of the next block. Events of the nemesis need neither a time nor an index."""
-        events = block.events
-        if not events:
+        if not block.events:
             return
-        if self.has_times:
-            times: list[Any] = [event.time for event in events]
-            if None in times:
-                self.has_times = all(event.time is not None or event.process == NEMESIS for event in events)
-            elif self.times_ascend:
-                self.times_ascend = self._check_ascending(times, self._last_time, block, "times")
-                self._last_time = times[-1]
-        if self.has_indices:
-            indices: list[Any] = [event.index for event in events]
-            if None in indices:
-                self.has_indices = all(event.index is not None or event.process == NEMESIS for event in events)
-            elif self.indices_ascend:
-                self.indices_ascend = self._check_ascending(indices, self._last_index, block, "indices")
-                if indices[-1] - indices[0] < len(indices) - 1:
-                    self.distinct = False
-                self._last_index = indices[-1]
+        if self.times.is_complete:
+            self._extend(self.times, [event.time for event in block.events], block)
+        if self.indices.is_complete:
+            self._extend(self.indices, [event.index for event in block.events], block)
 
-    def _check_ascending(self, numbers: list[int], last: float, block: Block, what: str) -> bool:
-        """Return whether the numbers ascend from ``last``. If not, record where, in ``first_inversion``."""
-        if numbers[0] >= last and sorted(numbers) == numbers:
-            return True
-        descends = [later < earlier for earlier, later in itertools.pairwise([last, *numbers])]
-        at = descends.index(True)
-        line = block.line + at if block.line else block.events[at].line
-        self.first_inversion = self.first_inversion or f"line {line}: the {what} run backwards"
-        return False
+    def _extend(self, column: _Column, numbers: list[Any], block: Block) -> None:
+        descent = column.extend(numbers, block.events)
+        if descent is not None and not self.first_inversion:
+            line = block.line + descent if block.line else block.events[descent].line
+            self.first_inversion = f"line {line}: the {column.name} run backwards"
 
     @property
     def contradicts(self) -> bool:
         """Whether the times or the indices contradict the order of the lines."""
-        return (self.has_times and not self.times_ascend) or (self.has_indices and not self.indices_ascend)
+        return self.times.contradicts_lines or self.indices.contradicts_lines
 
     @property
     def line_order_wins(self) -> bool:
         """Whether the line order wins because either time or index agrees with it."""
-        return self.has_times and self.has_indices and self.distinct and (self.times_ascend or self.indices_ascend)
+        has_three_orders = self.times.is_complete and self.indices.is_complete and not self.indices.must_repeat
+        return has_three_orders and (self.times.ascends or self.indices.ascends)
 
     def line_order_note(self) -> str:
-        agree = "times" if self.times_ascend else "indices"
-        used = f"the order of the lines was used, with which the {agree} agree"
+        agreeing = self.times if self.times.ascends else self.indices
+        used = f"the order of the lines was used, with which the {agreeing.name} agree"
         return f"{self.first_inversion}; {used} (choose another with --order)"
 
 
 def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
     """Return what orders the events, and the events sorted by it.
 
-    The order is "time", or "place" for their position in the list.
+    The order is "time", or "place" for their position in the list. ``tally`` has watched all the events.
     """
     by_index = events
-    if tally.has_indices:
+    if tally.indices.is_complete:
         by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index)
     if order == "auto":
         order, agreeing = _majority_order(by_index, tally)
@@ -105,15 +120,15 @@ def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: 
 def _majority_order(by_index: list[Event], tracker: OrderTracker) -> tuple[Order, str | None]:
     """The order to use, and what confirms it: "times", "indices" or nothing."""
     # Indices that repeat, such as a counter for each client, do not order the whole file.
-    has_unique_indices = tracker.has_indices and len({event.index for event in by_index}) == len(by_index)
+    has_unique_indices = tracker.indices.is_complete and len({event.index for event in by_index}) == len(by_index)
     if not has_unique_indices:
-        if tracker.has_times and not tracker.times_ascend:
+        if tracker.times.contradicts_lines:
             return "time", None
         return "lines", None
-    if tracker.has_times:
-        if tracker.times_ascend:
+    if tracker.times.is_complete:
+        if tracker.times.ascends:
             return "lines", "times"
-        if tracker.indices_ascend:
+        if tracker.indices.ascends:
             return "lines", "indices"
         if _times_are_sorted(by_index, reverse=False):
             return "index", "times"

@@ -128,7 +128,9 @@ class Stream:
         self.given = given
         self.format = READERS[given.format]
         self.key_in_value = given.key_field == "value"
+        """Whether each value is ``[key value]``. The first events may also show that."""
         self.general_reader = False
+        """Whether a fast path has given up, so that further passes must use ``records``."""
         self.task = self.new_task()
 
     def new_task(self) -> ReadTask:
@@ -161,18 +163,27 @@ class Stream:
         except NeedsGeneralReader:
             self.general_reader = True
             history = self._read_and_pair()
-        names = self.task.names
-        used = {str(name).removeprefix(":") for name in names}
-        unused = [name for name, meaning in names.own.items() if name not in used and meaning not in BY_SPECIFICITY]
+        unused = self._unused_function_names()
         if unused:
             history.notes.append(f"--names had no effect for {', '.join(unused)}: no operation has that function")
         return history
+
+    def _functions_in_file(self) -> set[str]:
+        """As they are written. ``task.names`` caches every name that the reader has looked up."""
+        return {str(name).removeprefix(":") for name in self.task.names}
+
+    def _unused_function_names(self) -> list[str]:
+        """The functions in ``--names`` that the file lacks. That option also defines status words; skip those."""
+        in_file = self._functions_in_file()
+        functions = [name for name, meaning in self.task.names.own.items() if meaning not in BY_SPECIFICITY]
+        return [name for name in functions if name not in in_file]
 
     def _read_and_pair(self) -> History:
         first, blocks = peek(self.blocks())
         given = self.given
         only_faults = all(event.process == NEMESIS for event in first)
-        if only_faults and (self.task.notes or given.format == "jepsen-log"):
+        may_have_skipped_lines = bool(self.task.notes) or given.format == "jepsen-log"
+        if only_faults and may_have_skipped_lines:  # more likely a misread file than an empty history
             raise self.task.error(1, f"found no operation of a client (read as {given.format})")
         has_keys = given.key_field is None and values_have_keys(first)
         self.key_in_value = self.key_in_value or has_keys
@@ -185,7 +196,7 @@ class Stream:
         self.expect_keys(history)
         history.notes = self.task.notes + history.notes
         history.times_are_ns = clock == "time" and self.task.in_ns
-        if any(str(name).removeprefix(":").lower() == "broadcast" for name in self.task.names):
+        if any(name.lower() == "broadcast" for name in self._functions_in_file()):
             history.told_model = "stale-set"  # Maelstrom's broadcast workload allows stale reads
         return history
 
@@ -206,6 +217,7 @@ class Stream:
         return clock, history
 
     def paired(self, blocks: Iterable[Block], clock: Clock) -> History:
+        """Pair the events, ordered by their "time" or by their "place" in the blocks."""
         reading = Reading(
             self.task.path,
             fails=self.given.fails or self.format.fails,

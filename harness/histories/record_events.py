@@ -8,6 +8,9 @@ or each record is one event::
 
     {"client": 1, "op": "get", "event": "call"}
     {"client": 1, "op": "get", "event": "return", "result": 5}
+
+``fields.get(row, ROLE)`` looks a value up by its role, whatever the file calls it. ``f`` is the operation's function,
+and ``frozen`` makes a value hashable, so that lists become tuples. ``replies`` decides each outcome.
 """
 
 from collections import defaultdict
@@ -20,7 +23,9 @@ from harness.histories.events import NEMESIS, NEMESIS_NAMES, Event, frozen
 from harness.histories.fields import EVENT_TYPES, Fields, normalize_name
 from harness.histories.outcomes import Outcome, is_flag, none_if_blank
 from harness.histories.record_times import Interval, RecordTimes, Row
-from harness.histories.replies import RETURN_STATUS, Record, Reply, ReplyParser
+from harness.histories.replies import Reply, ReplyParser
+from harness.histories.result_values import ResultValues
+from harness.histories.status_fields import RETURN_STATUS, Record
 from harness.histories.task import ReadTask
 from harness.histories.unknown_fields import WRITES, Success
 
@@ -50,9 +55,10 @@ class RecordReader:
         for row, _ in rows:
             by_function[self._function(row, value=None)].append(row)
         write_results = (fields.get(row, "result") for row in by_function["write"])
-        self.replies = ReplyParser(fields, task, self._written_values(by_function), write_results)
+        self.results = ResultValues(fields, task.names.own, self._written_values(by_function), write_results)
+        self.replies = ReplyParser(fields, task, self.results)
         read_results = (frozen(fields.get(row, "result")) for row in by_function["read"])
-        self.reads_have_results = any(map(self.replies.is_value, read_results))
+        self.reads_have_results = any(map(self.results.is_value, read_results))
         """Whether reads put their value into the result field. An empty one then means that the key had no value."""
 
     def read(self) -> list[Event]:
@@ -110,10 +116,13 @@ class RecordReader:
     def _argument(self, row: Record, f: str) -> Any:
         """The value to write. For a compare-and-set it is (expected, new), which may come from one field or two."""
         value = frozen(self.fields.get(row, "value"))
-        new = frozen(self.fields.get(row, "new")) if value is None or f == "cas" else None
-        if f == "cas" and (not isinstance(value, tuple) or self.fields.get(row, "expected") is not None):
-            return (frozen(self.fields.get(row, "expected")), value if new is None else new)
-        return value if new is None else new
+        if f != "cas":
+            return frozen(self.fields.get(row, "new")) if value is None else value
+        new = frozen(self.fields.get(row, "new"))
+        expected = frozen(self.fields.get(row, "expected"))
+        new_or_value = value if new is None else new
+        value_holds_both = isinstance(value, tuple) and expected is None
+        return new_or_value if value_holds_both else (expected, new_or_value)
 
     # -- records that hold a whole operation
 
@@ -189,15 +198,19 @@ class RecordReader:
                 event.value = self._argument(row, f)
                 invocations[process] = _Invocation(row, event.value)
             elif process != NEMESIS:
-                if type_ == "ok":
-                    reply = self._read_return(row, event, invocations.get(process, _NO_INVOCATION))
-                else:
-                    reply = self._read_failure(row, event)
-                event.type = reply.type
-                event.value = reply.answer
-                event.applied = reply.applied
-                event.seen = reply.seen
+                self._fill_in_reply(event, row, invocations.get(process, _NO_INVOCATION))
             yield event
+
+    def _fill_in_reply(self, completion: Event, row: Record, invocation: _Invocation) -> None:
+        """Replace the completion's type and value, which are as written, by what the whole record means."""
+        if completion.type == "ok":
+            reply = self._read_return(row, completion, invocation)
+        else:
+            reply = self._read_failure(row, completion)
+        completion.type = reply.type
+        completion.value = reply.answer
+        completion.applied = reply.applied
+        completion.seen = reply.seen
 
     def _read_failure(self, row: Record, event: Event) -> Reply:
         """A ``fail`` or ``info`` event. Its type holds, unless a failed compare-and-set says that it ran."""
@@ -232,7 +245,7 @@ class RecordReader:
             return False
         if argument is None and f in WRITES:
             return False  # only the completion says what was written
-        return f in RETURN_STATUS or self.replies.status_in(value, f) is not None
+        return f in RETURN_STATUS or self.results.status_in(value, f) is not None
 
 
 def _as_index(value: Any) -> int | None:

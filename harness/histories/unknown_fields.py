@@ -3,12 +3,16 @@
 An unknown field is harmless only if it cannot be the value or the outcome of an operation that would count as
 successful. It could be the *value* if it is set in operations that have no value. It could be the *outcome* (or the
 key) if successful operations share a few distinct values of it, or if it mentions a failure. Identifiers, measurements
-and constants are harmless.
+and constants are harmless. For example, ``rv`` could be the value here, and ``rc`` the outcome::
+
+    {"op": "read", "rv": 5, "rc": "E_BUSY", "host": "n1", …}
+
+``host`` is a *context* field: its name alone suggests metadata. ``fields`` defines those, and the *roles* of fields.
 """
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import Truth, show_value
@@ -57,6 +61,7 @@ class Success(NamedTuple):
         return self.argument is None
 
     def get(self, name: str) -> Any:
+        """The field's value in the completion, or else in the invocation."""
         value = none_if_blank(self.completion.get(name))
         if value is None:
             value = none_if_blank(self.invocation.get(name))
@@ -110,19 +115,24 @@ def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: boo
 
 
 def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[_Suspect]:
-    """Suspect the field of each role that no known field fills, if it is set where that role is needed."""
+    """Suspect a field that is set in writes, compare-and-sets or reads, if no known field gives them any value."""
     filled = [op for op in successes if op.get(name) is not None]
-    only_reads = all(op.f == "read" for op in filled)
-    non_flags = [op for op in filled if not is_flag(op.get(name))]
-    for role, functions in (("value", WRITES), ("expected", {"cas"}), ("result", {"read"})):
-        lacking = [op for op in non_flags if op.f in functions and op.lacks_value]
-        if is_context(name) and not (role == "result" and only_reads):
-            continue
-        if role == "result" and (is_context(name) or not only_reads):
-            # Such a field is only suspect where it holds a value that somebody wrote.
-            lacking = [op for op in lacking if op.get(name) in written]
-        if lacking and all(op.lacks_value for op in successes if op.f in functions):
-            yield _Suspect(name, lacking[0], [role])
+    only_in_reads = all(op.f == "read" for op in filled)
+    with_data = [op for op in filled if not is_flag(op.get(name))]
+    with_written_value = [op for op in with_data if op.get(name) in written]
+
+    def suspect(role: str, functions: Collection[str], evidence: list[Success]) -> Iterator[_Suspect]:
+        example = next((op for op in evidence if op.f in functions), None)
+        if example is not None and all(op.lacks_value for op in successes if op.f in functions):
+            yield _Suspect(name, example, [role])
+
+    # Reads may really all be empty. So if the field could well be something else, it must hold a written value.
+    if not is_context(name):
+        yield from suspect("value", WRITES, with_data)
+        yield from suspect("expected", {"cas"}, with_data)
+        yield from suspect("result", {"read"}, with_data if only_in_reads else with_written_value)
+    elif only_in_reads:
+        yield from suspect("result", {"read"}, with_written_value)
 
 
 def _could_be_missing_result(name: str, successes: Sequence[Success]) -> Iterator[_Suspect]:
@@ -191,7 +201,7 @@ def _forms_groups(groups: dict[Any, list[Success]], count: int, has_key_field: b
     """Whether a field sorts the operations into groups, as a status or a key would."""
     if len(groups) < 2:
         # A constant is harmless, except for a false that may say that no compare-and-set swapped.
-        return Truth.FALSE in groups and any(one.f == "cas" for one in groups[Truth.FALSE])
+        return any(op.f == "cas" for op in groups.get(Truth.FALSE, ()))
     could_be_key = not has_key_field and 2 * len(groups) <= count  # each value occurs twice on average
     could_be_error = None in groups  # it is set only in some operations
     if could_be_error or could_be_key:
@@ -209,12 +219,14 @@ def _likely_roles(
     ``groups``: the operations by the field's value. ``rarest``: its least frequent value. ``sparse``: some operations
     lack the field. ``has_key_field``: another field holds the key.
     """
-    functions = {one.f for group in groups.values() for one in group}
+    functions = {op.f for group in groups.values() for op in group}
     flags = all(map(is_flag, groups))
-    if "cas" in functions and (len(functions) == 1 or (flags and len(groups) == 1)):
+    is_constant_flag = flags and len(groups) == 1
+    if functions == {"cas"} or ("cas" in functions and is_constant_flag):
         return ["applied", "error"] if flags else ["seen", "applied", "error"]
     if functions == {"read"} and sparse and not flags:
         return ["result", "error"]
+    # An error field is usually empty or 0, and is set only now and then.
     otherwise_empty_or_zero = (sparse and len(groups) == 1) or 0 in groups
     signals_failure = _FAILURE.search(name) or (rarest and otherwise_empty_or_zero)
     roles = ["error", "ok"] if signals_failure else ["ok", "error"]
