@@ -42,7 +42,13 @@ _ROUNDING_NS = 1_000_000
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 
 
+def _on_record_clock(case: Case, since_load_ns: int) -> int:
+    """Exits, log lines and ``Recording.faults`` count from the start of the load. ``Case`` and violations do not."""
+    return case.started_ns + since_load_ns
+
+
 def check(case: Case) -> CheckResult:
+    """Report the bugs in the logs, and at most one exit for each process. ``Exit.node`` is NODE or NODE.PROCESS."""
     run = Recording(case)
     pattern = declared(case).expected_errors
     expected = re.compile(pattern, re.MULTILINE) if pattern else None
@@ -75,7 +81,7 @@ def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> It
             text = " ".join(line.text.strip() for line in lines)
             if line.time_ns > until_ns or (expected and expected.search(text)):
                 continue
-            if kind != runtime_errors.SANITIZER and may_stop(case, line.node, line.time_ns + case.started_ns):
+            if kind != runtime_errors.SANITIZER and may_stop(case, line.node, _on_record_clock(case, line.time_ns)):
                 continue
             message = f"{line.source} printed `{shortened(text, 200)}` at {seconds(line.time_ns)}"
             yield run.violation(message, *lines, rule=f"crash/{kind}", anomaly=ANOMALIES[kind])
@@ -91,12 +97,12 @@ def _earliest_per_rule_and_node(reports: list[Violation]) -> list[Violation]:
 def _excused(case: Case, ended: Exit, expected: re.Pattern[str] | None) -> bool:
     if expected and expected.search(ended.output):
         return True
-    return ended.code not in _MEMORY_ERRORS and may_stop(case, ended.node, ended.time_ns + case.started_ns)
+    return ended.code not in _MEMORY_ERRORS and may_stop(case, ended.node, _on_record_clock(case, ended.time_ns))
 
 
 def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
     """Whether the process exited during a restart, before it served any client."""
-    exit_ns = ended.time_ns + case.started_ns
+    exit_ns = _on_record_clock(case, ended.time_ns)
     node = node_of(ended.node)
     outages = [(down_ns, up_ns) for down_ns, up_ns in restarts(case, ended.node) if down_ns < exit_ns]
     if not outages:
@@ -119,7 +125,7 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
     if not failed or case.healed_ns is None:
         return None
     last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0)
-    if failed[-1].time_ns + case.started_ns < last_down_ns:  # a later start succeeded
+    if _on_record_clock(case, failed[-1].time_ns) < last_down_ns:  # a later start succeeded
         return None
     first = failed[0]
     node = node_of(first.node)
@@ -134,12 +140,14 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
 def _crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violation]) -> Violation | None:
     """The first exit that is neither deliberate, nor a failed start, nor the end of a crash in ``reported``."""
     for ended in exits:
-        at_ns = ended.time_ns + case.started_ns
+        at_ns = _on_record_clock(case, ended.time_ns)
         node = node_of(ended.node)
         if any(node in report.agents and abs(at_ns - report.time_ns) < SAME_CRASH_NS for report in reported):
             continue
         signalled = ended.code is not None and (ended.code < 0 or ended.code in _MEMORY_ERRORS)
-        if ended.code not in _DELIBERATE and (signalled or not _exited_while_starting(case, run, ended)):
+        if ended.code in _DELIBERATE:
+            continue
+        if signalled or not _exited_while_starting(case, run, ended):  # a node may give up a start, but not crash
             text = f"{ended.node} {_describe_exit(ended)} at {seconds(ended.time_ns)}{_reason(case, ended)}"
             return run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
     return None

@@ -1,7 +1,7 @@
 """Count failovers. This check never fails a run, but the summary of a passing run says if no failover happened.
 
-If the system names no leader, a failover is an outage of one node during which the other nodes first stop accepting
-writes, and then accept them again.
+The harness polls the system's ``leader()``, and writes a note (``facts.py``) whose targets are the nodes that it
+names. A failover is a note with a new node. Without such notes, ``write_stalls.py`` infers failovers from the history.
 """
 
 import statistics
@@ -10,25 +10,23 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from harness.checkers.blackbox.facts import final_fault, note, notes, restarts
+from harness.checkers.blackbox.write_stalls import partial_outages
 from harness.checkers.case import Case
-from harness.checkers.recording import InjectedFault, Op, Recording
-from harness.record.availability import READS, kind_of
+from harness.checkers.recording import Recording
 from harness.record.results import CheckResult, Coverage, Verdict
-from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
+from harness.record.rows import NO_NODE, FaultEvent
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 
 NAME = "failover"
 ABOUT = "The faults made another node take over from the leader."
 NO_FAILOVER = "no failover happened"
-OUTAGES = ("kill", "power", "pause", "partition", "terminate")
-STALL_NS = 200_000_000
-"""The shortest gap between two successful writes that counts as a stall."""
 
 
 def check(case: Case) -> CheckResult | None:
     leaders = [row for row in notes(case, "leader") if row.time_ns <= (case.healed_ns or case.ended_ns)]
-    if all(fault.kind == VERIFY for fault in case.plan.faults) or len(case.roster.names) < 2:
+    has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
+    if not has_faults or len(case.roster.names) < 2:
         return None
     if not leaders:
         return _without_leader(case)
@@ -46,6 +44,7 @@ def check(case: Case) -> CheckResult | None:
 
 
 def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> CheckResult:
+    # A campaign adds up these coverage points over its runs.
     reached = {"failover": failovers, "restart during catch-up": _crashes_before_serving(case)}
     stats = {"failovers": failovers, "median_failover_ns": median_ns, "reached": reached}
     coverage = Coverage(failovers, failovers, "failovers", why="" if failovers else summary)
@@ -54,22 +53,12 @@ def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> 
 
 def _without_leader(case: Case) -> CheckResult:
     """Infer the failovers from the writes that the other nodes served while one was away."""
-    run = Recording(case)
-    writes = [op for op in run.history if kind_of(op.f, op.value) not in READS]
-    planned = [fault for fault in run.faults if fault.kind in OUTAGES and fault.index != UNPLANNED]
-    outages = [fault for fault in planned if not all(map(fault.hit, run.nodes))]
-    expects_none = note(case, "workload").get("failover_s") == 0
-    times_ns = []
-    some_write_succeeded = False
-    for outage in outages:
-        elsewhere = [op for op in writes if outage.start_ns < op.start_ns < outage.end_ns and not outage.hit(op.node)]
-        if _served_ns(outage, elsewhere):
-            some_write_succeeded = True
-        resumed_ns = _end_of_stall_ns(run, outage, elsewhere)
-        if resumed_ns is not None and not expects_none:
-            times_ns.append(resumed_ns - outage.start_ns)
+    outages = partial_outages(Recording(case))
+    expects_none = _expects_no_failover(case)
+    resumed_ns = [outage.resumed_after_ns for outage in outages if outage.resumed_after_ns is not None]
+    times_ns = [] if expects_none else resumed_ns
     median_ns = int(statistics.median(times_ns)) if times_ns else None
-    longest_s = max((outage.end_ns - outage.start_ns for outage in outages), default=0) / 1e9
+    longest_s = max((outage.duration_ns for outage in outages), default=0) / 1e9
     if median_ns is not None:
         summary = (
             f"{_counted(len(times_ns))}: writes resumed during an outage, after a median of {median_ns / 1e9:.2g} s"
@@ -78,7 +67,7 @@ def _without_leader(case: Case) -> CheckResult:
         summary = f"{NO_FAILOVER}: no fault took a node away from the others; use partition, kill or pause"
     elif expects_none:
         summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
-    elif some_write_succeeded:
+    elif any(outage.served_writes for outage in outages):
         summary = (
             f"no failover was seen: writes never paused and resumed in an outage (the longest took {longest_s:.3g} "
             "s); if the system has a leader, define leader() so that faults can aim at it"
@@ -92,26 +81,8 @@ def _without_leader(case: Case) -> CheckResult:
     return _result(case, summary, len(times_ns), median_ns)
 
 
-def _served_ns(outage: InjectedFault, writes: list[Op]) -> list[int]:
-    """When writes succeeded before the outage ended."""
-    return sorted(op.time_ns for op in writes if op.type == "ok" and op.time_ns < outage.end_ns)
-
-
-def _end_of_stall_ns(run: Recording, outage: InjectedFault, writes: list[Op]) -> int | None:
-    """When the writes at the other nodes first resumed after a stall; None if they never stalled or never resumed."""
-    for before_ns, after_ns in pairwise([outage.start_ns, *_served_ns(outage, writes)]):
-        if after_ns - before_ns < STALL_NS:
-            continue
-        if any(before_ns < other.end_ns <= after_ns for other in run.faults):
-            continue  # the end of another fault may be why they resumed
-        # A light load leaves gaps too. In a stall a write had to wait, or failed at the node that later resumed.
-        in_gap = [op for op in writes if before_ns <= op.start_ns < after_ns]
-        waited = any(min(op.time_ns, after_ns) - op.start_ns >= STALL_NS for op in in_gap)
-        failing_nodes = {op.node for op in in_gap if op.type != "ok"}
-        resuming_nodes = {op.node for op in writes if op.time_ns == after_ns}
-        if waited or resuming_nodes <= failing_nodes:
-            return after_ns
-    return None
+def _expects_no_failover(case: Case) -> bool:
+    return bool(note(case, "workload").get("failover_s") == 0)
 
 
 def mention(checks: Sequence[CheckResult]) -> str:
@@ -143,8 +114,9 @@ def _why_no_failover(case: Case, leader: FaultEvent) -> str:
     """
     name = ", ".join(leader.targets)
     interruption = _interruption(case, leader)
-    seen = f"no failover was seen during the faults: {interruption or f'leader() named only {name}'}"
-    if note(case, "workload").get("failover_s") == 0:
+    observation = interruption or f"leader() named only {name}"
+    seen = f"no failover was seen during the faults: {observation}"
+    if _expects_no_failover(case):
         return f"{seen}; the system file expects none (failover_s = 0)"
     waited_ns = max((fault.duration_ns for fault in case.plan.faults if fault.until == "failover"), default=0)
     if waited_ns:

@@ -19,17 +19,16 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import LOSES_DATA, declared, notes, verifications
+from harness.checkers.blackbox.facts import LOSES_DATA, declared
+from harness.checkers.blackbox.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.log_lines import LogLine, Logs
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.record.rows import FaultEvent
 from harness.systems.declared import groups
 
 NAME = "agreement"
 ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."
-MAX_VALUE_LENGTH = 100
 
 
 class Claim(NamedTuple):
@@ -39,13 +38,6 @@ class Claim(NamedTuple):
     key: str
     value: str | None
     """None if the pattern has no such group."""
-
-
-class _DigestComparison(NamedTuple):
-    violation: Violation | None = None
-    gap: str = ""
-    """Why the digests prove nothing."""
-    summary: str = ""
 
 
 class _Reading(NamedTuple):
@@ -76,6 +68,7 @@ def _joined(match: re.Match[str], names: list[str]) -> str:
 
 
 def check(case: Case) -> CheckResult | None:
+    """Check each pattern that the system declares, and its digests. Returns None if it declares neither."""
     settings = declared(case)
     run = Recording(case)
     violations: list[Violation] = []
@@ -98,7 +91,7 @@ def check(case: Case) -> CheckResult | None:
     violations.sort(key=lambda violation: violation.time_ns)
     parts = [f"{name}: {count:,} matched" for name, count in matched.items()]
     if settings.digest:
-        digests = _compare_digests(case)
+        digests = compare_digests(case)
         if digests.violation:
             violations.append(digests.violation)
         if digests.gap:
@@ -158,21 +151,22 @@ def _decreases(run: Recording, name: str, matches: Iterable[Claim], across_resta
         owner = (line.source, incarnation, key)
         numbers = tuple(map(_number, value.split()))
         now = _Reading(line, value, numbers)
-        before, high, numbers_before = last.get(owner, now)
+        previous = last.get(owner, now)
         last[owner] = now
-        if numbers >= numbers_before:
+        if numbers >= previous.numbers:
             continue
+        before = previous.line
         restarted = line.incarnation != before.incarnation
         between = (loss for loss in losses if before.time_ns <= loss.end_ns and loss.start_ns <= line.time_ns)
         if restarted and any(loss.hit(line.node) for loss in between):
             continue
         subject = f"{name} {key}".strip()
         text = (
-            f"{subject} on {line.source} fell from {high} (at {seconds(before.time_ns)}) "
+            f"{subject} on {line.source} fell from {previous.text} (at {seconds(before.time_ns)}) "
             f"to {value} (at {seconds(line.time_ns)}){' after a restart' if restarted else ''}"
         )
         violation = run.violation(text, before, line, rule="agreement/decreased", anomaly="Rollback")
-        yield replace(violation, values=(high, value), details={"pattern": name, "key": key})
+        yield replace(violation, values=(previous.text, value), details={"pattern": name, "key": key})
 
 
 def _number(text: str) -> float:
@@ -183,42 +177,3 @@ def _number(text: str) -> float:
             return float(text)
         except ValueError:
             raise _NotANumber(repr(shortened(text, 40))) from None
-
-
-def _compare_digests(case: Case) -> _DigestComparison:
-    """The harness collects the digests in each verification, and after the final reads.
-
-    Its evidence has ``digests`` and ``errors`` by node, and ``stable``: whether the digests had stopped changing.
-    """
-    with_digests = (row for row in verifications(case) if row.evidence.get("digests"))
-    rows = [replace(row, evidence=row.evidence["digests"]) for row in with_digests]  # a verification nests it
-    rows += notes(case, "digests")
-    if not rows:
-        return _DigestComparison(gap="the run ended before the state digests were compared")
-    gap = ""
-    compared = 0
-    for row in rows:
-        nodes_by_digest: dict[str, list[str]] = {}
-        for node, digest in row.evidence["digests"].items():
-            nodes_by_digest.setdefault(digest, []).append(node)
-        if len(nodes_by_digest) > 1 and row.evidence["stable"]:
-            return _DigestComparison(_states_differ(row, nodes_by_digest))
-        if len(nodes_by_digest) > 1 and row is rows[-1]:
-            gap = "the state digests kept changing after the load stopped"
-            gap += "; exclude timestamps and similar values from digest()"
-        compared = max(compared, len(row.evidence["digests"]))
-    if compared < min(2, len(case.roster.names)):
-        node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))
-        gap = f"digest() failed on {node}: {error}" if node else "digest() returned a value for fewer than two nodes"
-    return _DigestComparison(gap=gap, summary=f"state digests equal on {compared} of {len(case.roster.names)} nodes")
-
-
-def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Violation:
-    digests = sorted(nodes_by_digest, key=lambda digest: len(nodes_by_digest[digest]))
-    values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest in digests)
-    sides = [nodes_by_digest[digest] for digest in digests]
-    described = ", ".join(f"`{value}` on {listed(nodes)}" for value, nodes in zip(values, sides, strict=True))
-    after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
-    text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
-    minority = tuple(sides[0])
-    return Violation("agreement/states-differ", text, row.time_ns, agents=minority, values=values, anomaly="Divergence")

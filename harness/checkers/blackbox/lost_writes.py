@@ -111,7 +111,8 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
     after_power_loss = final_fault(case) is not None
     for read in reads:
         is_register_value = not isinstance(read.result, list | tuple | None)
-        if in_real_time or not is_register_value:
+        any_write_may_win = is_register_value and not in_real_time
+        if not any_write_may_win:
             for change in missing_writes(by_key[read.key], read):
                 lost.setdefault(change.index, _violation(case, change, read, since_ns, after_power_loss))
     changes = [call for call in case.calls if call.type == "ok" and written_value(call) is not None]
@@ -170,12 +171,16 @@ def _reads_to_check(case: Case, final_ops: list[Call], by_key: dict[str, list[Ca
             reads[reader].result.extend(call.result or ())
             last_pages[reader] = call
     if note(case, "workload").get("paged"):
-        # A node that stopped answering in the middle of a log has not shown that the rest is lost.
         for reader, page in last_pages.items():
-            reached_end = not page.result
-            if not reached_end and missing_writes(by_key[reader.key], reads[reader]):
+            if _is_cut_short(reads[reader], page, by_key[reader.key]):
                 del reads[reader]
     return list(reads.values())
+
+
+def _is_cut_short(log: Call, last_page: Call, calls: Sequence[Call]) -> bool:
+    """A node that stopped answering in the middle of a log has not shown that the rest is lost."""
+    reached_end = not last_page.result
+    return not reached_end and bool(missing_writes(calls, log))
 
 
 def _continues(poll: Call, read: Call) -> bool:
@@ -257,8 +262,11 @@ def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_
     assert change.ret_ns is not None
     agents = (case.roster.names[read.node],) if 0 <= read.node < len(case.roster.names) else ()
     node = f" at {agents[0]}" if agents else ""
-    when = "at the end" if since_ns < change.ret_ns else "before the end"
-    if after_power_loss and since_ns >= change.ret_ns:
+    if since_ns < change.ret_ns:
+        when = "at the end"
+    elif not after_power_loss:
+        when = "before the end"
+    else:
         when = f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss"
     found = "nothing" if read.result is None else f"{read.result!r}"
     if isinstance(read.result, list | tuple) and len(read.result) > MAX_VALUES_SHOWN:

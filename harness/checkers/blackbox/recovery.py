@@ -28,19 +28,26 @@ from harness.checkers.blackbox.facts import (
     unreadable_answers,
     verifications,
 )
+from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
-from harness.checkers.recording import listed, seconds
-from harness.record.availability import kind_of
+from harness.checkers.recording import seconds
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.record.rows import NO_NODE, FaultEvent
+from harness.record.rows import NO_NODE
 from nemesis.deadline import STARVED
 from nemesis.verification import FAILED
 
 NAME = "recovery"
 ABOUT = "After the faults, every kind of operation succeeds again and every node is back, within the recovery time."
 
+# How far a node got with the final reads, as the record spells it. Any other state is the node's last error.
+_ALL_ANSWERED = "answered"
+_SOME_ANSWERED = "answers"
+_NO_REPLY = "asked"
+_REFUSES = "refuses"
+
 
 def check(case: Case) -> CheckResult:
+    """The harness did the waiting during the run. This reads its notes, which ``facts.py`` describes."""
     if case.healed_ns is None:
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, "the record does not show when the faults were healed", about=ABOUT
@@ -61,7 +68,8 @@ def check(case: Case) -> CheckResult:
     }
     verified = verifications(case)
     stats["verifications"] = dict(Counter(row.evidence["outcome"] for row in verified))
-    stuck = [violation for row in verified if row.evidence["outcome"] == FAILED for violation in _stuck(case, row)]
+    failed = [row for row in verified if row.evidence["outcome"] == FAILED]
+    stuck = [violation for row in failed for violation in stuck_operations(case, row)]
     violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
     violations += _stalled_consumers(case, bound_s)
     doubt = _doubt(case)
@@ -109,7 +117,7 @@ def _coverage(case: Case, healed_ns: int) -> Coverage:
     states = last_reads(case).get("last_reads", {})
     used = {call.node for call in case.calls if call.type != "info"}
     answered = {call.node for call in case.calls if call.type == "ok" and (call.ret_ns or 0) >= healed_ns}
-    answered |= {node for node in used if states.get(names.get(node)) == "refuses"}
+    answered |= {node for node in used if states.get(names.get(node)) == _REFUSES}
     return Coverage(len(answered), len(used), "clusters" if used == {NO_NODE} else "nodes")
 
 
@@ -123,7 +131,10 @@ def _stalled_consumers(case: Case, bound_s: float) -> Iterable[Violation]:
 
 
 def _exits(case: Case) -> Iterable[Violation]:
-    """Nodes that exited after printing the system's ``bug_line``, or after the heal."""
+    """Each node's first exit after printing the system's ``bug_line``, or after the heal.
+
+    A disk fault can excuse an exit. So can ``expected_errors``, which must match the bug line if there is one.
+    """
     assert case.healed_ns is not None
     expected = declared(case).expected_errors
     seen: set[str] = set()
@@ -143,44 +154,7 @@ def _exits(case: Case) -> Iterable[Violation]:
             yield Violation("recovery/node-ended", text, row.time_ns, agents=(name,), details={"said": output})
 
 
-def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
-    """One violation for each kind of operation that did not succeed during the failed verification in ``row``."""
-    began_ns = row.time_ns - row.evidence["took_ns"]
-    calls = [call for call in case.calls if call.call_ns <= row.time_ns]
-    anything_works = any(call.type == "ok" and call.call_ns >= began_ns for call in calls)
-    missing: dict[str, list[int]] = {}  # kind -> where it had to succeed; NO_NODE means anywhere
-    for kind, node in row.evidence["missing"]:
-        missing.setdefault(kind, []).append(node)
-    for kind, nodes in missing.items():
-        at_nodes = (call for call in calls if call.node in nodes or NO_NODE in nodes)
-        of_kind = [call for call in at_nodes if kind_of(call.f, call.value) == kind]
-        last = next((call for call in reversed(of_kind) if call.type == "ok" and call.call_ns < began_ns), None)
-        attempts = [call for call in of_kind if call.call_ns >= began_ns]
-        names = [case.roster.names[node] for node in nodes if node != NO_NODE]
-        errors = Counter(call.error for call in attempts if call.error).most_common(1)
-        since = f"since {seconds((last.ret_ns or 0) - case.started_ns)}" if last else "or been declined"
-        where = f"at {listed(names)} " if names else ""
-        outcome = "no answer"
-        commonest = None
-        if errors:
-            commonest, times = errors[0]
-            outcome = f"{times:,} of them ending in `{commonest}`"
-        text = (
-            f"no {kind} has succeeded {where}{since}, although no fault was active from "
-            f"{seconds(began_ns - case.started_ns)} to {seconds(row.time_ns - case.started_ns)}; {len(attempts):,} "
-            f"attempts in that time, {outcome}"
-        )
-        yield Violation(
-            "recovery/operation-stuck" if anything_works else "recovery/no-progress",
-            text,
-            row.time_ns,
-            agents=tuple(names),
-            operations=tuple(call.as_dict() for call in (last, *attempts[:1]) if call),
-            details={"operation": kind, "error": commonest},
-        )
-
-
-def _may_refuse(case: Case) -> set[str]:
+def _nodes_with_damaged_disks(case: Case) -> set[str]:
     """The nodes that lost their disks, and so may refuse to start."""
     return {name for row in case.faults if row.kind in LOSES_DATA for name in row.targets}
 
@@ -193,21 +167,20 @@ def _no_progress(case: Case, bound_s: float) -> Iterable[Violation]:
 
 
 def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
-    """The nodes that did not answer the final reads.
-
-    A node's state is "answered" (all of them), "answers" (some), "refuses", "asked" (no reply), or an error message.
-    """
+    """The nodes that did not answer the final reads. A node may refuse them, as a follower does, if another answers."""
     reads = last_reads(case)
-    if reads.get("read_back") is not False or STARVED in reads:
+    timed_out = reads.get("read_back") is False
+    if not timed_out or STARVED in reads:
         return
-    excused = _may_refuse(case)
-    after = "the final power loss" if final_fault(case) else "the end of the load"
     states = reads.get("last_reads", {})
-    answering = ("answered", "answers")
-    silent = {name: state for name, state in states.items() if state not in answering and name not in excused}
-    if any(state in answering for state in states.values()):
-        silent = {name: state for name, state in silent.items() if state != "refuses"}
-    for name, state in silent.items():
-        why = "no answer" if state == "asked" else state
+    acceptable = {_ALL_ANSWERED, _SOME_ANSWERED}
+    if any(state in acceptable for state in states.values()):
+        acceptable.add(_REFUSES)
+    excused = _nodes_with_damaged_disks(case)
+    after = "the final power loss" if final_fault(case) else "the end of the load"
+    for name, state in states.items():
+        if state in acceptable or name in excused:
+            continue
+        why = "no answer" if state == _NO_REPLY else state
         text = f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}"
         yield Violation("recovery/node-lost", text, case.ended_ns, agents=(name,))

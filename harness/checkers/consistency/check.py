@@ -1,5 +1,8 @@
 """Registers and sets at a level below linearizability. docs/consistency.md defines the levels.
 
+A *session* is a stretch of one client's operations over one connection. The *final reads* are those for which the
+system has had time to converge.
+
 Rules
 -----
 * consistency/garbage-read: a read returns only values that were written, by writes that did not fail.
@@ -14,7 +17,8 @@ Rules
 * consistency/lost-write, consistency/not-converged: the final reads reflect the acknowledged writes, and agree.
 """
 
-from typing import Any
+import math
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -36,19 +40,21 @@ HINT_OPERATIONS = 200_000
 """Limits of the search for weaker levels that a failing history satisfies."""
 
 
-def check_consistency(history: History, model: Model, level: str, steps: int) -> Result:
-    """Check each key alone. ``steps`` bounds the work on each.
+class _Session(NamedTuple):
+    client: Any
+    number: int
+    """How many sessions the client had before."""
 
-    ``history.final_from`` says when a run's final reads began, and is NEVER if it had none. A history file has None;
-    its last reads count as final only at the level `eventual`, which would otherwise check next to nothing.
-    """
+
+def check_consistency(history: History, model: Model, level: str, steps: int) -> Result:
+    """Check each key alone. ``steps`` bounds the work on each."""
     undecided = None
     final_reads = 0
     unsettled_keys = 0
-    session_of = _session_names(history.ops, history.failed if history.reconnects else [])
+    session_of = _sessions_by_op(history)
     for key, unordered in by_key(history.ops).items():
         ops = sorted(unordered, key=lambda op: op.call)
-        final = _final_reads(ops, history.final_from) if history.final_from is not None or level == EVENTUAL else []
+        final = _final_reads(ops, history, level)
         final_reads += len(final)
         if len({comparable(read.result) for read in final}) > 1:
             unsettled_keys += 1
@@ -64,7 +70,7 @@ def check_consistency(history: History, model: Model, level: str, steps: int) ->
         except OutOfSteps:
             why = "the search used up its budget; write each value only once, or raise --steps"
             undecided = Result(None, f"cannot decide whether key {key} is {_title(level)}: {why}", NAME, "budget", key)
-    if level == EVENTUAL and not final_reads and history.final_from != NEVER:
+    if level == EVENTUAL and not final_reads and not _ended_before_final_reads(history):
         return Result(None, "no read began after the last write, so convergence was not checked", NAME)
     agree = f", and {final_reads:,} final reads have converged" if final_reads else ""
     if unsettled_keys:
@@ -89,39 +95,49 @@ def _title(level: str) -> str:
     return {SEQUENTIAL: "sequentially", EVENTUAL: "eventually"}.get(level, level) + " consistent"
 
 
-def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]]:
-    """Map ``id(op)`` to its session: (client, how many of that client's sessions came before).
+def _sessions_by_op(history: History) -> dict[int, _Session]:
+    """Map ``id(op)`` to its session. That ends after an unknown outcome, or after a failure if clients reconnect."""
+    disconnects = history.failed if history.reconnects else []
+    disconnect_ids = set(map(id, disconnects))
+    ops = sorted([*history.ops, *disconnects], key=lambda op: (op.call, op.index))
+    clients = {op.process for op in ops}
+    current = {client: _Session(client, number=0) for client in clients}
+    session_of = {}
+    for op in ops:
+        session = session_of[id(op)] = current[op.process]
+        if op.pending or id(op) in disconnect_ids:
+            current[op.process] = _Session(session.client, session.number + 1)
+    return session_of
 
-    A client's session ends after an unknown outcome, or an operation in ``breaks``.
-    """
-    names = {}
-    count = dict[Any, int]()
-    broken = set(map(id, breaks))
-    for op in sorted([*ops, *breaks], key=lambda op: (op.call, op.index)):
-        names[id(op)] = (op.process, count.setdefault(op.process, 0))
-        if op.pending or id(op) in broken:
-            count[op.process] += 1
-    return names
+
+def _ended_before_final_reads(history: History) -> bool:
+    return history.final_from == NEVER
 
 
-def _final_reads(ops: list[Op], since: int | None) -> list[Op]:
-    """The reads from ``since`` on.
+def _without_final_reads(history: History) -> History:
+    """The same operations, none of which counts as a final read."""
+    return replace(history, final_from=NEVER)
 
-    If ``since`` is None, each client's last read, provided it began after all writes ended.
-    """
+
+def _final_reads(ops: list[Op], history: History, level: str) -> list[Op]:
+    """A run records when its final reads began, but a file from another tool does not."""
     reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
-    if since is None:
-        since = max((op.ret + 1 for op in ops if op.f != "read" and not op.pending), default=-NEVER)
-        reads = list({op.process: op for op in reads}.values())
-    return [op for op in reads if op.call >= since]
+    if history.final_from is not None:
+        return [read for read in reads if read.call >= history.final_from]
+    if level != EVENTUAL:
+        return []
+    # This level would otherwise check next to nothing. So take each client's last read, if it follows all writes.
+    writes_ended = max((op.ret for op in ops if op.f != "read" and not op.pending), default=-math.inf)
+    last_read_by_client = {read.process: read for read in reads}
+    return [read for read in last_read_by_client.values() if read.call > writes_ended]
 
 
-def _sessions(ops: list[Op], session_of: dict[int, tuple[Any, int]]) -> list[list[int]]:
+def _sessions(ops: list[Op], session_of: dict[int, _Session]) -> list[list[int]]:
     """Each session as a list of positions in ``ops``."""
-    by_name: dict[tuple[Any, int], list[int]] = {}
+    positions: dict[_Session, list[int]] = {}
     for position, op in enumerate(ops):
-        by_name.setdefault(session_of[id(op)], []).append(position)
-    return list(by_name.values())
+        positions.setdefault(session_of[id(op)], []).append(position)
+    return list(positions.values())
 
 
 def _check_set(history: SetHistory, final: list[Op], level: str) -> None:
@@ -161,7 +177,7 @@ def _ending_in_final_read(ops: list[Op], sessions: list[list[int]], final: list[
 
     Every client would now read the agreed value, so it must not be one that any client has seen replaced.
     """
-    if len({read.result for read in final}) != 1:
+    if len({read.result for read in final}) != 1:  # compare exactly: in a register, the order of a list matters
         return []
     final_read = final[0]
     final_position = ops.index(final_read)
@@ -204,17 +220,23 @@ def weaker_levels(history: History, model: Model) -> dict[str, Any]:
     levels = WEAKER[model.consistency]
     if model.name not in MODELS or not levels or len(history.ops) > HINT_OPERATIONS:
         return {}
-    attempts = {"the history": history}
+    legal = _legal_by_level(history, model, levels)
+    satisfied = [level for level in levels if legal[level]]
+    if satisfied:
+        return {"weaker_levels": f"the history satisfies {', '.join(satisfied)}"}
     if history.final_from is not None:
-        attempts["apart from its final reads, the history"] = replace(history, final_from=NEVER)
-    for subject, tried in attempts.items():
-        legal = {level: check_consistency(tried, model, level, HINT_STEPS).legal for level in levels}
+        legal = _legal_by_level(_without_final_reads(history), model, levels)
         # Without the final reads, `eventual` promises too little to be worth naming.
-        satisfied = [level for level in levels if legal[level] and (tried is history or level != EVENTUAL)]
+        satisfied = [level for level in levels if legal[level] and level != EVENTUAL]
         if satisfied:
-            return {"weaker_levels": f"{subject} satisfies {', '.join(satisfied)}"}
+            return {"weaker_levels": f"apart from its final reads, the history satisfies {', '.join(satisfied)}"}
     undecided = ", ".join(level for level in levels if legal[level] is None)
     sentence = "the history satisfies none"
     if undecided:
         sentence += f"; undecided: {undecided}"
     return {"weaker_levels": sentence}
+
+
+def _legal_by_level(history: History, model: Model, levels: tuple[str, ...]) -> dict[str, bool | None]:
+    """None means undecided."""
+    return {level: check_consistency(history, model, level, HINT_STEPS).legal for level in levels}

@@ -8,7 +8,7 @@ A write with an unknown outcome counts only if it is the source of a read. Reads
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import accumulate, chain, islice
 from typing import Any
 
@@ -18,6 +18,27 @@ from harness.checkers.linearizability.registers import Not, tombstone
 
 INITIAL = -1
 """The source of reads of the initial value."""
+
+
+class _AcknowledgedWrites:
+    """Finds, by binary search, the write that a fresh read must not miss."""
+
+    def __init__(self, writes: Iterable[Op]) -> None:
+        by_end = sorted((write for write in writes if not write.pending), key=lambda write: write.ret)
+        self._ends = [write.ret for write in by_end]
+        self._newest_so_far = list(accumulate(by_end, _begun_later))
+
+    def newest_before(self, read: Op) -> Op | None:
+        """The last write to begin, among those that ended before the read began.
+
+        If any of those began after the read's source had ended, this one did, so it is the only one to compare with.
+        """
+        ended = bisect_left(self._ends, read.call)
+        return self._newest_so_far[ended - 1] if ended else None
+
+
+def _begun_later(first: Op, second: Op) -> Op:
+    return first if first.call > second.call else second
 
 
 class RegisterHistory:
@@ -85,32 +106,15 @@ class RegisterHistory:
         began.
         """
         ops = self.ops
-        done = sorted((ops[write] for write in self.client_writes if not ops[write].pending), key=lambda op: op.ret)
-        returns = [op.ret for op in done]
-        # newest[n]: the (call, position) of the write that began last among done[0] to done[n]
-        newest = list(accumulate(((op.call, position) for position, op in enumerate(done)), max))
+        acknowledged = _AcknowledgedWrites(ops[write] for write in self.client_writes)
         impossible: set[int] = set()  # pending compare-and-sets that cannot have found the expected value
 
-        def missed(read: int) -> Op | None:
-            """The last write to begin, among those that ended before the read began."""
-            ended = bisect_left(returns, ops[read].call)
-            if not fresh or not ended:
-                return None
-            _, position = newest[ended - 1]
-            return done[position]
-
-        def fits(read: int, write: int) -> bool:
-            newer = missed(read)
-            if write == INITIAL:
-                return newer is None
-            if write in impossible:
-                return False
-            began_in_time = not fresh or ops[write].call <= ops[read].ret
-            was_replaced = newer is not None and ops[write].ret < newer.call
-            return began_in_time and not was_replaced
-
         def has_source(read: int) -> bool:
-            return any(fits(read, write) for write in self.possible_sources(read))
+            newest = acknowledged.newest_before(ops[read])
+            for write in self.possible_sources(read):
+                if write not in impossible and (not fresh or self._is_fresh(write, read, newest)):
+                    return True
+            return False
 
         # Ruling out one pending compare-and-set may take the only source of another, so repeat.
         unknown = [read for read in self.read if ops[read].pending]
@@ -118,7 +122,16 @@ class RegisterHistory:
             impossible |= more
         for read in self.read:
             if not ops[read].pending and not has_source(read):
-                raise self._unexplained(read, impossible, missed(read))
+                missed = acknowledged.newest_before(ops[read]) if fresh else None
+                raise self._unexplained(read, impossible, missed)
+
+    def _is_fresh(self, write: int, read: int, newest: Op | None) -> bool:
+        """``newest``: the newest write that was acknowledged before the read."""
+        if write == INITIAL:
+            return newest is None
+        began_in_time = self.ops[write].call <= self.ops[read].ret
+        was_replaced = newest is not None and self.ops[write].ret < newest.call
+        return began_in_time and not was_replaced
 
     def _unexplained(self, read: int, impossible: set[int], newer: Op | None) -> RuleViolation:
         """The violation for a read without a source. ``newer`` is the write that it should have seen."""
@@ -140,14 +153,15 @@ class RegisterHistory:
         """
         writes = [self.ops[write] for write in self.client_writes]
         began = min(read.call for read in final)
-        open_values = {self.wrote[write] for write in self.client_writes if self.ops[write].ret >= began}
-        reads = {self.read[self.ops.index(read)]: read for read in final}
-        done = [write for write in writes if write.ret < began]
-        if done and self.init in reads and self._writes_of[self.init] == [INITIAL]:
-            write = done[-1]
-            read = reads[self.init]
+        in_flight_values = {self.wrote[write] for write in self.client_writes if self.ops[write].ret >= began}
+        read_by_value = {self.read[self.ops.index(read)]: read for read in final}
+        acknowledged = [write for write in writes if write.ret < began]
+        nobody_wrote_init = self._writes_of[self.init] == [INITIAL]
+        if acknowledged and self.init in read_by_value and nobody_wrote_init:
+            write = acknowledged[-1]
+            read = read_by_value[self.init]
             raise RuleViolation("lost-write", f"{show(write)} is missing from the final {show(read)}", write, read)
-        differing = [read for value, read in reads.items() if value not in open_values]
+        differing = [read for value, read in read_by_value.items() if value not in in_flight_values]
         if len(differing) > 1:
             why = f"the final reads disagree: {show(differing[0])}, but {show(differing[1])}"
             raise RuleViolation("not-converged", why, *differing[:2])

@@ -1,0 +1,65 @@
+"""Check that the nodes' states have converged, for the check ``agreement``.
+
+The harness calls the system's ``digest`` on every node in each verification, and after the final reads (``facts.py``).
+Each time it polls until the digests agree or its time is up, and records one row with this evidence:
+
+* ``digests`` and ``errors``: what each node returned or raised, by its name.
+* ``stable``: whether the digests had stopped changing. Only then does a difference prove divergence.
+* ``waited_s``: how long the harness polled.
+"""
+
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.facts import notes, verifications
+from harness.checkers.case import Case
+from harness.checkers.recording import listed, shortened
+from harness.record.results import Violation
+from harness.record.rows import FaultEvent
+
+MAX_VALUE_LENGTH = 100
+"""Messages shorten longer values."""
+
+
+class DigestComparison(NamedTuple):
+    violation: Violation | None = None
+    gap: str = ""
+    """Why the digests prove nothing."""
+    summary: str = ""
+
+
+def compare_digests(case: Case) -> DigestComparison:
+    with_digests = (row for row in verifications(case) if row.evidence.get("digests"))
+    rows = [replace(row, evidence=row.evidence["digests"]) for row in with_digests]  # a verification nests it
+    rows += notes(case, "digests")
+    if not rows:
+        return DigestComparison(gap="the run ended before the state digests were compared")
+    gap = ""
+    compared = 0
+    for row in rows:
+        nodes_by_digest: dict[str, list[str]] = {}
+        for node, digest in row.evidence["digests"].items():
+            nodes_by_digest.setdefault(digest, []).append(node)
+        if len(nodes_by_digest) > 1 and row.evidence["stable"]:
+            return DigestComparison(_states_differ(row, nodes_by_digest))
+        if len(nodes_by_digest) > 1 and row is rows[-1]:
+            gap = "the state digests kept changing after the load stopped"
+            gap += "; exclude timestamps and similar values from digest()"
+        compared = max(compared, len(row.evidence["digests"]))
+    needed = min(2, len(case.roster.names))
+    if compared < needed:
+        node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))
+        gap = f"digest() failed on {node}: {error}" if node else "digest() returned a value for fewer than two nodes"
+    return DigestComparison(gap=gap, summary=f"state digests equal on {compared} of {len(case.roster.names)} nodes")
+
+
+def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Violation:
+    digests = sorted(nodes_by_digest, key=lambda digest: len(nodes_by_digest[digest]))
+    values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest in digests)
+    sides = [nodes_by_digest[digest] for digest in digests]
+    described = ", ".join(f"`{value}` on {listed(nodes)}" for value, nodes in zip(values, sides, strict=True))
+    after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
+    text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
+    minority = tuple(sides[0])
+    return Violation("agreement/states-differ", text, row.time_ns, agents=minority, values=values, anomaly="Divergence")

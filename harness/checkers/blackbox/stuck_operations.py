@@ -1,0 +1,65 @@
+"""Explain a failed verification, for the check ``recovery``.
+
+A *verification* (``nemesis/verification.py``) waits, with no fault active, until every kind of operation succeeds
+again. If it times out, its row in the fault log lists the (kind, node) pairs that were still missing.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
+from harness.checkers.recording import listed, seconds
+from harness.record.availability import kind_of
+from harness.record.results import Violation
+from harness.record.rows import NO_NODE, FaultEvent
+
+
+def stuck_operations(case: Case, verification: FaultEvent) -> Iterable[Violation]:
+    """One violation for each kind of operation that did not succeed."""
+    ended_ns = verification.time_ns
+    began_ns = ended_ns - verification.evidence["took_ns"]
+    period = f"from {seconds(began_ns - case.started_ns)} to {seconds(ended_ns - case.started_ns)}"
+    calls = [call for call in case.calls if call.call_ns <= ended_ns]
+    anything_works = any(call.type == "ok" and call.call_ns >= began_ns for call in calls)
+    rule = "recovery/operation-stuck" if anything_works else "recovery/no-progress"
+
+    for kind, nodes in _missing_nodes_by_kind(verification).items():
+        any_node_suffices = NO_NODE in nodes
+        at_nodes = (call for call in calls if any_node_suffices or call.node in nodes)
+        of_kind = [call for call in at_nodes if kind_of(call.f, call.value) == kind]
+        last_success = next((call for call in reversed(of_kind) if call.type == "ok" and call.call_ns < began_ns), None)
+        attempts = [call for call in of_kind if call.call_ns >= began_ns]
+
+        names = [case.roster.names[node] for node in nodes if node != NO_NODE]
+        error, times = _commonest_error(attempts)
+        outcome = f"{times:,} of them ending in `{error}`" if error else "no answer"
+        text = (
+            f"{_what_is_missing(case, kind, names, last_success)}, although no fault was active {period}; "
+            f"{len(attempts):,} attempts in that time, {outcome}"
+        )
+        proof = tuple(call.as_dict() for call in (last_success, *attempts[:1]) if call)
+        details = {"operation": kind, "error": error}
+        yield Violation(rule, text, ended_ns, agents=tuple(names), operations=proof, details=details)
+
+
+def _missing_nodes_by_kind(verification: FaultEvent) -> dict[str, list[int]]:
+    nodes_by_kind: dict[str, list[int]] = {}
+    for kind, node in verification.evidence["missing"]:
+        nodes_by_kind.setdefault(kind, []).append(node)
+    return nodes_by_kind
+
+
+def _commonest_error(attempts: list[Call]) -> tuple[str | None, int]:
+    """The error, if there was any, and how often it occurred."""
+    errors = Counter(call.error for call in attempts if call.error)
+    if not errors:
+        return None, 0
+    return errors.most_common(1)[0]
+
+
+def _what_is_missing(case: Case, kind: str, names: list[str], last_success: Call | None) -> str:
+    where = f" at {listed(names)}" if names else ""
+    if last_success is None:  # such a node may be a follower, so a refusal would have been enough
+        return f"no {kind} has succeeded{where} or been declined"
+    return f"no {kind} has succeeded{where} since {seconds((last_success.ret_ns or 0) - case.started_ns)}"
