@@ -127,7 +127,9 @@ def _stalled_consumers(case: Case, bound_s: float) -> Iterable[Violation]:
         if behind and STARVED not in row.evidence:
             who = f"{len(behind)} of {case.plan.workload.clients} consumers"
             text = f"{who} received nothing new in {bound_s:g} s without faults"
-            yield Violation("recovery/consumer-stalled", f"{text}; {behind[0]}", row.time_ns)
+            # The final power cut follows the note at once, and must not look like the cause.
+            silent_since_ns = row.time_ns - case.plan.settle_ns
+            yield Violation("recovery/consumer-stalled", f"{text}; {behind[0]}", silent_since_ns)
 
 
 def _exits(case: Case) -> Iterable[Violation]:

@@ -61,6 +61,12 @@ def test_starved_verification_is_inconclusive_but_excuses_nothing_else() -> None
     assert verdict_of([starved, FaultEvent(1500, "note", -1, "last_reads", (), TIMEOUTS["last_reads"])]) is Verdict.FAIL
 
 
+def test_stalled_consumer_is_dated_at_the_start_of_its_silence():
+    note = FaultEvent(20_000_001_000, "note", -1, "consumers", (), {"behind": ["consumer 0 is at offset 4"]})
+    (violation,) = check([note]).violations
+    assert (violation.rule, violation.time_ns) == ("recovery/consumer-stalled", 1000)
+
+
 def verdict_of(faults: list[FaultEvent]) -> Verdict:
     return check(faults).verdict
 
@@ -73,7 +79,7 @@ def check(faults: list[FaultEvent]):
         healed_ns=900,
         ended_ns=2000,
         problems=defaultdict(list),
-        plan=SimpleNamespace(settle_ns=20_000_000_000),
+        plan=SimpleNamespace(settle_ns=20_000_000_000, workload=SimpleNamespace(clients=2)),
         roster=SimpleNamespace(names=["n1", "n2"]),
     )
     return recovery.check(case)
