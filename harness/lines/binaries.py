@@ -1,33 +1,29 @@
-"""Build the line table of an ELF file, and cache it on disk by the file's hash."""
+"""Reads the line table of an ELF file, and caches it on disk by the file's hash.
+
+Lines come from Go's own table, or else from DWARF. Without either, only the entries of functions are known.
+"""
 
 import io
 import os
-import re
 import zlib
-from collections import defaultdict
 from collections.abc import Container
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
 from elftools.common.exceptions import ELFError
-from elftools.elf.constants import P_FLAGS
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import Section
 
 from harness.images.layers import resolve_in
 from harness.lines import dwarf
+from harness.lines.building import build_table
 from harness.lines.cache import load_cached, store_cached, table_key
 from harness.lines.go import go_routines
 from harness.lines.own_code import GENERIC_NAME, OwnCode
 from harness.lines.symbols import Routine, function_symbols, routines
-from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
+from harness.lines.table import EMPTY, LineTable
 
-UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
-"""Instructions that cannot be single-stepped.
-
-These are traps, pushf, system calls, REP-prefixed ones and those the tracer emulates.
-"""
 DEBUG_FILES = "usr/lib/debug"
 _NOTE_HEADER_BYTES = 16
 
@@ -66,7 +62,7 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
         own_routines = go_routines(elf, image, own)
         if own_routines is None:
             own_routines = _native_routines(elf, debug, name, own)
-        table = _assemble(key, name, own_routines, elf, image)
+        table = build_table(key, name, own_routines, elf, image)
     except Exception:  # a damaged or unusual binary must still run
         return EMPTY
     store_cached(key, table, len(table.outline.lines))
@@ -128,67 +124,3 @@ def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCod
             if routine.is_entry and own.has_file(routine.name, default=not GENERIC_NAME.match(routine.name)):
                 routine.lines[name, 0] = routine.address
     return [routine for routine in all_routines if routine.lines]
-
-
-def _assemble(key: str, name: str, own_routines: list[Routine], elf: ELFFile, image: bytes) -> LineTable:
-    """Number the routines' files, functions and lines, and find the file offsets of their breakpoints."""
-    executable = (segment for segment in elf.iter_segments("PT_LOAD") if segment["p_flags"] & P_FLAGS.PF_X)
-    code = [(segment["p_vaddr"], segment["p_filesz"], segment["p_offset"]) for segment in executable]
-
-    def offsets(address: int) -> list[int]:
-        """The address's file offset; empty if no breakpoint can be set there."""
-        inside = (address - start + offset for start, size, offset in code if 0 <= address - start < size)
-        return [offset for offset in inside if not UNSAFE.match(image, offset)]
-
-    sizes: dict[str, int] = defaultdict(int)
-    # Inlining copies a line to several offsets. The key is (path, line number, function).
-    copies: dict[tuple[str, int, str], list[int]] = defaultdict(list)
-    enclosing = _enclosing_functions(own_routines)
-    for routine in own_routines:
-        sizes[routine.name] += routine.size
-        for (path, number), address in routine.lines.items():
-            function = enclosing.get((path, number), f"(inlined:{Path(path).name})") if number else routine.name
-            for offset in offsets(address):
-                copies[path, number, function].append(offset)
-
-    files = {path: index for index, path in enumerate(sorted({path for path, _, _ in copies}))}
-    function_names = dict.fromkeys([*sizes, *(function for _, _, function in copies)])
-    functions = {function: index for index, function in enumerate(function_names)}
-    lines = []
-    lines_at = defaultdict(list)
-    for index, ((path, number, function), line_offsets) in enumerate(sorted(copies.items())):
-        lines.append(Line(files[path], number, functions[function]))
-        for offset in line_offsets:
-            lines_at[offset].append(index)
-
-    callable_routines = (routine for routine in own_routines if routine.is_entry)
-    entries = {offset: functions[routine.name] for routine in callable_routines for offset in offsets(routine.address)}
-    outline = Outline(name, list(files), [Function(function, sizes[function]) for function in functions], lines)
-    original_bytes = {offset: image[offset] for offset in (*lines_at, *entries)}
-    return LineTable(key, outline, dict(lines_at), entries, original_bytes)
-
-
-def _enclosing_functions(own_routines: list[Routine]) -> dict[tuple[str, int], str]:
-    """Map each line to the function that defines it.
-
-    Of the functions with code for that line, this is the one starting nearest above.
-
-    Lines of always-inlined functions are left out. Such a line is recognised because its code also appears in a
-    function into which the candidate function was not inlined.
-    """
-    functions_with: dict[tuple[str, int], set[str]] = defaultdict(set)
-    for routine in own_routines:
-        for line in routine.lines:
-            functions_with[line].add(routine.name)
-    # A function's first instruction belongs to the line that declares it.
-    starts = {routine.name: next(iter(routine.lines)) for routine in own_routines if routine.is_entry}
-    enclosing: dict[tuple[str, int], str] = {}
-    with_start = (routine for routine in own_routines if routine.name in starts)
-    for routine in sorted(with_start, key=lambda routine: starts[routine.name]):
-        source_file, first = starts[routine.name]
-        body = sorted((file, number) for file, number in routine.lines if file == source_file and number >= first > 0)
-        # A function with code for this one's first lines has it inlined. A line that occurs in any other function
-        # must have been inlined into both from somewhere else.
-        inliners = {routine.name}.union(*(functions_with[line] for line in body[:2]))
-        enclosing |= {line: routine.name for line in body if functions_with[line] <= inliners}
-    return enclosing

@@ -47,6 +47,16 @@ def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], b
         routine = routines[bisect_right(starts, address) - 1]
         return routine if 0 <= address - routine.address < routine.size else None
 
+    for address, path, line in sorted(_statements(debug, routine_at, is_own), key=itemgetter(0)):
+        routine = routine_at(address)
+        if routine is not None:
+            routine.lines.setdefault((path, line), address)
+
+
+def _statements(
+    debug: ELFFile, routine_at: Callable[[int], Routine | None], is_own: Callable[[str], bool]
+) -> list[tuple[int, str, int]]:
+    """(address, path, line number) of each statement in the selected files, from all compilation units."""
     dwarf = debug.get_dwarf_info(relocate_dwarf_sections=False, follow_links=False)
     locations: list[tuple[int, str, int]] = []
     bytes_left = INLINED_CALLS_BYTES
@@ -61,14 +71,13 @@ def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], b
         files = {number: path for number, path in _files(program, directory) if is_own(path)}
         # Skip the rows of code that the linker discarded, which it leaves in the table with addresses near 0.
         rows = [row for start, sequence in sequences(program) if routine_at(start) for row in sequence]
-        if files and not producer.startswith("GNU") and unit.size <= bytes_left:
+        lacks_inlined_calls = not producer.startswith("GNU")
+        if files and lacks_inlined_calls and unit.size <= bytes_left:
             bytes_left -= unit.size
             statements = {address for address, _, _ in rows}
             rows += [(address, file, line) for address, file, line in _inlined_calls(unit) if address in statements]
         locations += [(address, files[file], line) for address, file, line in rows if line and file in files]
-    for address, path, line in sorted(locations, key=itemgetter(0)):
-        if routine := routine_at(address):
-            routine.lines.setdefault((path, line), address)
+    return locations
 
 
 def _inlined_calls(unit: CompileUnit) -> Iterator[Row]:
@@ -149,7 +158,7 @@ class _LineMachine:
         rows: list[Row] = []
         for opcode in self._code:
             if opcode >= self._first_special or opcode == COPY:
-                if opcode != COPY:
+                if opcode != COPY:  # a "special" opcode, which encodes a step of both address and line
                     address_step, line_step = divmod(opcode - self._first_special, self._line_range)
                     self.address += address_step
                     self.line += self._line_base + line_step
@@ -163,6 +172,7 @@ class _LineMachine:
                     self.address = int.from_bytes(operand, "little")
                     start = start or self.address
                 elif extended == END_SEQUENCE:
+                    # The address is now past the code, so a row there belongs to no instruction.
                     return start, [row for row in rows if row[0] < self.address]
         return None
 
@@ -176,7 +186,7 @@ class _LineMachine:
             self.file = leb128(code)
         elif opcode == NEGATE_STATEMENT:
             self.is_statement = not self.is_statement
-        elif opcode == CONST_ADD_PC:
+        elif opcode == CONST_ADD_PC:  # the address step of the last special opcode
             self.address += (255 - self._first_special) // self._line_range
         elif opcode == FIXED_ADVANCE_PC:
             self.address += next(code) | next(code) << 8

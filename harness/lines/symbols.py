@@ -1,34 +1,31 @@
 """The functions of an ELF file: from its symbols, or if it is stripped from its unwinding table."""
 
-import ctypes
 import re
 import struct
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cache
 from itertools import pairwise
 
 from elftools.elf.elffile import ELFFile
 
+from harness.lines.demangling import demangled
+
 _FUNCTION = 2  # STT_FUNC
 _TYPE_MASK = 0xF
 _SYMBOL_FORMAT = "<IBxHQQ"  # Elf64_Sym
-_load = cache(ctypes.CDLL)
 _USUAL_FRAME_HEADER = b"\x01\x1b\x03\x3b"
 """The start of an .eh_frame_hdr whose table has pairs of 32-bit offsets: to a function, and to its unwinding entry."""
 _FRAME_COUNT_OFFSET = 8
 _FRAME_TABLE_OFFSET = 12
 _FRAME_ENTRY = struct.Struct("<ii")
 _BEFORE_COMPILER_SUFFIX = re.compile(r"(?=\.(?:cold|part|isra|constprop|lto_priv|llvm)\b)|$")
-_LEGACY_RUST_SYMBOL = re.compile(r"_ZN.*17h[0-9a-f]{16}E")
-_CPP_DECORATION = re.compile(r"(?<!operator)(<[^<>]*>|\([^()]*\)( const)?|\[abi:\w+\])")
-"""Innermost template arguments, parameters and ABI tags."""
-_RUST_ESCAPES = {"$LT$": "<", "$GT$": ">", "$RF$": "&", "$C$": ",", "$LP$": "(", "$RP$": ")", "$BP$": "*", "..": "::"}
+"""Splits ``append.part.0``, a compiler's copy or piece of ``append``. A plain name gets an empty suffix."""
 
 
 @dataclass
 class Routine:
+    """A contiguous range of machine code: a function, or a part of one."""
+
     name: str
     address: int
     size: int
@@ -65,6 +62,7 @@ def routines(elf: ELFFile, debug: ELFFile, program: str) -> list[Routine]:
 
 
 def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
+    """Yield (start, end) of each function. The table has only the starts, so each ends where the next begins."""
     header = elf.get_section_by_name(".eh_frame_hdr")
     text = elf.get_section_by_name(".text")
     if header is None or text is None:
@@ -78,59 +76,3 @@ def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
         starts = (header["sh_addr"] + offset for offset, _ in _FRAME_ENTRY.iter_unpack(table))
         starts_in_text = [start for start in starts if first <= start < end]
         yield from pairwise([*starts_in_text, end])
-
-
-def demangled(symbol: str) -> str:
-    """Demangle a C++ or Rust symbol to its qualified name, without spaces, parameters or hashes."""
-    if symbol.startswith("_R"):
-        return "::".join(_identifiers(symbol)) or symbol
-    if _LEGACY_RUST_SYMBOL.fullmatch(symbol):
-        return _legacy_rust_name(symbol)
-    if symbol.startswith("_Z"):
-        with suppress(OSError):  # libstdc++ may not be installed
-            return _cpp_name(symbol) or symbol
-    return symbol
-
-
-def _legacy_rust_name(symbol: str) -> str:
-    parts = _identifiers(symbol)[:-1]  # the last one is a hash
-    name = "::".join(part.removeprefix("_") if part.startswith("_$") else part for part in parts)
-    name = re.sub(r"\$\w\w?\$|\.\.", lambda escape: _RUST_ESCAPES.get(escape[0], escape[0]), name)
-    name = re.sub(r"\$u(?P<code>[0-9a-f]{2})\$", lambda escape: chr(int(escape["code"], 16)), name)
-    return name.replace(" ", "_")
-
-
-def _cpp_name(symbol: str) -> str:
-    name = _demangled_cpp(symbol).replace("(anonymous namespace)::", "").replace("operator ", "operator_")
-    while _CPP_DECORATION.search(name):
-        name = _CPP_DECORATION.sub("", name)
-    _return_type, _, name = name.rstrip(" &").rpartition(" ")
-    return name
-
-
-def _identifiers(symbol: str) -> list[str]:
-    """The length-prefixed identifiers in a mangled Rust symbol."""
-    pattern = r"(?P<length>[1-9]\d*)"
-    if symbol.startswith("_R"):
-        pattern = rf"[sB][0-9a-zA-Z]*_|{pattern}_?"  # skip disambiguators and back references
-    token = re.compile(pattern)
-    names = []
-    position = len("_R")
-    while match := token.search(symbol, position):
-        position = match.end()
-        if match["length"]:
-            position += int(match["length"])
-            names.append(symbol[match.end() : position])
-    return names
-
-
-def _demangled_cpp(symbol: str) -> str:
-    library = _load("libstdc++.so.6")
-    demangle = library["__cxa_demangle"]
-    demangle.restype = ctypes.POINTER(ctypes.c_char)
-    text = demangle(symbol.encode(), None, None, None)
-    if not text:
-        return symbol
-    name = ctypes.string_at(text).decode(errors="replace")
-    library.free(text)
-    return name
