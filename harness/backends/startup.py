@@ -18,7 +18,8 @@ from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
-from harness.systems.hooks import CLIENT_IS_WRONG, SETUP_IS_WRONG, images_of, misspelt_hooks
+from harness.systems.hooks import CLIENT_IS_WRONG, SETUP_IS_WRONG, images_of
+from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence

@@ -1,4 +1,10 @@
-"""Translates a Compose project into the nodes of a system file. ``docs/compose.md`` is the manual."""
+"""Translates a Compose project into the nodes of a system file. ``docs/compose.md`` is the manual.
+
+1. Each service is translated alone, into a ``Translation``.
+2. The steps that must see all services refine these in place: which are *jobs* (they run once and exit, and all others
+   become nodes), what they wait for, which volumes they share, and which host names they need.
+3. Equal services are grouped into roles, and ``source`` writes those as Python.
+"""
 
 import math
 from collections.abc import Mapping, Sequence
@@ -42,28 +48,27 @@ class Compose:
         self.files = project.files
         self.notes = project.notes
         """Each untranslated feature -> the services that it concerns."""
-        self._start_s = System.start_timeout_s
+        self._start_timeout_s = System.start_timeout_s
         self._translations = self._translate()
         translations = list(self._translations.values())
         self._mark_jobs(once or {})
-        self._connect_services()
+        self._adapt_dependencies()
         share_volumes(project, translations)
         adapt_to_network(project, translations)
         self.images = {translation.name: todays_image(translation.image) for translation in translations}
         """Service -> its image, with today's values of the variables."""
-        self.jobs = [translation.name for translation in translations if translation.service.once]
-        nodes = [translation for translation in translations if not translation.service.once]
+        self.jobs = [translation.name for translation in translations if translation.is_job]
+        nodes = [translation for translation in translations if not translation.is_job]
         if not nodes:
             raise UserError(f"{file} has no active service that keeps running; see the options --profile and --node")
-        self._roles = group_into_roles(translations)
-        self.roles = {role.name: role.nodes for role in self._roles if role.nodes}
-        self._services = [service for role in self._roles for service in role.services]
-        served = {translation.name for translation in client_services(nodes)}
-        self.client_roles = list(
-            dict.fromkeys(role_of(service) for service in self._services if service.name in served)
-        )
+        self._all_roles = group_into_roles(translations)
+        """Including those of jobs, which have an image but no nodes."""
+        self.roles = {role.name: role.nodes for role in self._all_roles if role.nodes}
+        """The value of ``System.roles``."""
+        self._services = [service for role in self._all_roles for service in role.services]
+        self.client_roles = self._guess_client_roles(nodes)
         self.client_services = [service.name for service in self._services if role_of(service) in self.client_roles]
-        images_by_role = {role.name: role.image for role in self._roles}
+        images_by_role = {role.name: role.image for role in self._all_roles}
         mistake = next(invalid_services(self._services, self.roles, images_by_role), "")
         if mistake:
             raise UserError(f"{file}: {mistake}")
@@ -73,21 +78,25 @@ class Compose:
         lines = ["class MyStore(System):", assignment("roles", self.roles)]
         if len(self.roles) > 1:
             lines.append(assignment("client_roles", tuple(self.client_roles)) + "  # clients connect only to these")
-        if self._start_s > System.start_timeout_s:
-            lines.append(assignment("start_timeout_s", math.ceil(min(self._start_s, START_S_MAX))))
-        lines.append(assignment("image", {role.name: role.image for role in self._roles}))
+        if self._start_timeout_s > System.start_timeout_s:
+            lines.append(assignment("start_timeout_s", math.ceil(min(self._start_timeout_s, START_S_MAX))))
+        lines.append(assignment("image", {role.name: role.image for role in self._all_roles}))
         lines.append(assignment("services", self._services))
         body = "\n".join(lines)
-        if "variables" not in body:
+        if "variables" not in body:  # no value refers to one; see from_compose/deferred.py
             return f"from harness import Image, Service, System\n\n\n{body}\n\n"
         arguments = f"__file__, {self._project.env_files!r}"
-        if PROJECT_NAME in body or "env_file=" in body:
+        if PROJECT_NAME in body or "env_file=" in body:  # either may need the project's name
             arguments += f", defaults={self._project.defaults!r}"
         return (
             "from harness import Image, Service, System, Variables\n\n"
             "# Each run reads the values from your shell and these files, so that no plan contains them.\n"
             f"variables = Variables({arguments})\n\n\n{body}\n\n"
         )
+
+    def _guess_client_roles(self, nodes: Sequence[Translation]) -> list[str]:
+        names = {translation.name for translation in client_services(nodes)}
+        return list(dict.fromkeys(role_of(service) for service in self._services if service.name in names))
 
     def _translate(self) -> dict[str, Translation]:
         project = self._project
@@ -97,7 +106,7 @@ class Compose:
         for name in project.services:
             with project.about(name):
                 translation = Translation(project, name)
-                self._start_s = max(self._start_s, translation.patience_s())
+                self._start_timeout_s = max(self._start_timeout_s, translation.health_timeout_s())
                 if translation.replicas > 0:
                     translations[name] = translation
                 else:
@@ -120,7 +129,8 @@ class Compose:
                 if restarts and not once:
                     self._project.note("restart: the harness decides when a node restarts")
 
-    def _connect_services(self) -> None:
+    def _adapt_dependencies(self) -> None:
+        """Drop the dependencies on services that were left out, and weaken the conditions that cannot be awaited."""
         for translation in self._translations.values():
             with self._project.about(translation.name):
                 awaited = translation.service.depends_on
@@ -131,7 +141,7 @@ class Compose:
 
     def _condition(self, name: str, condition: Condition) -> Condition:
         other = self._translations[name]
-        if other.service.once and condition == "healthy":
+        if other.is_job and condition == "healthy":
             self._project.note(f"the health of {name}: it runs once, so only its start is awaited")
             return "started"
         return condition

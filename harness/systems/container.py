@@ -59,26 +59,32 @@ def _unpacked(name: str, digests: dict[str, str], system: System) -> Unpacked:
 
 
 def hostnames(system: System, node: Node) -> tuple[str, ...]:
-    """The names of a node. ``node.name`` is implied as the first, unless this list or that of another node has it."""
+    """The names that resolve to a node, in order. The first is what ``hostname -f`` and reverse lookups give.
+
+    Backends put ``node.name`` first, unless some node's list has it. So a node with a service of its own lists it last,
+    to be known by the service's name. If a service is itself called ``n1``, the name belongs to that service.
+    """
     image = image_of(system, node)
     if image is None:
         return ()
     services = services_of(system)
-    has_own_service = sum(role_of(service) == node.role for service in services) == roles_of(system).get(node.role)
-    if has_own_service and not any(node.name in names_of(service) for service in services):
-        return (*image.hostnames, node.name)  # the first name is what `hostname -f` and reverse lookups give
+    services_of_role = [service for service in services if role_of(service) == node.role]
+    has_own_service = len(services_of_role) == roles_of(system).get(node.role)  # replicas share one
+    name_is_taken = any(node.name in names_of(service) for service in services)
+    if has_own_service and not name_is_taken:
+        return (*image.hostnames, node.name)
     return tuple(image.hostnames)
 
 
 def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Container]:
     """Return a Container for each node that runs in an image, keyed by node name. Raises ImageError."""
     digests = plan.system.images if plan.system else {}
-    claims = Counter(name for node in cluster.nodes for name in set(hostnames(system, node)))
+    nodes_with_name = Counter(name for node in cluster.nodes for name in set(hostnames(system, node)))
     found = {}
     for node in cluster.nodes:
         image = image_of(system, node)
         if image is not None:
-            has_own_name = image.hostnames and claims[image.hostnames[0]] == 1
+            has_own_name = image.hostnames and nodes_with_name[image.hostnames[0]] == 1
             hostname = image.hostnames[0] if has_own_name else node.name
             found[node.name] = Container(image, _unpacked(image.name, digests, system), system, node, hostname)
     return found
@@ -89,9 +95,9 @@ class Container:
 
     def __init__(self, image: Image, unpacked: Unpacked, system: System, node: Node, hostname: str) -> None:
         config = unpacked.config
-        self._files = unpacked.root
+        self._image_root = unpacked.root
         self._name = image.name
-        self._folder = str(node.folder)
+        self._node_folder = str(node.folder)
         if image.entrypoint is None:
             entrypoint = config.entrypoint or ()
             default_cmd = config.cmd or ()
@@ -101,7 +107,7 @@ class Container:
         self._entrypoint = tuple(filter(None, entrypoint))
         self._cmd = tuple(default_cmd if image.cmd is None else image.cmd)
         try:
-            self.user, self.group, home = find_account(self._files, image.user or config.user or "0")
+            self.user, self.group, home = find_account(self._image_root, image.user or config.user or "0")
             stop_signal = signal_number(image.stop_signal or config.stop_signal or "SIGTERM")
         except LookupError as error:
             raise ImageError(f"image {self._name}: {error}") from None
@@ -128,7 +134,7 @@ class Container:
             raise ImageError(f"image {self._name}: writable_mounts names {path}, so add that path to its mounts")
         shared = {_absolute(path): name for path, name in image.shared.items()}
         self._check_volume_paths(map(Path, shared))
-        return Root(str(self._files), volumes, mounts, directory, hostname, stop_signal, texts, writable, shared)
+        return Root(str(self._image_root), volumes, mounts, directory, hostname, stop_signal, texts, writable, shared)
 
     def _check_volume_paths(self, paths: Iterable[Path]) -> None:
         for path in paths:
@@ -146,10 +152,12 @@ class Container:
 
         That is the folder itself for a single volume, else a subdirectory.
         """
-        real = {"/" / resolve_in(self._files, path).relative_to(self._files) for path in paths}
+        real = {"/" / resolve_in(self._image_root, path).relative_to(self._image_root) for path in paths}
         self._check_volume_paths(real)
-        outer = sorted(str(path) for path in real if real.isdisjoint(path.parents))
-        return {path: path.lstrip("/") if len(outer) > 1 else "." for path in outer}
+        outermost = sorted(str(path) for path in real if real.isdisjoint(path.parents))
+        if len(outermost) == 1:
+            return {outermost[0]: "."}
+        return {path: path.lstrip("/") for path in outermost}
 
     def command(self, words: Sequence[str], search_path: str) -> tuple[str, ...]:
         """Build the full command line from ``words``, the result of the system's ``command``.
@@ -157,13 +165,10 @@ class Container:
         If ``words`` does not begin with a program, it replaces the image's ``Cmd`` and is passed to the entrypoint as
         arguments.
         """
-        if not words or not self._has_program(words[0], search_path):
-            names_entrypoint = words and self._entrypoint and words[0] == posixpath.basename(self._entrypoint[0])
-            if names_entrypoint:
-                words = (self._entrypoint[0], *words[1:])
-            else:
-                arguments = words or self._cmd
-                words = (*self._entrypoint, *arguments)
+        if not words:
+            words = (*self._entrypoint, *self._cmd)
+        elif not self._has_program(words[0], search_path):
+            words = self._through_entrypoint(words)
         if not words:
             raise ImageError(
                 f"image {self._name}: it has no Entrypoint or Cmd; add the method command(self, node, cluster)"
@@ -173,6 +178,13 @@ class Container:
             raise ImageError(f"image {self._name}: it has no program {words[0]!r}{where}")
         return tuple(words)
 
+    def _through_entrypoint(self, words: Sequence[str]) -> tuple[str, ...]:
+        """With the entrypoint /app/store, both ``store --fast`` and ``--fast`` give ``/app/store --fast``."""
+        first, *rest = words
+        if self._entrypoint and first == posixpath.basename(self._entrypoint[0]):
+            return (self._entrypoint[0], *rest)
+        return (*self._entrypoint, *words)
+
     def _has_program(self, name: str, search_path: str) -> bool:
         """Whether the node will find this program. Files that appear only when it runs get the benefit of the doubt."""
         for directory in [""] if "/" in name else search_path.split(":"):
@@ -181,7 +193,7 @@ class Container:
                 return True
             with suppress(OSError, ValueError):
                 file = self._file_on_host(path)
-                if path.is_relative_to(self._folder) or (file.is_file() and os.access(file, os.X_OK)):
+                if path.is_relative_to(self._node_folder) or (file.is_file() and os.access(file, os.X_OK)):
                     return True
         return False
 
@@ -189,7 +201,7 @@ class Container:
         for mount_point, source in reversed(self.root.mounts.items()):
             if path.is_relative_to(mount_point):
                 return Path(source, path.relative_to(mount_point))
-        return resolve_in(self._files, str(path))
+        return resolve_in(self._image_root, str(path))
 
 
 def _absolute(path: str) -> str:

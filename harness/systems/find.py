@@ -7,10 +7,8 @@ Any error in the user's file is reported as a user error, with its line. A plan 
 runs if the file is moved or changed.
 """
 
-import difflib
 import hashlib
 import importlib.util
-import inspect
 import linecache
 import os
 import shlex
@@ -27,10 +25,10 @@ import msgspec
 from harness.errors import UserError
 from harness.masking import concealed_arguments, reveal
 from harness.systems.declared import invalid_declarations
-from harness.systems.hooks import has_hook, invalid_members
+from harness.systems.member_checks import invalid_class, invalid_members
 from harness.systems.pickling import unpickled
 from harness.systems.settings import Between, allows
-from harness.systems.system import OPTIONAL_MEMBERS, REQUIRED_MEMBERS, System
+from harness.systems.system import System
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
 
@@ -49,6 +47,7 @@ INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'", "pyraft": "
 pyraft pins old versions of redis and setuptools that its server does not use.
 """
 _NAMED_AS = "__named_as__"
+"""A variable in the module of a system file: its path as the user wrote it. ``__file__`` is absolute."""
 SIMILARITY = 0.85
 """How similar a name must be to a known one to count as misspelt."""
 
@@ -111,7 +110,7 @@ def load(used: SystemUsed) -> System:
         if used.name not in BUNDLED:
             raise SystemMistake(f"unknown system {used.name!r}{did_you_mean(used.name, BUNDLED)}")
         file = FOLDER / f"{used.name}.py"
-        text = None
+        text = file.read_text()
     else:
         file = Path(path + ".py" if class_name else used.name)
         text = used.text
@@ -209,9 +208,8 @@ def _text_of(path: Path) -> str:
         raise SystemMistake(f"{path} cannot be read: {error.strerror}") from None
 
 
-def _module(file: Path, text: str | None, path_here: Path) -> ModuleType:
-    """Run the file as a module. A user's file is run from the text in the plan."""
-    text = file.read_text() if text is None else text
+def _module(file: Path, text: str, path_here: Path) -> ModuleType:
+    """Run ``text`` as a module, once. Errors name ``file``, and imports are also searched beside ``path_here``."""
     name = f"torture_system_{file.stem}_{hashlib.sha256(text.encode()).hexdigest()[:16]}"
     if name in sys.modules and sys.modules[name].__file__ == str(path_here):
         return sys.modules[name]
@@ -219,6 +217,7 @@ def _module(file: Path, text: str | None, path_here: Path) -> ModuleType:
     module.__file__ = str(path_here)  # a node, which runs in its own folder, may be told to run this file
     vars(module)[_NAMED_AS] = str(file)
     sys.modules[name] = module  # where pickle and inspect look for its classes
+    # Tracebacks must quote the plan's copy of the text, and not what is in the file today.
     linecache.cache[str(file)] = (len(text), None, text.splitlines(keepends=True), str(file))
     directory = str(path_here.resolve().parent)
     sys.path.insert(0, directory)
@@ -248,6 +247,7 @@ def _summary(error: BaseException) -> str:
     if isinstance(error, UserError):
         return str(error)
     if isinstance(error, KeyError) and traceback.extract_tb(error.__traceback__)[-1].filename == "<frozen os>":
+        # It comes from os.environ[NAME].
         return f"the variable {error.args[0]} is not set; set it in your shell"
     if isinstance(error, SyntaxError):
         return f"{error.msg}: {(error.text or '').strip()}".rstrip(": ")
@@ -255,6 +255,7 @@ def _summary(error: BaseException) -> str:
 
 
 def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
+    """The class of that name, or else the file's only system that is not the base class of another."""
     own = {
         name: value
         for name, value in vars(module).items()
@@ -276,25 +277,6 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
 
 
 def _must_be_complete(class_: type[System], file: Path) -> None:
-    """Check that the required methods exist, and that no name is a misspelt hook, which would be silently ignored."""
-    known = (*REQUIRED_MEMBERS, *OPTIONAL_MEMBERS)
-    own = {name: value for base in class_.__mro__ if base not in System.__mro__ for name, value in vars(base).items()}
-    for name, value in own.items():
-        if name in vars(System) or name.startswith("_"):
-            continue
-        near = difflib.get_close_matches(name, known, n=1, cutoff=SIMILARITY)
-        if near and near[0] not in own:
-            where = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
-            raise SystemMistake(
-                f"{where}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
-            )
-    replaced = {
-        "command": has_hook(class_, "processes") or "image" in own,
-        "connect": "connect_cluster" in own or has_hook(class_, "client_command"),
-    }
-    for name in REQUIRED_MEMBERS:
-        if getattr(class_, name) is getattr(System, name) and not replaced[name]:
-            what = {"command": "how a node starts", "connect": "how a client connects"}[name]
-            raise SystemMistake(
-                f"{file}: {class_.__name__} does not say {what}; add the method {name}(self, node, cluster)"
-            )
+    mistake = next(invalid_class(class_, file, SIMILARITY), "")
+    if mistake:
+        raise SystemMistake(mistake)

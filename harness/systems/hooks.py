@@ -1,24 +1,20 @@
-"""Which hooks a system's class defines, and which of its names look like misspelt hooks.
+"""Reads the optional members of a user's ``System``: its *hooks* (methods that the harness calls) and its attributes.
 
-A system file may predate a hook and use the hook's name for something else, such as a helper ``setup(node)`` that
-``ready`` calls. To keep such files working, a method that the class itself uses is a hook only if it has the hook's
-signature.
+A system file may predate a member and use its name for something else, such as a helper ``setup(node)`` that ``ready``
+calls, or a list ``roles``. To keep such files working, a member counts only if it has the expected signature or type.
+``member_checks.py`` reports those that look like mistakes instead.
 """
 
-import difflib
 import inspect
 import os
 from collections.abc import Iterator, Mapping
 from types import CodeType
 from typing import Any
 
-import msgspec
-
-from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 from harness.systems.image import Image
 from harness.systems.references import all_names, own_attributes
-from harness.systems.service import Service, invalid_services, role_of
+from harness.systems.service import Service
 from harness.systems.system import Cluster, Node, System
 
 CALLED_ONCE = ("setup", "prepare")
@@ -30,19 +26,8 @@ PARAMETERS = {
     "after_restart": ("node", "cluster"),
     "client_command": ("node", "cluster"),
 }
-SYNONYMS = {
-    "setup": ("init", "initialize", "initialise", "initiate", "bootstrap", "setup_cluster", "on_start"),
-    "after_restart": ("on_restart", "restarted", "post_restart", "after_start"),
-    "environment": ("env", "environ"),
-    "ready": ("is_ready", "wait_ready", "healthy"),
-    "leader": ("leaders", "get_leader", "find_leader", "primary", "primaries"),
-    "nodes": ("node_count", "num_nodes"),
-    "isolated": ("isolation", "isolate"),
-    "refuses_root": ("non_root", "not_root", "no_root", "run_as", "user"),
-}
 OPPOSITES = {("add", "remove"), ("join", "leave"), ("promote", "demote"), ("enable", "disable"), ("resume", "suspend")}
 """Verb pairs: an action whose name starts with the first verb undoes the one that starts with the second."""
-SIMILARITY = 0.75
 SETUP = "setup()"
 """The prefix of a node's startup status message until ``setup`` has returned."""
 SETUP_IS_WRONG = f"{SETUP} cannot work"
@@ -55,13 +40,13 @@ INSTEAD_OF = {"processes": "command", "client_command": "connect"}
 def has_hook(system: System | type[System], name: str) -> bool:
     """Whether the harness should call the method ``name``, which is one of ``PARAMETERS``."""
     class_ = system if isinstance(system, type) else type(system)
-    own = _own_members(class_)
+    own = own_members(class_)
     if name not in own:
         return False
     may_be_helper = name in CALLED_ONCE or INSTEAD_OF.get(name) in own
-    if may_be_helper and _calls_itself(class_, name):
+    if may_be_helper and _calls_own_hook(class_, name):
         return False
-    return _has_hook_signature(class_, name)
+    return has_hook_signature(class_, name)
 
 
 def roles_of(system: System) -> dict[str, int]:
@@ -98,7 +83,7 @@ def default_workload(system: System) -> str:
     named: Any = system.workload
     if has_hook(system, "client_command"):
         return str(named or "plain-register")
-    if isinstance(named, str) and "workload" not in _referenced_names(type(system)):
+    if isinstance(named, str) and "workload" not in referenced_names(type(system)):  # else it has another purpose
         return named
     return ""
 
@@ -120,65 +105,27 @@ def node_roles(system: System, nodes: int) -> list[str]:
 
 
 def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
-    return tuple(node for node in cluster.nodes if node.role in _client_roles(system)) or cluster.nodes
+    return tuple(node for node in cluster.nodes if node.role in client_roles(system)) or cluster.nodes
 
 
-def _client_roles(system: System) -> tuple[str, ...]:
+def client_roles(system: System) -> tuple[str, ...]:
     return (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles
 
 
-def invalid_members(system: System) -> Iterator[str]:
-    """Yield a message for each hook or attribute that the class evidently means to define but defines incorrectly."""
-    class_ = type(system)
-    unused = _own_members(class_).keys() - _referenced_names(class_)
-    for name, parameters in PARAMETERS.items():
-        if name in unused and callable(getattr(class_, name)) and not _has_hook_signature(class_, name):
-            yield f"{name} must be a method {name}(self, {', '.join(parameters)})"
-    levels = (*LEVELS, *ISOLATION)
-    if "consistency" in unused and isinstance(system.consistency, str) and system.consistency not in levels:
-        yield f"consistency is {system.consistency!r}, but the levels are {', '.join(levels)}"
-    if "roles" in unused and system.roles and not roles_of(system):
-        yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
-    for role in _client_roles(system):
-        if role not in roles_of(system):
-            yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
-    if "image" in unused and system.image and not images_of(system):
-        yield 'image must be a name such as "my-store.tar", an Image, or a dict from roles to these'
-    yield from invalid_services(services_of(system), roles_of(system), images_of(system))
-    known_roles = [*(roles_of(system) or [""]), *map(role_of, services_of(system))]
-    for role, image in images_of(system).items():
-        if role not in known_roles:
-            yield f"image names the role {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
-        try:
-            msgspec.convert(msgspec.structs.asdict(image), Image)
-        except msgspec.ValidationError as error:
-            yield f"image: {error}"
-
-
-def misspelt_hooks(system: System) -> Iterator[str]:
-    class_ = type(system)
-    own = _own_members(class_)
-    known = [name for name in vars(System) if not name.startswith("_")]
-    for name in sorted(own.keys() - _referenced_names(class_) - set(known)):
-        near = [hook for hook, synonyms in SYNONYMS.items() if name in synonyms]
-        near += difflib.get_close_matches(name.lower(), known, n=1, cutoff=SIMILARITY)
-        if near and near[0] not in own and not name.startswith("_"):
-            yield f"{class_.__name__}.{name} is never used; did you mean {near[0]}?"
-
-
-def _own_members(class_: type[System]) -> dict[str, Any]:
+def own_members(class_: type[System]) -> dict[str, Any]:
+    """What the user's classes define, as opposed to what they inherit from ``System``."""
     bases = [base for base in reversed(class_.__mro__) if base not in System.__mro__]
     return {name: value for base in bases for name, value in vars(base).items()}
 
 
 def _methods(class_: type[System]) -> Iterator[tuple[str, CodeType]]:
-    for name, member in _own_members(class_).items():
+    for name, member in own_members(class_).items():
         function = getattr(member, "__func__", getattr(member, "fget", member))  # also in a class method or a property
         if inspect.isfunction(function):
             yield name, function.__code__
 
 
-def _referenced_names(class_: type[System]) -> set[str]:
+def referenced_names(class_: type[System]) -> set[str]:
     """Every name that the methods mention, on any object. A member that is not among them is certainly no helper.
 
     A method's own name (a ``super()`` call) does not count.
@@ -186,13 +133,13 @@ def _referenced_names(class_: type[System]) -> set[str]:
     return {used for name, code in _methods(class_) for used in all_names(code) if used != name}
 
 
-def _calls_itself(class_: type[System], hook: str) -> bool:
+def _calls_own_hook(class_: type[System], hook: str) -> bool:
     """Whether another method uses the system's own ``hook``, and not just a namesake such as ``session.prepare``."""
     names_of_system = {"system", *(base.__name__ for base in class_.__mro__)}
     return any(hook in own_attributes(code, names_of_system) for name, code in _methods(class_) if name != hook)
 
 
-def _has_hook_signature(class_: type[System], name: str) -> bool:
+def has_hook_signature(class_: type[System], name: str) -> bool:
     """Whether the method ``name`` can be called with the arguments of the hook of that name."""
     own_self = ("self",) if inspect.isfunction(inspect.getattr_static(class_, name)) else ()
     try:

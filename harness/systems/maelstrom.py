@@ -55,36 +55,42 @@ class Client:
         self._socket.connect(node.address)
         self._lines = self._socket.makefile("rwb")
         self._write(str(node.number).encode())  # the socket leads to the host, which must know the node
-        self._numbers = itertools.count(1)
+        self._msg_ids = itertools.count(1)
 
     def close(self) -> None:
         self._lines.close()
         self._socket.close()
 
-    def _request(self, kind: str, *wanted: str, **fields: Any) -> Any:
+    def _request(self, kind: str, wanted: str | None = None, **fields: Any) -> Any:
         """Send a request; return the reply's field ``wanted``.
 
         Raises Refused (definite error) or BadAnswer (malformed).
         """
-        msg_id = next(self._numbers)
+        msg_id = next(self._msg_ids)
         self._write(json.dumps({"type": kind, "msg_id": msg_id, **fields}).encode())
-        while True:
-            reply = self._read()
-            if reply.get("in_reply_to") == msg_id:
-                break
-            is_reply = reply.get("type") in (f"{kind}_ok", "error")  # Maelstrom's clients ignore other messages
-            if is_reply and reply.get("in_reply_to") not in range(1, msg_id):
-                raise BadAnswer(f"in_reply_to is {reply.get('in_reply_to')!r}, but msg_id was {msg_id}")
+        reply = self._await_reply(kind, msg_id)
         if reply.get("type") == "error":
             text = f"error {reply.get('code')}: {reply.get('text', '')}"
             raise Refused(text) if reply.get("code") in tuple(DEFINITE_ERRORS) else OSError(text)
         if reply.get("type") != f"{kind}_ok":
             raise BadAnswer(f"{kind} was answered with type {reply.get('type')!r}, not {kind}_ok")
         has = set(reply) - ENVELOPE
-        if has != set(wanted):
-            expected = f"must have the field {wanted[0]}" if wanted else "must have no extra fields"
+        if has != ({wanted} if wanted else set()):
+            expected = f"must have the field {wanted}" if wanted else "must have no extra fields"
             raise BadAnswer(f"{kind}_ok {expected}, but it has {', '.join(sorted(has)) or 'none'}")
-        return reply[wanted[0]] if wanted else None
+        return reply[wanted] if wanted else None
+
+    def _await_reply(self, kind: str, msg_id: int) -> dict[str, Any]:
+        """As Maelstrom's clients do, skip late replies to earlier requests, and messages that are not replies."""
+        while True:
+            message = self._read()
+            in_reply_to = message.get("in_reply_to")
+            if in_reply_to == msg_id:
+                return message
+            is_reply = message.get("type") in (f"{kind}_ok", "error")
+            is_late = in_reply_to in range(1, msg_id)
+            if is_reply and not is_late:
+                raise BadAnswer(f"in_reply_to is {in_reply_to!r}, but msg_id was {msg_id}")
 
     def _report_mistake(self, text: str) -> None:
         self._write(b"!" + text.encode())  # the host records such a line instead of delivering it
@@ -102,6 +108,7 @@ class Client:
 
 
 def number(value: str) -> int:
+    """``v12`` -> 12, and likewise for a key."""
     return int(value[1:])
 
 
@@ -189,18 +196,24 @@ class Kafka(Client):
                     f"offsets is {committed!r}, and must be a map of keys to offsets, such as {{{key!r}: 3}}"
                 )
         messages = self._poll(key, offset)
-        more = messages if offset == 0 else []
-        while more:  # the first poll and the final poll read to the end of the log
-            last_offset = more[-1][0]
-            more = [message for message in self._poll(key, last_offset + 1) if message[0] > last_offset]
-            messages += more
+        if messages and offset == 0:  # the first poll and the final poll read to the end of the log
+            while more := self._poll_after(key, _offset_of(messages[-1])):
+                messages += more
         if messages:
             with suppress(Refused):
-                self._request("commit_offsets", offsets={key: messages[-1][0]})
+                self._request("commit_offsets", offsets={key: _offset_of(messages[-1])})
         return [[offset, value_of(value)] for offset, value in messages]
 
     def _poll(self, key: str, offset: int) -> list[Any]:
         return list(self._request("poll", "msgs", offsets={key: offset}).get(key) or ())
+
+    def _poll_after(self, key: str, offset: int) -> list[Any]:
+        return [message for message in self._poll(key, offset + 1) if _offset_of(message) > offset]
+
+
+def _offset_of(message: list[Any]) -> Any:
+    """A polled message is [offset, value]."""
+    return message[0]
 
 
 def topic_number(topic: str) -> str:

@@ -3,6 +3,9 @@
 The package normally runs its agents as processes of one program that talk through queues. Here each node runs the
 package's unmodified proposer, acceptor and learner, and ``Mailbox`` carries their messages between nodes. Each Paxos
 instance decides one value: a compare-and-set from None proposes a value and returns the decided one.
+
+Run as a script, this file is a node's server, and does not import the harness. Imported, it describes the system.
+A client sends the JSON line [instance, value] to propose a value, and [instance, null] to read.
 """
 
 from __future__ import annotations
@@ -30,16 +33,17 @@ PACKET_BYTES = 1 << 16
 class Mailbox:
     """The transport of the package's agents.
 
-    Agent ``pid`` lives on node ``pid % nodes``. Each message between nodes is one UDP packet, so link faults lose,
-    delay, duplicate and reorder messages.
+    The package numbers all proposers, then all acceptors, then all learners, and calls that number ``pid``. So agent
+    ``pid`` lives on node ``pid % nodes``; this node is number ``own``. Each message between nodes is one UDP packet, so
+    link faults lose, delay, duplicate and reorder messages.
     """
 
     def __init__(self, own: int, addresses: list[str]) -> None:
         self.own = own
         self.addresses = addresses
         self.inboxes: dict[int, queue.Queue[Any]] = {own + len(addresses) * role: queue.Queue() for role in range(3)}
-        self.line = socket.socket(type=socket.SOCK_DGRAM)
-        self.line.bind((addresses[own], PEERS))
+        self.socket = socket.socket(type=socket.SOCK_DGRAM)
+        self.socket.bind((addresses[own], PEERS))
         threading.Thread(target=self._listen, daemon=True).start()
 
     def send(self, pid: int, message: Any) -> None:
@@ -49,12 +53,12 @@ class Mailbox:
             self._deliver(data)
             return
         with suppress(OSError):  # the node is down
-            self.line.sendto(data, (self.addresses[node], PEERS))
+            self.socket.sendto(data, (self.addresses[node], PEERS))
 
     def _listen(self) -> None:
         while True:
             with suppress(OSError):
-                self._deliver(self.line.recv(PACKET_BYTES))
+                self._deliver(self.socket.recv(PACKET_BYTES))
 
     def _deliver(self, data: bytes) -> None:
         pid, message = pickle.loads(data)
@@ -73,6 +77,9 @@ class Decided:
             self.values[instance] = value
             self.changed.notify_all()
 
+    def answer_to_read(self, instance: int) -> dict[str, Any]:
+        return {"answer": self.values[instance]} if instance in self.values else {"unknown": True}
+
 
 def serve(own_address: str, *addresses: str) -> None:
     from paxos import Acceptor, Learner, Proposer, SystemConfig
@@ -90,7 +97,7 @@ def serve(own_address: str, *addresses: str) -> None:
         agent.set_config(SystemConfig(nodes, nodes, nodes))
         while True:
             message = mailbox.inboxes[agent.pid].get()
-            if isinstance(message, tuple):
+            if isinstance(message, tuple):  # from ``propose``
                 proposer.handle_client_request(*message)
             else:
                 agent.handle_message(message)
@@ -100,7 +107,7 @@ def serve(own_address: str, *addresses: str) -> None:
         while instance not in decided.values:
             if time.monotonic() > until:
                 return {"error": "nothing was decided in time"}
-            mailbox.inboxes[own].put((ClientRequestMsg(None, value), instance))
+            mailbox.inboxes[proposer.pid].put((ClientRequestMsg(None, value), instance))
             with decided.changed:
                 decided.changed.wait_for(lambda: instance in decided.values, AGAIN_S)
         return {"answer": decided.values[instance]}
@@ -109,8 +116,8 @@ def serve(own_address: str, *addresses: str) -> None:
         def handle(self) -> None:
             for line in self.rfile:
                 instance, value = json.loads(line)
-                known = {"answer": decided.values[instance]} if instance in decided.values else {"unknown": True}
-                self.wfile.write(json.dumps(known if value is None else propose(instance, value)).encode() + b"\n")
+                answer = decided.answer_to_read(instance) if value is None else propose(instance, value)
+                self.wfile.write(json.dumps(answer).encode() + b"\n")
 
     class Server(socketserver.ThreadingTCPServer):
         allow_reuse_address = True

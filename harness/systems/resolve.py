@@ -7,7 +7,7 @@ import msgspec
 from harness.own_files import file_of, is_own_file
 from harness.plugins.registry import plugin_for
 from harness.systems.find import load, located
-from harness.systems.hooks import misspelt_hooks
+from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 

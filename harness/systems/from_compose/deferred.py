@@ -59,6 +59,11 @@ def deferred_text(project: Project, template: str) -> str:
     return value
 
 
+def secret_path(path: str) -> str:
+    """The same path, but the system file will mark it as secret, so that runs mask the file's text."""
+    return DeferredText(path, f"variables.secret_file({path!r})")
+
+
 def deferred_words(project: Project, command: str | list[str] | None) -> list[str] | None:
     if command is None:
         return None

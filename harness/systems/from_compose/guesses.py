@@ -40,23 +40,23 @@ STORES = _any_word(
 )
 
 
-def runs_once(service: Translation, everyone: Sequence[Translation]) -> bool:
+def runs_once(translation: Translation, everyone: Sequence[Translation]) -> bool:
     """Whether the service is a job. The tests go from the strongest evidence to the weakest."""
-    awaited_as = {other.service.depends_on.get(service.name) for other in everyone}
+    awaited_as = {other.service.depends_on.get(translation.name) for other in everyone}
     if "completed" in awaited_as:
         return True
-    command = " ".join([*(service.image.entrypoint or ()), *(service.image.cmd or ())])
-    serves = service.definition.ports or service.replicas > 1 or len(everyone) == 1
-    if serves or service.restart in ("always", "unless-stopped") or STAYS_UP.search(command):
+    command = " ".join([*(translation.image.entrypoint or ()), *(translation.image.cmd or ())])
+    serves = translation.definition.ports or translation.replicas > 1 or len(everyone) == 1
+    if serves or translation.restart in ("always", "unless-stopped") or STAYS_UP.search(command):
         return False
-    if "bootstrap" in service.name and "started" in awaited_as:  # the first member of a Consul or Galera cluster
+    if "bootstrap" in translation.name and "started" in awaited_as:  # the first member of a Consul or Galera cluster
         return False
-    if JOB_NAME.search(service.name) or JOB_COMMAND.search(command):
+    if JOB_NAME.search(translation.name) or JOB_COMMAND.search(command):
         return True
-    keeps_state = service.storage.volumes or service.image.healthcheck
+    keeps_state = translation.storage.volumes or translation.image.healthcheck
     # An explicit ``restart: "no"`` means nothing if most services have it.
     stands_out = sum(other.restart == "no" for other in everyone) * 2 <= len(everyone)
-    return service.restart == "no" and stands_out and bool(service.service.depends_on) and not keeps_state
+    return translation.restart == "no" and stands_out and bool(translation.service.depends_on) and not keeps_state
 
 
 def client_services(nodes: Sequence[Translation]) -> list[Translation]:
@@ -67,30 +67,30 @@ def client_services(nodes: Sequence[Translation]) -> list[Translation]:
         """Keep only the wanted candidates, unless there are none."""
         candidates[:] = list(filter(wanted, candidates)) or candidates
 
-    prefer(lambda service: not TOOLS.search(_label(service)))
-    prefer(lambda service: not JOB_NAME.search(service.name))
-    prefer(lambda service: not BALANCERS.search(_label(service)))
-    prefer(lambda service: not INTERNALS.search(_label(service)))
-    prefer(lambda service: FRONT_ENDS.search(_label(service)))
+    prefer(lambda translation: not TOOLS.search(_label(translation)))
+    prefer(lambda translation: not JOB_NAME.search(translation.name))
+    prefer(lambda translation: not BALANCERS.search(_label(translation)))
+    prefer(lambda translation: not INTERNALS.search(_label(translation)))
+    prefer(lambda translation: FRONT_ENDS.search(_label(translation)))
     counts = Counter[str]()
     for candidate in candidates:
         counts[_repository(candidate)] += candidate.replicas
-    prefer(lambda service: counts[_repository(service)] > 1 or STORES.search(_label(service)))
-    prefer(lambda service: not COORDINATORS.search(_label(service)))
+    prefer(lambda translation: counts[_repository(translation)] > 1 or STORES.search(_label(translation)))
+    prefer(lambda translation: not COORDINATORS.search(_label(translation)))
 
-    def rank(service: Translation) -> tuple[int, bool, bool]:
-        return counts[_repository(service)], bool(service.storage.volumes), bool(service.definition.ports)
+    def rank(translation: Translation) -> tuple[int, bool, bool]:
+        return counts[_repository(translation)], bool(translation.storage.volumes), bool(translation.definition.ports)
 
     best = _repository(max(candidates, key=rank))
-    return [service for service in candidates if _repository(service) == best]
+    return [translation for translation in candidates if _repository(translation) == best]
 
 
-def _repository(service: Translation) -> str:
+def _repository(translation: Translation) -> str:
     """``quay.io/coreos/etcd:v3.5`` becomes ``etcd``."""
-    if not service.definition.image:  # each built image has a name of its own
-        return re.sub(r"\d+", "", service.name)
-    return re.split("[:@]", service.image.name.rpartition("/")[2])[0]
+    if not translation.definition.image:  # each built image has a name of its own
+        return re.sub(r"\d+", "", translation.name)
+    return re.split("[:@]", translation.image.name.rpartition("/")[2])[0]
 
 
-def _label(service: Translation) -> str:
-    return f"{service.name} {_repository(service)}"
+def _label(translation: Translation) -> str:
+    return f"{translation.name} {_repository(translation)}"

@@ -22,34 +22,35 @@ ADVERTISED_ADDRESS = re.compile(r"(?:advertise|announce)[\w.-]{0,50}[= ](?:\w+:/
 DOCKER_HOST = re.compile(r"\b(host|gateway)\.docker\.internal\b|\b172\.17\.0\.1\b|\b127\.0\.0\.11\b")
 
 
-def adapt_to_network(project: Project, services: Sequence[Translation]) -> None:
+def adapt_to_network(project: Project, translations: Sequence[Translation]) -> None:
     """Add the host names that Docker derives, where a service uses them, and note what cannot work."""
-    settings = {service.name: _settings(project, service) for service in services}
+    settings = {translation.name: _settings(project, translation) for translation in translations}
     words = set(re.findall(r"[\w.-]+", " ".join(settings.values())))
     has_subnet = "subnet" in json.dumps(project.section("networks"), default=str)
-    for service in services:
-        with project.about(service.name):
-            _add_derived_names(project, service, words)
-            _add_extra_hosts(project, service, services)
-            advertised = set(ADVERTISED_ADDRESS.findall(settings[service.name]))
-            if advertised - {service.service.address, "127.0.0.1", "0.0.0.0"}:
+    for translation in translations:
+        with project.about(translation.name):
+            _add_derived_names(project, translation, words)
+            _add_extra_hosts(project, translation, translations)
+            advertised = set(ADVERTISED_ADDRESS.findall(settings[translation.name]))
+            if advertised - {translation.service.address, "127.0.0.1", "0.0.0.0"}:
                 project.note("it advertises an address that is not its own; use its service name instead")
-            if DOCKER_HOST.search(settings[service.name]):
+            if DOCKER_HOST.search(settings[translation.name]):
                 project.note("the address of Docker's host or resolver: nodes reach only each other, by service name")
-            if ADVERTISES_LOOPBACK.search(settings[service.name]):
+            if ADVERTISES_LOOPBACK.search(settings[translation.name]):
                 project.note("it advertises localhost, but clients run on another machine; use its internal listener")
-            if re.search(r"\beth\d\b", settings[service.name]):
+            if re.search(r"\beth\d\b", settings[translation.name]):
                 project.note("the interface eth0: a node's interface is net0, so use that name")
-            if service.definition.ports:
+            if translation.definition.ports:
                 project.note("ports: clients use the container's own port, at node.address")
-            if has_subnet and not service.service.address:
+            if has_subnet and not translation.service.address:
                 project.note("the subnet: a service without a static address gets one outside it")
-    if len({frozenset(service.definition.networks or ["default"]) for service in services}) > 1:
+    if len({frozenset(translation.definition.networks or ["default"]) for translation in translations}) > 1:
         project.note("separate networks: all nodes can reach each other")
 
 
-def _settings(project: Project, service: Translation) -> str:
-    image = service.image
+def _settings(project: Project, translation: Translation) -> str:
+    """All text that configures the service: its command, environment and files."""
+    image = translation.image
     texts = [*(image.entrypoint or ()), *(image.cmd or ()), *image.files.values(), str(image.healthcheck)]
     texts += [f"{name}={value}" for name, value in image.env.items()]
     for source in image.mounts.values():
@@ -58,10 +59,10 @@ def _settings(project: Project, service: Translation) -> str:
     return " ".join(texts)
 
 
-def _add_extra_hosts(project: Project, service: Translation, everyone: Sequence[Translation]) -> None:
+def _add_extra_hosts(project: Project, translation: Translation, everyone: Sequence[Translation]) -> None:
     """An entry for the static address of a service becomes an alias of that service."""
     owners = {one.service.address: one for one in everyone if one.service.address}
-    for entry in service.definition.extra_hosts:
+    for entry in translation.definition.extra_hosts:
         template, *address = split_template(entry, "=" if "=" in entry else ":")
         name = deferred_text(project, template)
         owner = owners.get(project.expand(":".join(address)))
@@ -72,6 +73,7 @@ def _add_extra_hosts(project: Project, service: Translation, everyone: Sequence[
 
 
 def _add_derived_names(project: Project, translation: Translation, words: set[str]) -> None:
+    """Docker also resolves names such as ``shop-db-1`` and ``db.shop_default``. Add those that are among ``words``."""
     service = translation.service
     containers = [separator.join([project.name, service.name, "1"]) for separator in "-_"]
     derived = list(containers)

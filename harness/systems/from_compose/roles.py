@@ -23,23 +23,23 @@ class Role(NamedTuple):
     nodes: int
 
 
-def group_into_roles(services: Sequence[Translation]) -> list[Role]:
+def group_into_roles(translations: Sequence[Translation]) -> list[Role]:
     """Equal services use an image in the same way, and their names or their settings differ only in numbers."""
 
-    taken = {service.name for service in services}
+    taken = {translation.name for translation in translations}
     roles = []
-    for group in _equal_services(services):
+    for group in _equal_services(translations):
         name = _role_name(group, taken)
         taken.add(name)
         roles.append(_role(name, group))
     return roles
 
 
-def _equal_services(services: Sequence[Translation]) -> list[list[Translation]]:
+def _equal_services(translations: Sequence[Translation]) -> list[list[Translation]]:
     """Group by name (``db1``, ``db2``). Then group those that are still alone (``alice``, ``bob``) by settings."""
     by_name: dict[str, list[Translation]] = {}
-    for service in services:
-        by_name.setdefault(_fixed_part(service) + _stem(service.name), []).append(service)
+    for translation in translations:
+        by_name.setdefault(_fixed_part(translation) + _stem(translation.name), []).append(translation)
     groups: dict[str, list[Translation]] = {}
     for name_key, group in by_name.items():
         key = name_key if len(group) > 1 else _settings_key(group[0])
@@ -47,9 +47,9 @@ def _equal_services(services: Sequence[Translation]) -> list[list[Translation]]:
     return list(groups.values())
 
 
-def _settings_key(service: Translation) -> str:
-    without_name_and_numbers = re.sub(rf"\b{re.escape(service.name)}\b|\d+", "", repr(service.image))
-    return _fixed_part(service) + _subcommand(service) + without_name_and_numbers
+def _settings_key(translation: Translation) -> str:
+    without_name_and_numbers = re.sub(rf"\b{re.escape(translation.name)}\b|\d+", "", repr(translation.image))
+    return _fixed_part(translation) + _subcommand(translation) + without_name_and_numbers
 
 
 def _stem(name: str) -> str:
@@ -57,21 +57,21 @@ def _stem(name: str) -> str:
     return re.sub(r"[-_.]?\d+$|[-_.][a-z]$", "", name)
 
 
-def _subcommand(service: Translation) -> str:
+def _subcommand(translation: Translation) -> str:
     """Services that are named after their subcommands, as in ``dgraph zero``, differ in more than their names."""
-    return " ".join(takewhile(str.isalpha, service.image.cmd or ()))
+    return " ".join(takewhile(str.isalpha, translation.image.cmd or ()))
 
 
-def _fixed_part(service: Translation) -> str:
-    """The settings that a ``Service`` cannot override."""
-    if service.service.once or service.replicas > 1:
-        return service.name
-    image = service.image
+def _fixed_part(translation: Translation) -> str:
+    """The settings that a ``Service`` cannot override. A job or a replicated service is equal to no other."""
+    if translation.is_job or translation.replicas > 1:
+        return translation.name
+    image = translation.image
     return repr((image.name, image.user, image.working_dir, image.stop_signal))
 
 
 def _role_name(group: list[Translation], taken: set[str]) -> str:
-    names = [service.name for service in group]
+    names = [translation.name for translation in group]
     if len(names) == 1:
         return names[0]
     common = os.path.commonprefix([_stem(name) for name in names]).rstrip("-_.") or "node"  # noqa: RUF071
@@ -80,24 +80,29 @@ def _role_name(group: list[Translation], taken: set[str]) -> str:
 
 def _role(name: str, group: list[Translation]) -> Role:
     """Start from the first service's image. Each field in which the services differ moves into their overrides."""
-    shared: dict[str, Any] = {}
-    own: list[dict[str, Any]] = [{} for _ in group]
+    role_fields: dict[str, Any] = {}
+    overrides: dict[str, dict[str, Any]] = {member.name: {} for member in group}
     for field in (*REPLACED_FIELDS, *EXTENDED_FIELDS):
-        values = [getattr(service.image, field) for service in group]
-        if len(set(map(repr, values))) == 1:
-            continue
-        shared[field] = getattr(Image(""), field)  # the field's default
-        if all(type(value) is dict for value in values):  # a DeferredEnvironment cannot be split
-            shared[field] = _common_items(values)
-            values = [{key: item for key, item in value.items() if key not in shared[field]} for value in values]
-        for overrides, value in zip(own, values, strict=True):
-            overrides[field] = value
-    services = [
-        replace(member.service, role="" if member.name == name else name, **overrides)
-        for member, overrides in zip(group, own, strict=True)
-    ]
-    nodes = sum(member.replicas for member in group if not member.service.once)
-    return Role(name, replace(group[0].image, **shared), services, nodes)
+        values = [getattr(member.image, field) for member in group]
+        if len(set(map(repr, values))) > 1:
+            role_fields[field], own_values = _split_field(field, values)
+            for member, value in zip(group, own_values, strict=True):
+                overrides[member.name][field] = value
+    services = []
+    for member in group:
+        role = "" if member.name == name else name  # a service's role defaults to its name
+        services.append(replace(member.service, role=role, **overrides[member.name]))
+    nodes = sum(member.replicas for member in group if not member.is_job)
+    return Role(name, replace(group[0].image, **role_fields), services, nodes)
+
+
+def _split_field(field: str, values: list[Any]) -> tuple[Any, list[Any]]:
+    """Return the role's value, and that of each service. Only plain dicts have a common part."""
+    if not all(type(value) is dict for value in values):  # a DeferredEnvironment cannot be split
+        default = getattr(Image(""), field)
+        return default, values
+    common = _common_items(values)
+    return common, [{key: item for key, item in value.items() if key not in common} for value in values]
 
 
 def _common_items(mappings: list[dict[str, str]]) -> dict[str, str]:

@@ -1,49 +1,53 @@
-"""Sorts a service's volumes, configs and secrets into the simulated disk, mounts and generated files."""
+"""Translates a service's volumes, configs and secrets into the fields of its ``Image``.
+
+    a named volume, or a bind mount of data     ``volumes``: a new directory on the node's simulated disk
+    any other bind mount                        ``mounts``, and ``writable_mounts`` unless it is read-only
+    a config or a secret in a file              ``mounts``
+    a config or a secret that is given inline   ``files``
+
+Whatever differs from Docker gets a *note*. ``torture init`` prints these as a list of what it has not translated, so
+each has the form "WHAT" or "WHAT: why".
+"""
 
 import os
 import re
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from harness.compose.long_syntax import as_mapping
 from harness.compose.model import Definition, FileReference, Volume
 from harness.compose.project import Project
 from harness.systems.container import RESERVED, SCRATCH_VOLUMES
-from harness.systems.from_compose.deferred import DeferredText, deferred_text
+from harness.systems.from_compose.data_paths import holds_data, is_empty, looks_like_file
+from harness.systems.from_compose.deferred import deferred_text, secret_path
 
-DATA = re.compile(
-    r"data|db|var/lib|stor|state|raft|snap|bitnami|persist|disk"
-    r"|(log|wal)(dir|file)?s?(?![a-z])",  # binlog and waldir, but not logstash or wallet
-    re.IGNORECASE,
-)
-CONFIGURATION = re.compile(
-    r"^/etc/|initdb|entrypoint|\.d$|[/_-](conf|config|cert|ssl|tls|script|init|plugin|secret|migration|bin|sql)s?(/|$)"
-)
-"""Paths in the container. A writable directory of the host holds data if only ``DATA`` matches, or if it is empty."""
-DATA_SOURCE = re.compile(r"(?<![a-z])data(?![a-z])")
 HOST_INTERNALS = re.compile(r"/|/(proc|sys|dev|run|var/run|var/lib/docker)(/.*)?")
 
 
-class Attachment(NamedTuple):
-    """A named volume, or a directory of the host whose content is not used. Services that name it may share it."""
+class Shareable(NamedTuple):
+    """A directory that brings no files from the host, so services that name it may use it to exchange their own.
+
+    ``sharing.py`` decides that once all services are known. Its note must wait for that decision.
+    """
 
     source: str
     target: str
     read_only: bool
-    note: str = ""
-    """What to note if it is not shared."""
-    is_missing: bool = False
+    note_unless_shared: str
+    is_missing: bool
     """It should hold the user's files, but has none."""
 
 
 class Storage:
+    """The storage of one service. Lists and keys are paths in the container. Raises ValueError."""
+
     def __init__(self, project: Project, service: Definition) -> None:
         self._project = project
         self.volumes: list[str] = []
         self.mounts: dict[str, str] = {}
-        self.files: dict[str, str] = {}
         self.writable_mounts: list[str] = []
-        self.attachments: list[Attachment] = []
+        self.files: dict[str, str] = {}
+        self.shareable: list[Shareable] = []
         for volume in service.volumes:
             self._add_volume(volume)
         for reference in service.configs:
@@ -57,57 +61,68 @@ class Storage:
         if not target.startswith("/"):
             raise ValueError(f"the volume at {target!r} has no absolute path in the container")
         declared = as_mapping(project.section("volumes").get(project.expand(volume.source)))
-        in_memory = "tmpfs" in (volume.type, as_mapping(declared.get("driver_opts")).get("type"))
-        if volume.type == "bind" and target in SCRATCH_VOLUMES:
-            project.note(f"the mount at {target}: the node has its own; mount single files below it instead")
-        elif in_memory or target in SCRATCH_VOLUMES:
-            project.note(f"the volume {target}: it is an ordinary directory, and a restart does not empty it")
-        elif volume.type not in ("bind", "volume") or any(map(Path(target).is_relative_to, RESERVED)):
-            project.note(f"the {volume.type} mount at {target}")
+        note = _note_if_left_out(volume, declared)
+        if note:
+            project.note(note)
         elif volume.type == "bind":
             self._add_bind(volume)
         else:
             self._add_disk(volume)
-            options = [*volume.volume, *(key for key in ("external", "driver_opts") if declared.get(key))]
-            if project.is_true(volume.read_only):
-                options.append("read_only")
-            if options:
-                project.note(f"{', '.join(options)} of the volume {target}: it is new, and has the image's files")
+            self._note_ignored_options(volume, declared)
+
+    def _note_ignored_options(self, volume: Volume, declared: dict[str, Any]) -> None:
+        options = list(volume.volume)  # those under the key `volume`, such as nocopy
+        options += [key for key in ("external", "driver_opts") if declared.get(key)]
+        if self._is_read_only(volume):
+            options.append("read_only")
+        if options:
+            names = ", ".join(options)
+            self._project.note(f"{names} of the volume {volume.target}: it is new, and has the image's files")
+
+    def _add_bind(self, volume: Volume) -> None:
+        target = volume.target
+        source = deferred_text(self._project, volume.source)
+        path = self._on_host(source)
+        is_writable = not self._is_read_only(volume)
+        if HOST_INTERNALS.fullmatch(os.path.normpath(source)):
+            self._project.note(f"the mount at {target}: nodes do not get the host's {volume.source}")
+        elif is_writable and holds_data(path, volume.source, target):
+            note = f"the host's directory at {target}: the node gets a new simulated disk there instead"
+            self._add_disk(volume, note)
+        elif os.access(path, os.R_OK) and (path.is_file() or path.is_dir()):
+            self._add_mount(volume, source)
+        else:
+            self._leave_out_unreadable(volume)
 
     def _add_disk(self, volume: Volume, note: str = "") -> None:
         self.volumes.append(volume.target)
-        if volume.source:
-            read_only = self._project.is_true(volume.read_only)
-            self.attachments.append(Attachment(volume.source, volume.target, read_only, note))
+        if volume.source:  # no other service can name an anonymous volume
+            self._add_shareable(volume, note, is_missing=False)
 
-    def _add_bind(self, volume: Volume) -> None:
-        project = self._project
-        target = volume.target
-        source = deferred_text(project, volume.source)
+    def _add_mount(self, volume: Volume, source: str) -> None:
+        self.mounts[volume.target] = source
+        note = ""
+        if not self._is_read_only(volume):
+            self.writable_mounts.append(volume.target)
+            note = f"writing to {volume.target}: the node changes its own copy, which disk faults do not affect"
         path = self._on_host(source)
-        read_only = project.is_true(volume.read_only)
-        if HOST_INTERNALS.fullmatch(os.path.normpath(source)):
-            project.note(f"the mount at {target}: nodes do not get the host's {volume.source}")
-        elif not read_only and _holds_data(path, volume):
-            self._add_disk(
-                volume, f"the host's directory at {target}: the node gets a new simulated disk there instead"
-            )
-        elif os.access(path, os.R_OK) and (path.is_file() or path.is_dir()):
-            self.mounts[target] = source
-            note = ""
-            if not read_only:
-                self.writable_mounts.append(target)
-                note = f"writing to {target}: the node changes its own copy, which disk faults do not affect"
-            if path.is_dir() and _is_empty(path):
-                self.attachments.append(Attachment(volume.source, target, read_only, note, is_missing=True))
-            elif note:
-                project.note(note)
-        else:
-            note = f"the mount at {target}: {volume.source} is not a readable file or directory here"
-            if _looks_like_file(target):
-                project.note(note)
-            else:
-                self.attachments.append(Attachment(volume.source, target, read_only, note, is_missing=True))
+        if path.is_dir() and is_empty(path):
+            self._add_shareable(volume, note, is_missing=True)
+        elif note:
+            self._project.note(note)
+
+    def _leave_out_unreadable(self, volume: Volume) -> None:
+        note = f"the mount at {volume.target}: {volume.source} is not a readable file or directory here"
+        if looks_like_file(volume.target):
+            self._project.note(note)
+        else:  # a job may fill the directory, for example with certificates
+            self._add_shareable(volume, note, is_missing=True)
+
+    def _add_shareable(self, volume: Volume, note: str, *, is_missing: bool) -> None:
+        self.shareable.append(Shareable(volume.source, volume.target, self._is_read_only(volume), note, is_missing))
+
+    def _is_read_only(self, volume: Volume) -> bool:
+        return self._project.is_true(volume.read_only)
 
     def _add_file(self, section: str, reference: FileReference) -> None:
         project = self._project
@@ -123,12 +138,13 @@ class Storage:
             if not os.access(self._on_host(source), os.R_OK):
                 project.note(f"{declared['file']} is missing; create it before a run")
             if section == "secrets":
-                source = DeferredText(source, f"variables.secret_file({source!r})")
+                source = secret_path(source)
             self.mounts[target] = source
         elif "content" in declared:
             self.files[target] = deferred_text(project, declared["content"])
         elif "environment" in declared:
-            self.files[target] = deferred_text(project, f"${{{project.expand_for_layout(declared['environment'])}}}")
+            variable = project.expand_for_layout(declared["environment"])
+            self.files[target] = deferred_text(project, "${" + variable + "}")
         else:
             project.note(f"{section}: {name} is external; add a file for {target} to `mounts`")
 
@@ -136,23 +152,14 @@ class Storage:
         return self._project.target / os.path.expanduser(source)  # noqa: PTH111 (it accepts an unknown user)
 
 
-def looks_like_data(source: str, target: str) -> bool:
-    if CONFIGURATION.search(target):
-        return False
-    return bool(DATA.search(target) or DATA_SOURCE.search("/".join(Path(source).parts[-2:])))
-
-
-def _holds_data(path: Path, volume: Volume) -> bool:
-    if CONFIGURATION.search(volume.target):
-        return False
-    if not os.access(path, os.R_OK):  # Compose would create it, or a container has taken it over
-        return not _looks_like_file(volume.target)
-    return path.is_dir() and (looks_like_data(volume.source, volume.target) or _is_empty(path))
-
-
-def _looks_like_file(target: str) -> bool:
-    return Path(target).suffix[1:].isalpha()
-
-
-def _is_empty(directory: Path) -> bool:
-    return all(entry.name in (".gitkeep", ".gitignore", ".keep") for entry in directory.iterdir())
+def _note_if_left_out(volume: Volume, declared: dict[str, Any]) -> str:
+    """Empty if the volume can be translated. ``declared`` is its entry under the top-level ``volumes``."""
+    target = volume.target
+    in_memory = "tmpfs" in (volume.type, as_mapping(declared.get("driver_opts")).get("type"))
+    if volume.type == "bind" and target in SCRATCH_VOLUMES:
+        return f"the mount at {target}: the node has its own; mount single files below it instead"
+    if in_memory or target in SCRATCH_VOLUMES:
+        return f"the volume {target}: it is an ordinary directory, and a restart does not empty it"
+    if volume.type not in ("bind", "volume") or any(map(Path(target).is_relative_to, RESERVED)):
+        return f"the {volume.type} mount at {target}"
+    return ""

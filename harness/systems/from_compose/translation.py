@@ -69,7 +69,12 @@ class Translation:
         )
         self._note_other_keys()
 
-    def patience_s(self) -> float:
+    @property
+    def is_job(self) -> bool:
+        """Whether it runs once and exits, instead of being a node."""
+        return self.service.once
+
+    def health_timeout_s(self) -> float:
         """How long Compose waits for the service to become healthy."""
         if not self.image.healthcheck:
             return 0

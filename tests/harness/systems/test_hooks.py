@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.systems.find import _named, load
-from harness.systems.hooks import client_nodes, default_nodes, has_hook, misspelt_hooks
+from harness.systems.hooks import client_nodes, default_nodes, has_hook
 from harness.systems.incarnation import incarnation, make_cluster
+from harness.systems.member_checks import misspelt_hooks
 from harness.systems.programs import find_program
 from harness.systems.system import Cluster, System
 from nemesis.plan import SystemUsed
