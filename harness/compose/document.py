@@ -42,7 +42,11 @@ def read_documents(file: Path) -> list[Any]:
 
 
 def _loader(text: str) -> Any:
-    """PyYAML follows YAML 1.1, in which ``no`` is False and ``22:22`` a number. Compose does not."""
+    """PyYAML follows YAML 1.1, in which ``no`` is False and ``22:22`` a number. Compose does not.
+
+    So of its *resolvers*, which guess the type of an unquoted scalar, only those for null and ``<<`` are kept. They are
+    listed by the scalar's first character. One under None, which is tried last, sends the rest to ``_plain_scalar``.
+    """
     loader = yaml.SafeLoader(text)
     loader.yaml_implicit_resolvers = {
         first: [(tag, pattern) for tag, pattern in resolvers if tag.endswith((":null", ":merge"))]
@@ -80,12 +84,14 @@ def _plain_scalar(text: str) -> str:
         return text
     number = Decimal(repr(float(digits))).normalize()
     exponent = number.adjusted()
-    if -4 <= exponent < 6:
+    if -4 <= exponent < 6:  # as Go prints a float
         return f"{number:f}"
     return f"{number.scaleb(-exponent):f}e{exponent:+03}"
 
 
 def _expanded_size(document: Any) -> int:
+    """The number of values if each alias were a copy. A few nested aliases can make that exponential."""
+
     @cache
     def size(node: Any) -> int:
         if isinstance(node, yaml.MappingNode):

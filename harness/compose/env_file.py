@@ -8,12 +8,21 @@ from harness.compose.interpolation import Lookup, escaped, interpolate
 from harness.compose.text_file import read_text
 from harness.errors import UserError
 
-_BLANK = re.compile(r"(?:\s+|#.*)*+")
-_NAME = re.compile(r"(?:export[ \t]+)?(?P<name>[\w.\[\]-]+)[ \t]*(?:(?P<assigns>[=:])[ \t]*|$)", re.MULTILINE)
-_VALUE = re.compile(
-    r"""'(?P<single>(?:\\.|[^'\\])*+)'|"(?P<double>(?:\\.|[^"\\])*+)"|(?!['"])(?P<bare>[^\n]*)""", re.DOTALL
+_BLANK = re.compile(r"(?:\s+|#.*)*+")  # white space and comments
+_NAME = re.compile(
+    r"""(?:export[ \t]+)?
+        (?P<name>[\w.\[\]-]+) [ \t]*
+        (?: (?P<assigns>[=:]) [ \t]* | $ )""",
+    re.MULTILINE | re.VERBOSE,
 )
-_ESCAPE = re.compile(r"\\(0[0-3][0-7]{2}|.)")
+_VALUE = re.compile(
+    r"""  '(?P<single> (?:\\.|[^'\\])*+ )'    # taken literally; like the next, it may span lines
+        | "(?P<double> (?:\\.|[^"\\])*+ )"    # with escapes and variables
+        | (?!['"]) (?P<bare>[^\n]*)           # with variables
+    """,
+    re.DOTALL | re.VERBOSE,
+)
+_ESCAPE = re.compile(r"\\(?:(?P<octal>0[0-3][0-7]{2})|(?P<letter>.))")
 _ESCAPES = dict(zip('abfnrtv"\\$', '\a\b\f\n\r\t\v"\\$', strict=True))
 
 
@@ -79,6 +88,6 @@ def _statement(text: str, position: int) -> tuple[str, str | None, int]:
 
 
 def _unescape(escape: re.Match[str]) -> str:
-    if len(escape[1]) > 1:
-        return chr(int(escape[1], 8))
-    return escaped(_ESCAPES.get(escape[1], escape[0]))
+    if escape["octal"]:
+        return chr(int(escape["octal"], 8))
+    return escaped(_ESCAPES.get(escape["letter"], escape[0]))

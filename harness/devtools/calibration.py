@@ -1,5 +1,7 @@
 """Measures the regression gate's false-alarm rate and statistical power, by comparing the same code with itself.
 
+The gate compares an older version, *base*, with a newer one, *head*. Its *power* is how often it detects a slowdown.
+
 * In virtual time, every stored plan is run with several salts (different random numbers). Each comparison samples plans
   with replacement, and gives base and head different salts. To measure power, head's metrics are artificially made 20 %
   worse. A real slowdown (a longer election timeout) is measured as well.
@@ -94,24 +96,21 @@ def calibrate_virtual(
 ) -> Calibration:
     """Runs each plan ``pool_salts`` (at least 2 × SALTS) times, and SALTS times with each planted slowdown."""
     pool = range(FIRST_POOL_SALT, FIRST_POOL_SALT + pool_salts)
-    slowdowns = [(factor, pool[:SALTS]) for _, factor in REAL_SLOWDOWNS]
+    measurements = [(1.0, pool), *((factor, pool[:SALTS]) for _, factor in REAL_SLOWDOWNS)]
     all_figures = []
-    for factor, salts in [(1.0, pool), *slowdowns]:
-        longer = [with_election_timeout(plan, factor) for plan in plans]
-        measured = measure_all(longer, salts, jobs=jobs, progress=progress)
+    for timeout_factor, salts in measurements:
+        scaled = [with_election_timeout(plan, timeout_factor) for plan in plans]
+        measured = measure_all(scaled, salts, jobs=jobs, progress=progress)
         if measured.interrupted:
-            nothing = Rate("interrupted", times=0, of=0)
-            return Calibration(
-                kind="virtual time",
-                of_what="interrupted",
-                false_alarms=nothing,
-                cannot_tell=nothing,
-                power=(),
-                interrupted=True,
-            )
+            return _interrupted()
         all_figures.append([[run.figures for run in runs_of_plan] for runs_of_plan in measured.runs])
     unchanged, *slowed = all_figures
     return _compare_samples(unchanged, slowed, pool_salts, comparisons)
+
+
+def _interrupted() -> Calibration:
+    nothing = Rate("interrupted", times=0, of=0)
+    return Calibration("virtual time", "interrupted", nothing, nothing, power=(), interrupted=True)
 
 
 def _compare_samples(unchanged: _Runs, slowed: Sequence[_Runs], pool_salts: int, comparisons: int) -> Calibration:

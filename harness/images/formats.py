@@ -30,6 +30,7 @@ MANIFEST_TYPES = (
     "application/vnd.docker.distribution.manifest.v2+json",
 )
 PLATFORM = f"linux/{ARCHITECTURE}"
+INDEX_DEPTH_MAX = 4
 KERNEL_DIRECTORIES = ("dev", "proc", "sys")
 
 
@@ -134,7 +135,8 @@ class _Manifests:
 
     def _docker(self, tag: str) -> tuple[str, list[str]]:
         """The file names of the image's configuration and of its layers, from Docker's manifest.json."""
-        chosen = _choose([(one.get("RepoTags") or [], one) for one in self._json("manifest.json")], tag)
+        candidates = [_Candidate(entry.get("RepoTags") or [], entry) for entry in self._json("manifest.json")]
+        chosen = _choose(candidates, tag)
         return chosen["Config"], chosen["Layers"] or []
 
     def _oci(self, tag: str) -> tuple[str, list[str]]:
@@ -145,12 +147,12 @@ class _Manifests:
                 "or unpack the output of `docker export` into a directory and name that"
             )
         manifest = self._json("index.json")
-        for _ in range(4):  # an index may point to an index of platforms
+        for _ in range(INDEX_DEPTH_MAX):  # an index may point to an index of platforms
             if "manifests" not in manifest:
                 break
             chosen = _choose(_runnable(manifest["manifests"] or []), tag)
             manifest = self._json(_blob(chosen))
-            tag = ""
+            tag = ""  # only the outermost index has tags
         return _blob(manifest["config"]), [_blob(layer) for layer in manifest["layers"] or []]
 
     def _has(self, name: str) -> bool:
@@ -181,38 +183,56 @@ def _platform(described: dict[str, Any]) -> str:
     return f"{described.get('os') or 'linux'}/{described.get('architecture') or ARCHITECTURE}"
 
 
-def _runnable(entries: list[dict[str, Any]]) -> list[tuple[list[str], Any]]:
-    """Return (names, entry) for the entries of an index that run here.
+class _Candidate(NamedTuple):
+    """One of the images in an archive."""
+
+    names: list[str]
+    entry: dict[str, Any]
+    """Its entry in Docker's manifest.json or in an OCI index."""
+
+    def has_tag(self, tag: str) -> bool:
+        """``example.org/store:v1`` answers to that, to ``store:v1`` and to ``v1``."""
+        return any(name == tag or name.endswith((f"/{tag}", f":{tag}")) for name in self.names)
+
+    @property
+    def identity(self) -> Any:
+        """An OCI index lists the same image once for each of its tags."""
+        return self.entry.get("digest", self.entry)
+
+
+def _runnable(entries: list[dict[str, Any]]) -> list[_Candidate]:
+    """The entries of an OCI index that run here.
 
     Of a tag's builds for this platform, only the first with the lowest variant is kept: it runs on the most processors,
     so a plan gets the same image on every machine.
     """
-    found = []
+    candidates = []
     tags_with_build = set()
-    for entry in sorted(entries, key=lambda one: (one.get("platform") or {}).get("variant") or "v1"):
+    for entry in sorted(entries, key=_variant):
         built_for = entry.get("platform") or {}
         tag = (entry.get("annotations") or {}).get(OCI_TAG, "")
         is_manifest = "mediaType" not in entry or entry["mediaType"] in MANIFEST_TYPES
         if is_manifest and _platform(built_for) == PLATFORM and tag not in tags_with_build:
-            found.append(([tag], entry))
+            candidates.append(_Candidate([tag], entry))
             if built_for:
                 tags_with_build.add(tag)
-    return found
+    return candidates
 
 
-def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
-    """Select the one image with this tag. ``images`` holds (names, image) pairs."""
+def _variant(entry: dict[str, Any]) -> Any:
+    """The processor level that a build needs, such as the v3 of linux/amd64/v3."""
+    built_for = entry.get("platform") or {}
+    return built_for.get("variant") or "v1"
 
-    def has_tag(name: str) -> bool:
-        return f"/{name}".endswith((f"/{tag}", f":{tag}"))
 
-    found = [image for names, image in images if not tag or any(map(has_tag, names))]
-    identities = [image.get("digest", image) for image in found]
-    if found and all(identity == identities[0] for identity in identities):
-        return found[0]
-    if not images:
+def _choose(candidates: list[_Candidate], tag: str) -> dict[str, Any]:
+    """The entry of the only image with this tag, or without a tag, of the only image. Raises ImageError."""
+    if not candidates:
         raise ImageError(f"it holds no image for {PLATFORM}")
-    tags = ", ".join(repr(name) for names, _ in images for name in names if name) or "no tags"
+    matching = [candidate for candidate in candidates if not tag or candidate.has_tag(tag)]
+    if matching and all(candidate.identity == matching[0].identity for candidate in matching):
+        return matching[0].entry
+    tags = ", ".join(repr(name) for candidate in candidates for name in candidate.names if name) or "no tags"
     problem = "it has no single image with that tag" if tag else "choose one of its images with PATH:TAG"
     raise ImageError(f"{problem}; it has {tags}")
 

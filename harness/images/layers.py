@@ -2,6 +2,9 @@
 
 Layers are untrusted. Every path is resolved as if the directory were the root, so no entry, link or whiteout reaches a
 file outside it. Owners, set-id bits, extended attributes and device nodes are dropped.
+
+A layer is a tar file. It deletes files of earlier layers with *whiteouts*: an entry ``.wh.NAME`` deletes NAME, and the
+*opaque* whiteout empties its directory.
 """
 
 import errno
@@ -22,13 +25,16 @@ LIMIT_VARIABLE = "TORTURE_IMAGE_GB"
 LIMIT_GB = 8
 ENTRY_BYTES = 16 << 10
 """Each entry counts as at least this size, which limits an image to 65,536 entries per GB."""
-EXPANSION_MAX, EXPANSION_FREE_BYTES = 200, 256 << 20
+EXPANSION_MAX = 200
+EXPANSION_FREE_BYTES = 256 << 20
 """An archive may unpack to ``EXPANSION_MAX`` times its size or to ``EXPANSION_FREE_BYTES``, whichever is larger."""
 METADATA_BYTES_MAX = 4 << 20
 DEPTH_MAX = 200
 LINKS_MAX = 40
 WHITEOUT = ".wh."
 OPAQUE = ".wh..wh..opq"
+_METADATA_TYPES = b"xgXLK"
+"""The type flags of tar's extended headers (x, g, X) and long names (L, K)."""
 CHUNK_BYTES = 1 << 20
 ZSTD_FRAME = re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18")
 """The start of a data frame, or of a skippable one."""
@@ -72,15 +78,16 @@ class Header(tarfile.TarInfo):
     @classmethod
     def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
         header = super().frombuf(buf, encoding, errors)
-        if header.size < 0 or (header.type in b"xgXLK" and header.size > METADATA_BYTES_MAX):
+        if header.size < 0 or (header.type in _METADATA_TYPES and header.size > METADATA_BYTES_MAX):
             raise ImageError(f"it has a tar header that declares {header.size:,} bytes")
         return header
 
 
 def resolve_in(root: Path, path: str) -> Path:
     """Where ``path`` leads for a process whose root directory is ``root``. It need not exist. Raises OSError."""
-    waiting = path.split("/")[::-1]
-    here, links = root, 0
+    waiting = path.split("/")[::-1]  # a stack, with the next component on top
+    here = root
+    links = 0
     while waiting:
         name = waiting.pop()
         entry = here / name
@@ -210,6 +217,7 @@ class _Writer:
             os.utime(path, (member.mtime, member.mtime))
 
     def _hide(self, path: Path) -> None:
+        """Delete what earlier layers have put at or below the path."""
         if path not in self._added:
             _remove(path)
         elif _is_directory(path):

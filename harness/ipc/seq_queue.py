@@ -9,6 +9,7 @@ Rules
   so we retry.
 """
 
+import math
 import queue
 import select
 import socket
@@ -98,9 +99,10 @@ class SeqQueue:
                     raise EOFError("the other end of the mailbox is gone") from None
 
     def packets(self, item: bytes) -> list[bytes]:
-        """Split an item into packets. Pieces exceed ``packet_bytes``, which marks them as pieces.
+        """Split an item into packets. Raises ValueError if it is too long.
 
-        ValueError if too long.
+        Whole items have no header, so the receiver recognizes a piece only by its size, which exceeds ``packet_bytes``.
+        Cutting the item evenly into the fewest pieces of at most twice that size ensures this.
         """
         length = len(item)
         whole = self.packet_bytes
@@ -108,7 +110,7 @@ class SeqQueue:
             return [item]
         if length > LONGEST_BYTES:
             raise ValueError(f"a frame of {length} bytes is too long; at most {LONGEST_BYTES}")
-        count = -(-length // (2 * whole))
+        count = math.ceil(length / (2 * whole))
         self._split_number = (self._split_number + 1) & 0xFFFF_FFFF
         cuts = [index * length // count for index in range(count + 1)]
         return [

@@ -113,21 +113,28 @@ def by_kind(
     kinds: dict[str, list[tuple[int, int, bool]]] = {"reads": [], "writes": []}
     for intended_ns, ended_ns, ok, reads in operations:
         kinds["reads" if reads else "writes"].append((intended_ns, ended_ns, ok))
-    span_ns = duration_ns
-    for ops in kinds.values():
-        served_ns = sorted(ended_ns for _, ended_ns, ok in ops if ok and ended_ns <= (until_ns or duration_ns))
-        gaps_ns = [after - before for before, after in pairwise(served_ns)]
-        if gaps_ns:
-            wanted_width_ns = min(GAPS_PER_WINDOW * median_low(gaps_ns), duration_ns // 20)
-            span_ns = max(span_ns, wanted_width_ns * MAX_WINDOWS)
-    width_ns = window_width_ns(span_ns)
+    needed_ns = max(_needed_width_ns(ops, until_ns or duration_ns) for ops in kinds.values())
+    needed_ns = min(needed_ns, duration_ns // 20)  # leave enough windows to show an outage
+    # To get a round width of at least ``needed_ns``, ask for that of a run with MAX_WINDOWS such windows.
+    width_ns = window_width_ns(max(duration_ns, needed_ns * MAX_WINDOWS))
+    return {
+        kind: availability(ops, duration_ns, width_ns, _recovered_ns(ops, until_ns))
+        for kind, ops in kinds.items()
+        if ops
+    }
 
-    def measure(ops: list[tuple[int, int, bool]]) -> Availability:
-        """Count windows up to the first success after the final heal, so that a lasting outage is measured in full."""
-        served_ns = (ended_ns for _, ended_ns, ok in ops if ok and until_ns is not None and ended_ns >= until_ns)
-        return availability(ops, duration_ns, width_ns, min(served_ns, default=None))
 
-    return {kind: measure(ops) for kind, ops in kinds.items() if ops}
+def _needed_width_ns(operations: list[tuple[int, int, bool]], until_ns: int) -> int:
+    successes_ns = sorted(ended_ns for _, ended_ns, ok in operations if ok and ended_ns <= until_ns)
+    gaps_ns = [after - before for before, after in pairwise(successes_ns)]
+    return GAPS_PER_WINDOW * median_low(gaps_ns) if gaps_ns else 0
+
+
+def _recovered_ns(operations: list[tuple[int, int, bool]], healed_ns: int | None) -> int | None:
+    """The first success after the final heal. Windows count until then, so a lasting outage is measured in full."""
+    if healed_ns is None:
+        return None
+    return min((ended_ns for _, ended_ns, ok in operations if ok and ended_ns >= healed_ns), default=None)
 
 
 def _window(time_ns: int, width_ns: int, windows: int) -> int:

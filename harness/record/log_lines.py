@@ -62,14 +62,9 @@ class LogFile:
         marker = f"{LOAD_BEGINS}\n"
         if marker not in self.text:
             return rows
-        first = next((position for position, (_, text) in enumerate(rows) if text == marker), 0)
-        # Older runs stamped start-up lines with a different time origin: keep their spacing and end them at 0.
-        shift = 0.0
-        if first:
-            last_stamp, _ = rows[first - 1]
-            shift = max(0.0, float(last_stamp))
-        start_up = [(f"{float(stamp) - shift:.9f}", text) for stamp, text in rows[:first]]
-        return start_up + [(stamp, text) for stamp, text in rows[first:] if text != marker]
+        load_begins = next((position for position, (_, text) in enumerate(rows) if text == marker), 0)
+        under_load = [(stamp, text) for stamp, text in rows[load_begins:] if text != marker]
+        return _ending_by_zero(rows[:load_begins]) + under_load
 
     def _line(self, stamp: str, text: str) -> LogLine:
         time_ns = round(float(stamp) * 1e9) + self._offset_ns
@@ -85,6 +80,15 @@ class LogFile:
             match = pattern.search(text)
             if match and text[-1:] == "\n" and len(text) < LONGEST_LINE:
                 yield self._line(stamp, text), match
+
+
+def _ending_by_zero(start_up: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Older runs gave start-up lines positive stamps. Move those back so that the last is 0, and keep their spacing."""
+    if not start_up:
+        return []
+    last_stamp, _ = start_up[-1]
+    shift_s = max(0.0, float(last_stamp))
+    return [(f"{float(stamp) - shift_s:.9f}", text) for stamp, text in start_up]
 
 
 class Logs:

@@ -34,36 +34,51 @@ HIGHEST = 4.0
 """Ratios outside this range are drawn at the edge."""
 MAX_DOTS = 400
 ROW_INCHES = 0.62
+HEADLINE_INCHES = 0.95
+TEXT_LINE_INCHES = 0.2
+PANEL_GAP_INCHES = 0.95
+FOOTER_INCHES = 0.62
+PANEL_LEFT = 0.24
+PANEL_WIDTH = 0.5
+"""As shares of the picture's width. The metrics' names are to the left of a panel, and their values to the right."""
 
 
 def compare_png(result: GateResult) -> bytes:
+    """A header, and below it a panel for each comparison, with a row for each metric."""
     drawn = [comparison for comparison in result.comparisons if comparison.findings]
-    lines = textwrap.wrap(ascii_shown(result.sentence, 330), 118)
-    heights = [max(1, len(comparison.findings)) * ROW_INCHES for comparison in drawn] or [ROW_INCHES]
-    header = 0.95 + 0.2 * len(lines)
-    gap = 0.95
-    below = 0.62
-    total = header + sum(heights) + gap * (len(heights) - 1) + below
+    lines = textwrap.wrap(ascii_shown(result.sentence, 330), width=118)
+    panel_inches = [len(comparison.findings) * ROW_INCHES for comparison in drawn] or [ROW_INCHES]
+    header_inches = HEADLINE_INCHES + TEXT_LINE_INCHES * len(lines)
+    total_inches = header_inches + sum(panel_inches) + PANEL_GAP_INCHES * (len(panel_inches) - 1) + FOOTER_INCHES
     with matplotlib.style.context(["default", STYLE]):
-        figure = Figure(figsize=(WIDTH_INCHES, total), dpi=DPI, facecolor="white")
+        figure = Figure(figsize=(WIDTH_INCHES, total_inches), dpi=DPI, facecolor="white")
         FigureCanvasAgg(figure)
-        left = 0.24
-        width = 0.5
-        figure.text(0.02, 1 - 0.3 / total, HEADLINES[result.verdict], fontsize=15, fontweight="bold",
-                    color=VERDICT_COLOURS[result.verdict], va="center")  # fmt: skip
-        about = f"head: {ascii_shown(result.head, 40)}  |  base: {ascii_shown(result.base, 40)}"
-        figure.text(0.985, 1 - 0.3 / total, about, color=QUIET, va="center", ha="right")
-        figure.text(0.02, 1 - 0.52 / total, "\n".join(lines), color=INK, va="top", linespacing=1.35)
-        top = header
-        for index, height in enumerate(heights):
-            panel = figure.add_axes((left, 1 - (top + height) / total, width, height / total))
+        _draw_header(figure, result, lines)
+        top_inches = header_inches
+        for index, inches in enumerate(panel_inches):
+            bottom = _below_top(figure, top_inches + inches)
+            panel = figure.add_axes((PANEL_LEFT, bottom, PANEL_WIDTH, inches / total_inches))
             if drawn:
                 _draw(panel, drawn[index])
             else:
                 panel.set_axis_off()
                 panel.text(0.5, 0.5, "nothing was compared", ha="center", color=QUIET, transform=panel.transAxes)
-            top += height + gap
+            top_inches += inches + PANEL_GAP_INCHES
         return png_bytes(figure)
+
+
+def _below_top(figure: Figure, inches: float) -> float:
+    """Convert to matplotlib's y, which goes from 0 at the bottom to 1 at the top."""
+    return 1 - inches / figure.get_figheight()
+
+
+def _draw_header(figure: Figure, result: GateResult, lines: list[str]) -> None:
+    headline_y = _below_top(figure, inches=0.3)
+    colour = VERDICT_COLOURS[result.verdict]
+    figure.text(0.02, headline_y, HEADLINES[result.verdict], fontsize=15, fontweight="bold", color=colour, va="center")
+    about = f"head: {ascii_shown(result.head, 40)}  |  base: {ascii_shown(result.base, 40)}"
+    figure.text(0.985, headline_y, about, color=QUIET, va="center", ha="right")
+    figure.text(0.02, _below_top(figure, inches=0.52), "\n".join(lines), color=INK, va="top", linespacing=1.35)
 
 
 def _draw(panel: Axes, comparison: Comparison) -> None:
@@ -113,8 +128,7 @@ def _draw_row(panel: Axes, index: int, row: Finding, low: float, high: float) ->
                    edgecolor=QUIET, hatch="////", linewidth=0.5)  # fmt: skip
     shown = row.pairs[:MAX_DOTS]
     inside = [min(max(ratio, low), high) for ratio in shown]
-    # Scatter the dots vertically in a fixed pattern, so that equal ratios do not hide each other.
-    heights = [index + 0.3 * (((number * 7) % 11) / 5 - 1) * 0.8 for number in range(len(shown))]
+    heights = [index + 0.24 * _jitter(number) for number in range(len(shown))]
     panel.plot(inside, heights, linestyle="", marker=".", markersize=3.5, color=QUIET, alpha=0.45)
     if row.interval is None:
         return
@@ -126,3 +140,9 @@ def _draw_row(panel: Axes, index: int, row: Finding, low: float, high: float) ->
     panel.plot([left, right], [index, index], color=colour, linewidth=3, solid_capstyle="butt")
     marker = DECISION_MARKERS[row.decision]
     panel.plot([middle], [index], marker=marker, markersize=8, color=colour, markeredgecolor="white")
+
+
+def _jitter(number: int) -> float:
+    """One of eleven levels from -1 to 1, in a fixed but scrambled order, so that equal dots do not hide each other."""
+    level = number * 7 % 11
+    return level / 5 - 1

@@ -1,7 +1,8 @@
 """The steps of a run for a black-box system, about which the harness knows only what its ``System`` class says.
 
 The system is ready when clients are served, has recovered when it passes a verification, and is durable if every
-acknowledged write is still there after the last power cut.
+acknowledged write is still there after the last power cut. A *verification* tests that the nodes serve requests again
+(``nemesis/verification.py``). A *note* is a row of the record, from which the checkers learn what happened here.
 """
 
 from collections.abc import Mapping
@@ -93,7 +94,10 @@ class BlackBoxProcedure:
                 )
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
-        """Pass exits during start-up to the code that waits for the nodes, and keep expected ones out of the record."""
+        """Pass exits during start-up to the code that waits for the nodes, and keep expected ones out of the record.
+
+        The note "background" says that a node's command has exited, but has left processes running.
+        """
         if self._run.phase == "start" and kind in ("exit", "background"):
             if self._start_order and self._start_order.take_exit(names[0], evidence):
                 return False
@@ -107,6 +111,13 @@ class BlackBoxProcedure:
         check_targets(plan, self._system, self._backend.cluster)
         if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
             self._run.note(NOT_TESTED, (), missing)
+        self._start_nodes()
+        self._start_clients()
+        if plan.durable_first_boot and isinstance(self._backend, HasDisks):
+            self._backend.sync_disks()
+
+    def _start_nodes(self) -> None:
+        """Return when all are ready. The *probe* is the process that calls the system's ``setup`` and ``ready``."""
         try:
             self._backend.start()
         except BackendError as error:
@@ -121,6 +132,8 @@ class BlackBoxProcedure:
         self._set_up.must_be_ready()
         if self._start_order:
             self._start_order.await_health()
+
+    def _start_clients(self) -> None:
         offered = set(self._backend.clients.offered)
         workload = self._choose_workload(offered)
         self._adopt_workload(workload, offered)
@@ -130,8 +143,6 @@ class BlackBoxProcedure:
                 f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; "
                 "check that the system file loads quickly, and that the machine is not overloaded"
             )
-        if plan.durable_first_boot and isinstance(self._backend, HasDisks):
-            self._backend.sync_disks()
 
     def _choose_workload(self, offered: set[str]) -> str:
         """Return the workload that the plan names, or else the first one that the ``offered`` client methods allow."""
@@ -197,9 +208,8 @@ class BlackBoxProcedure:
         limit_ns = FIRST_SUCCESS_NS + plan.timing.operation_timeout_ns
         if plan.faults or plan.storm is not None or now_ns < min(limit_ns, plan.duration_ns):
             return False
-        if not self._run.wait_until(lambda: bool(self._client_report().get("ok")), limit_ns - now_ns):
-            return bool(self._client_report().get("invoke"))
-        return False
+        has_succeeded = self._run.wait_until(lambda: bool(self._client_report().get("ok")), limit_ns - now_ns)
+        return not has_succeeded and bool(self._client_report().get("invoke"))
 
     def _client_report(self) -> Mapping[str, Any]:
         backend = self._backend
@@ -242,9 +252,11 @@ class BlackBoxProcedure:
         run.phase = "power cut"
         everyone = list(range(len(run.names)))
         if "power" in backend.unsupported_kinds():
-            self._final_fault, evidence = "kill", backend.kill(everyone)
+            self._final_fault = "kill"
+            evidence = backend.kill(everyone)
         else:
-            self._final_fault, evidence = "power", backend.power_cut(everyone, "lost", run.plan.seed)
+            self._final_fault = "power"
+            evidence = backend.power_cut(everyone, "lost", run.plan.seed)
         run.record("begin", UNPLANNED, self._final_fault, run.names, evidence)
 
     def _await_consumers(self) -> None:

@@ -103,6 +103,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         return written  # the type check reports it, with its place in the file
     base: PlanJson = msgspec.to_builtins(base_plan(replace(asked, system=used, settings=())))
     base |= {"seed": asked.seed or 0, "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"))}
+    # A run stores every field. A handwritten plan rarely has all three of these.
     is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
     if is_recorded:
         del base["virtual"]["java_lines"]  # a recorded plan without this field must replay without probes

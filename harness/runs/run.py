@@ -14,7 +14,7 @@ from __future__ import annotations
 import shutil
 import traceback
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import Protocol
@@ -136,7 +136,6 @@ def record_run(
         directory.mkdir(parents=True, exist_ok=True)
         write_plan(directory, plan)
         write_environment(directory, facts)
-        faults = None if entry.own_loop or entry.wraps else RowWriter(directory / "faults" / "nemesis.rows")
     if entry.wraps:  # the whole `Run` happens inside virtual time: see nested.py
         errors, backend_facts = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
         write_environment(directory, facts | backend_facts)
@@ -145,9 +144,10 @@ def record_run(
     if entry.own_loop:  # a simulator, which needs no `Run`
         entry.own_loop(plan, directory)
         return RunOutcome(directory, interrupted=False, errors=())
-    assert faults is not None
+    with writing_to(directory):
+        faults = RowWriter(directory / "faults" / "nemesis.rows")
     try:
-        with nullcontext(directory / "data") if plan.disk.kind == "disk" else memory_directory() as data:
+        with _disks_directory(plan, directory) as data:
             if prepare is not None:
                 prepare(data)
             run = Run(plan, entry, procedure, directory, data, faults, progress, adaptive)
@@ -164,6 +164,12 @@ def record_run(
         run.refusal.args = tuple(mask.nested(run.refusal.args))
         raise run.refusal
     return RunOutcome(directory, run.interrupted, tuple(map(mask.text, run.errors)), run.watchdog.interrupted_s)
+
+
+def _disks_directory(plan: Plan, run_directory: Path) -> AbstractContextManager[Path]:
+    if plan.disk.kind == "disk":
+        return nullcontext(run_directory / "data")
+    return memory_directory()
 
 
 def with_time_to_settle(plan: Plan) -> Plan:
@@ -204,9 +210,10 @@ class Run:
         self._progress = progress
         self._next_progress_ns = 0
         self._totals: dict[str, int] = {}
-        self._broken: frozenset[int] = frozenset()
+        self._left_broken: frozenset[int] = frozenset()
         """Nodes that stay broken while the others must make progress."""
         self._interrupt_seen = False
+        """An interrupt ends only the phase in which it arrives. Later phases clean up, with short waits."""
         self._served = ServedDuringFaults()
         self.ends_early = plan.virtual.end_early and backend.deterministic
         """Whether to skip what can no longer change the verdict; see ``Virtual.end_early``."""
@@ -235,7 +242,7 @@ class Run:
                     self._run_phase(self._heal)
                     if not self.errors and not self.abandoned:
                         self._run_phase(self._settle)
-                    if self._broken:
+                    if self._left_broken:
                         self._run_phase(self._heal_rest)
                     self._run_phase(self._stop)
             finally:
@@ -340,17 +347,17 @@ class Run:
         """Heal everything, or only a majority: the rest stays broken until the clients have made progress."""
         self.phase = "heal"
         if self.plan.heal == "majority" and self.on_track:
-            self._broken = self.scheduler.minority()
-        self.scheduler.heal_all(self._broken)
-        evidence = self.backend.heal_everything(self._broken, self.scheduler.active())
-        if self._broken:
-            evidence["left_broken"] = [self.names[node] for node in sorted(self._broken)]
+            self._left_broken = self.scheduler.minority()
+        self.scheduler.heal_all(self._left_broken)
+        evidence = self.backend.heal_everything(self._left_broken, self.scheduler.active())
+        if self._left_broken:
+            evidence["left_broken"] = [self.names[node] for node in sorted(self._left_broken)]
         if self.on_track:
             self.record("end", UNPLANNED, "heal", self.names, evidence)
 
     def _heal_rest(self) -> None:
         self.phase = "heal"
-        self._broken = frozenset()
+        self._left_broken = frozenset()
         self.scheduler.heal_all()
         self.note("healed_rest", self.names, self.backend.heal_everything())
 
@@ -361,16 +368,11 @@ class Run:
         """
         self.phase = "settle"
         if self.on_track:
-            works = self._procedure.verify()
-            self.backend.send_to_clients("mark")  # each client's progress counts from here
-            bound_ns = self.plan.settle_ns if works else 2 * self.plan.timing.operation_timeout_ns
-            progressed, starvation = self.wait_for_recovery(self._all_clients_progressed, bound_ns)
-            if works:
-                self.note("settled", (), {"every_client_progressed": progressed} | starvation)
+            self._await_client_progress()
             self._procedure.before_load_stops()
         self.backend.send_to_clients("stop")
         self.wait_until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)
-        if self._broken:
+        if self._left_broken:
             self._heal_rest()
             self.phase = "settle"
         converged = self.wait_until(self._procedure.converged, self.plan.settle_ns)
@@ -380,6 +382,15 @@ class Run:
             self._procedure.read_back()
         elif not converged:
             self.note("cut_short", (), {"error": "interrupted before the nodes had caught up"})
+
+    def _await_client_progress(self) -> None:
+        works = self._procedure.verify()
+        self.backend.send_to_clients("mark")  # each client's progress counts from here
+        if works:
+            progressed, starvation = self.wait_for_recovery(self._all_clients_progressed, self.plan.settle_ns)
+            self.note("settled", (), {"every_client_progressed": progressed} | starvation)
+        else:  # the failed verification has already used up the time to recover
+            self.wait_for_recovery(self._all_clients_progressed, 2 * self.plan.timing.operation_timeout_ns)
 
     def _stop(self) -> None:
         self.phase = "stop"
@@ -391,7 +402,9 @@ class Run:
 
     def wait_until(self, done: Callable[[], bool], bound_ns: int) -> bool:
         """Let time pass until ``done()``, for at most ``bound_ns``. Returns whether ``done()`` became true."""
-        until_ns = self.backend.now_ns() + (min(bound_ns, INTERRUPTED_WAIT_NS) if self._interrupt_seen else bound_ns)
+        if self._interrupt_seen:
+            bound_ns = min(bound_ns, INTERRUPTED_WAIT_NS)
+        until_ns = self.backend.now_ns() + bound_ns
         while not done():
             left_ns = until_ns - self.backend.now_ns()
             if left_ns <= 0:

@@ -1,4 +1,9 @@
-"""Generate the plan for a run of a user's system from the options."""
+"""Generate the plan for a run of a user's system from the options.
+
+``base_plan`` takes the cluster and the timeouts from the system. ``plan_for`` adds a strategy's faults, and all that
+varies with the seed. The default strategy, ``storm``, only leaves its settings in the plan: it generates its faults
+during the run, one *episode* (fault scenario) at a time.
+"""
 
 import time
 from pathlib import Path
@@ -29,11 +34,9 @@ LOAD_GENERATION = 2
 """The ``Workload.generation`` of new plans."""
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
-REAL_TIME_EPISODES, VIRTUAL_EPISODES = 6, 12
-"""Without ``--duration``, a run is extended until this many fault scenarios are over.
-
-The first number is for real time, and the second for virtual time.
-"""
+REAL_TIME_EPISODES = 6
+VIRTUAL_EPISODES = 12
+"""Without ``--duration``, a run is extended until this many episodes are over."""
 SET_UP_NS = 5 * SECOND
 """The duration of a run without faults, which checks the system file."""
 FIRST_BOOT_SHARE = 1 / 3
@@ -127,19 +130,27 @@ def _start_date(system: System, used: SystemUsed) -> str:
         raise UserError(f'{used.name}: start_date: {error}; "today" is allowed too') from None
 
 
+def _processor_counts(system: System) -> tuple[int, ...]:
+    counts: object = system.processors
+    if isinstance(counts, int):
+        counts = (counts,)
+    if isinstance(counts, tuple | list) and counts and all(type(count) is int and 0 < count <= 64 for count in counts):
+        return tuple(counts)
+    raise UserError(f"{system.name}: processors must be numbers from 1 to 64, such as (1, 4), not {counts!r}")
+
+
 def _virtual(plan: Plan, system: System) -> Virtual:
     """The simulated machines and network, which vary with the seed."""
-    counts: object = system.processors
-    counts = (counts,) if isinstance(counts, int) else counts
-    if not (isinstance(counts, tuple | list) and counts and all(type(one) is int and 0 < one <= 64 for one in counts)):
-        raise UserError(f"{system.name}: processors must be numbers from 1 to 64, such as (1, 4), not {counts!r}")
-    virtual = replace(plan.virtual, processors=choice(stream(f"{plan.seed}/virtual/processors"), counts))
+    processors = choice(stream(f"{plan.seed}/virtual/processors"), _processor_counts(system))
+    virtual = replace(plan.virtual, processors=processors)
     if not system.whole_messages:
         draw = stream(f"{plan.seed}/virtual/network")
         virtual = replace(
             virtual, split_share=choice(draw, SPLIT_SHARES), socket_buffer_bytes=choice(draw, SOCKET_BUFFERS)
         )
-    return virtual
+    # These shortcuts, which ``Virtual`` describes, are off by default so that older plans replay as they ran.
+    lazy_leader = plan.storm is not None or not plan.faults
+    return replace(virtual, lazy_leader=lazy_leader, end_early=True, lazy_threads=True)
 
 
 def plan_for(asked: PlanOptions) -> Plan:
@@ -166,10 +177,7 @@ def plan_for(asked: PlanOptions) -> Plan:
     system = load(used)
     plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
     if asked.virtual:
-        lazy_leader = plan.storm is not None or not plan.faults
-        plan = replace(
-            plan, virtual=replace(_virtual(plan, system), lazy_leader=lazy_leader, end_early=True, lazy_threads=True)
-        )
+        plan = replace(plan, virtual=_virtual(plan, system))
     validate(plan)
     return plan
 

@@ -34,6 +34,7 @@ def document() -> str:
 
 
 def _records(info: Any) -> list[type]:
+    """The Struct classes in a msgspec type description, also those inside fields, unions and lists."""
     if isinstance(info, msgspec.inspect.StructType):
         return list(dict.fromkeys([info.cls, *(record for field in info.fields for record in _records(field.type))]))
     inner = [*getattr(info, "types", ()), getattr(info, "item_type", None)]
@@ -41,14 +42,16 @@ def _records(info: Any) -> list[type]:
 
 
 def _add_short_forms(properties: Schema) -> None:
+    """Beside ``"at_ns": 3000000000``, allow ``"at_ns": "3s"`` and ``"at": "3s"``."""
     for name, stored in list(properties.items()):
         if name.endswith("_ns"):
-            about = {key: stored.pop(key) for key in ("description",) if key in stored}
+            about = {"description": stored.pop("description")} if "description" in stored else {}
             properties[name] = {"anyOf": [stored, DURATION], **about}
             properties[name.removesuffix("_ns")] = {"anyOf": [DURATION], **about}
 
 
 def _describe_faults(fault: Schema) -> None:
+    """Add the kinds and targets to the schema of a fault, and make its allowed ``params`` depend on its kind."""
     properties = fault["properties"]
     properties["kind"]["oneOf"] = [{"const": kind.name, "description": kind.about} for kind in KINDS.values()]
     properties["target"]["examples"] = list(TARGETS)

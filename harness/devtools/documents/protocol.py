@@ -14,9 +14,10 @@ from paxos_impl.parts import CORRECT
 EVENTS = frozenset(vars(Agent)) - {"precedes", "is_quorum", "is_stale", "on_checkpoint_durable"}
 """Methods that a host calls. They are not rules."""
 _CITED = re.compile(
-    r"((?:PTP|PMS|PML|The Part-Time Parliament|Paxos Made Simple|Paxos Made Live|Ongaro's thesis)"
-    r",? sections?(?:[^():;]|\([^()]*\) and)*)"
+    r"(?:PTP|PMS|PML|The Part-Time Parliament|Paxos Made Simple|Paxos Made Live|Ongaro's thesis),? sections?"
+    r"(?:[^():;]|\([^()]*\) and)*"  # up to a bracket, colon or semicolon, but past a remark between two sections
 )
+"""A citation, such as "PMS, sections 2.2 (choosing) and 2.3"."""
 _OPENING = """\
 # The rules of the protocol
 
@@ -91,8 +92,8 @@ def page() -> str:
 def _markdown(text: str) -> str:
     """Convert a docstring from reStructuredText to Markdown, without its tables and examples."""
     paragraphs = [part for part in text.split("\n\n") if "===" not in part and not part.startswith("    ")]
-    text = re.sub(r"^-{3,}\n", "", "\n\n".join(paragraphs), flags=re.MULTILINE)
-    text = re.sub(r"^(Rules.*\n)(?=\* )", r"\1\n", text, flags=re.MULTILINE)
+    text = re.sub(r"^-{3,}\n", "", "\n\n".join(paragraphs), flags=re.MULTILINE)  # the underlines of headings
+    text = re.sub(r"^(Rules.*\n)(?=\* )", r"\1\n", text, flags=re.MULTILINE)  # a list needs an empty line before it
     return re.sub(r"``([^`]+)``", r"`\1`", text)
 
 

@@ -31,7 +31,7 @@ GATE_CONTROL_S = 15
 Progress = Callable[[str], None]
 """Prints a line of progress."""
 Call = tuple[Row, Callable[..., Any], Any]
-"""(row, function, its last argument)"""
+"""(row, function, its one argument), as ``Pool.run`` takes them."""
 
 
 class Outcome(msgspec.Struct, frozen=True):
@@ -127,27 +127,36 @@ class _Measurement:
 
     def trials(self, wanted: int) -> Iterator[Call]:
         """Up to ``wanted`` trials of each row. After each round come the shrinks of the rows found so far."""
-        done = {row.id: [trial.seed for trial in self.state.trials[row.id]] for row in self.rows}
-        all_seeds = set(range(1, wanted + 1))
-        unused = {id_: sorted(all_seeds.difference(seeds)) for id_, seeds in done.items()}
-        for number in range(wanted):
+        seeds = {row.id: self._seed_by_round(row, wanted) for row in self.rows}
+        for round_ in range(wanted):
             for row in self.rows:
-                if len(done[row.id]) <= number:
-                    seed = unused[row.id].pop(0)
-                    version = self.versions[row.id]
-                    yield row, partial(run_trial, row, seed, version, deadline=self.deadline), self.store
+                seed = seeds[row.id].get(round_)
+                if seed is not None:
+                    yield row, partial(run_trial, row, seed, self.versions[row.id], deadline=self.deadline), self.store
             yield from self.shrinks()
 
+    def _seed_by_round(self, row: Row, wanted: int) -> dict[int, int]:
+        """A row sits out one round for each trial that is already recorded. Then it takes the lowest unused seeds."""
+        recorded = [trial.seed for trial in self.state.trials[row.id]]
+        unused = [seed for seed in range(1, wanted + 1) if seed not in recorded]
+        return dict(enumerate(unused, start=len(recorded)))
+
     def shrinks(self) -> Iterator[Call]:
-        """A shrink for each row that was reproduced and has none yet."""
+        """A shrink for each row that was reproduced and has none yet.
+
+        If an earlier command reproduced it, that run is gone, and ``find_smallest`` first repeats the trial.
+        """
         if not self.shrink:
             return
         for row in self.rows:
+            if row.kind == "control" or row.id in self.shrinks_started or row.id in self.state.smallest:
+                continue
             seeds = [trial.seed for trial in self.state.trials[row.id] if trial.found_s is not None]
-            if seeds and row.kind != "control" and row.id not in self.shrinks_started | set(self.state.smallest):
+            if seeds:
                 self.shrinks_started.add(row.id)
                 shrink = partial(find_smallest, row, seeds[0], self.failing_runs.get(row.id), deadline=self.deadline)
-                yield row, shrink, _silent if self.jobs > 1 else partial(self._shrink_progress, row)
+                progress = _silent if self.jobs > 1 else partial(self._shrink_progress, row)
+                yield row, shrink, progress
 
     def save(self, row: Row, result: tuple[Trial, Path] | Smallest | None) -> None:
         """Record what ``run_trial`` or ``find_smallest`` returned."""
@@ -164,15 +173,17 @@ class _Measurement:
         self.ran += 1
         self._record(trial)
         self.progress(describe(row, trial))
-        if trial.verdict != "PASS" and (row.kind == "control" or trial.found_s is None):
+        reproduces = trial.found_s is not None
+        is_unexpected = trial.verdict != "PASS" and (row.kind == "control" or not reproduces)
+        if is_unexpected:
             kept = shutil.move(run, tempfile.mkdtemp(prefix="torture-alarm-"))
             self.progress(f"  {row.id}: the run is kept in {kept}")
-        elif trial.found_s is None or row.id in self.failing_runs:
+        elif not reproduces or row.id in self.failing_runs:
             shutil.rmtree(run)
         else:
             self.failing_runs[row.id] = run
             if row.id in self.not_repeated:
-                self.shrinks_started.discard(row.id)
+                self.shrinks_started.discard(row.id)  # try again, with this run
 
     def _record(self, line: Trial | Smallest) -> None:
         self.state.add(line)
