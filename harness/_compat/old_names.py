@@ -298,10 +298,11 @@ NAMES: dict[str, dict[str, str]] = {
         "NO_CONNECTION": "harness.clients.caller:NO_CONNECTION",
         "WAITING_PER_CLIENT": "harness.clients.schedule:WAITING_PER_CLIENT",
         "plain": "harness.clients.caller:recordable",
-        "told": "describe_exception",
+        "told": "harness.clients.caller:describe_exception",
     },
     "harness.clients.final_reads": {
         "AGAIN_S": "RETRY_S",
+        "ANSWERS": "SOME_ANSWERED",
         "LastReads": "FinalReads",
     },
     "harness.clients.processes": {
@@ -327,8 +328,8 @@ NAMES: dict[str, dict[str, str]] = {
     "harness.commands.gate_output": {"MARKS": "harness.commands.output:MARKS"},
     "harness.commands.maelstrom": {
         "LIKE": "LIKE_MAELSTROM",
-        "SAFE_SO_FAR": "CHECKABLE_EARLY",
-        "FIRST_ANSWERS": "REPLIES_FOR_EARLY_CHECK",
+        "SAFE_SO_FAR": "harness.commands.maelstrom_run:CHECKABLE_EARLY",
+        "FIRST_ANSWERS": "harness.commands.maelstrom_run:REPLIES_FOR_EARLY_CHECK",
     },
     "harness.commands.maelstrom_plan": {
         "ALONE": "LOCAL_WORKLOADS",

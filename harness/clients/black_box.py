@@ -12,6 +12,7 @@
   ``survey.py`` and ``verifier.py``.
 
 ``schedule.py`` says when an operation is due, and ``retries.py`` when a client retries, reconnects or is replaced.
+``ledger.py`` records and counts the operations, and ``surges.py`` generates the requests of surge clients.
 
 ``mark`` is called when the faults have ended: every roaming client must succeed once more after it. A node's *position*
 is its index in ``nodes``, which lacks the nodes that serve no clients; its *number* is its index in the cluster.
@@ -24,17 +25,15 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from harness.clients.caller import Caller, close, describe_exception
+from harness.clients.caller import Caller, close
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome, Role, Surge
+from harness.clients.ledger import Ledger
 from harness.clients.retries import AFTER_FAILURE_S, RetryPolicy
 from harness.clients.schedule import Schedule
-from harness.clients.service import Service
-from harness.clients.shards import Shards
-from harness.record.availability import kind_of
-from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
+from harness.clients.surges import Surges
+from harness.record.rows import TIMED_OUT, Operation
 from harness.systems.hooks import client_nodes
 from harness.systems.system import Cluster, System, has_cluster_client
-from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.workload import Request, Workload
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
@@ -45,8 +44,6 @@ CHECK_S = 0.05
 LONG_WAIT_NS = 100_000_000
 READS_WITHOUT_RATE = 50.0
 """Reads per second of each pinned reader, if the load has no rate."""
-SKIPPED_READS = 4
-"""To send mostly writes, a surge client discards up to this many consecutive reads that the workload generates."""
 STUCK_MAX = 2000
 """Limit on threads that are stuck in a client and cannot be ended. Beyond it, no client is replaced."""
 STACK_BYTES = 1 << 19
@@ -54,8 +51,6 @@ MAX_BACKLOG = 2**48
 """Offsets may be of any size, but a report holds only 64-bit integers."""
 UNKNOWN_NODE = -1
 """The node number in the history if the system's client chooses the node itself."""
-OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
-"""Functions that change nothing."""
 
 
 class BlackBoxClients:
@@ -72,53 +67,42 @@ class BlackBoxClients:
         self.cluster = cluster
         self.workload = workload
         workload.generation = plan.workload.generation
-        self.record = record
-        self.counts = {"invoke": 0, "ok": 0, "fail": 0, "info": 0}
-        self.changes = 0
-        """Successful operations other than reads."""
+        self._caller = Caller(system, cluster, self.nodes, workload)
+        self._roaming_count = plan.workload.clients
+        self.ledger = Ledger(workload, self.numbers, self._roaming_count, record)
+        self.lock = threading.Lock()
+        """Guards the workload and the ledger. Never held during a call of a client."""
+
+        # Which clients there are.
+        self._clients: list[Client] = []
+        self._pinned = plan.workload.pinned and not has_cluster_client(system)
+        self._covers_every_node = self._pinned and workload.stateless_clients
         self.stuck_threads = 0
         """The number of threads whose operation timed out and has not returned."""
-        self._roaming_count = plan.workload.clients
-        self.ok_counts = [0] * self._roaming_count
-        """Successes per roaming client. Only these must make progress: a pinned client's node may serve nobody."""
-        self.ok_counts_at_mark = list(self.ok_counts)
-        self._marked = threading.Event()
-        self.lock = threading.Lock()
-        """Guards the workload, the record and the counts. Never held during a call of a client."""
-        self._serial = 0
-        self._draw = stream(f"{plan.seed}/load")
-        self._pinned = plan.workload.pinned and not has_cluster_client(system)
+
+        # When they send. The pinned readers take a share of the rate, and the schedule has the rest.
+        draw = stream(f"{plan.seed}/load")
         rate = plan.workload.rate
         read_share = workload.delegate_reads() if self._pinned else 0.0
         interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
-        self._schedule = Schedule(interval_ns, self._roaming_count, self._draw, self.lock)
+        self._schedule = Schedule(interval_ns, self._roaming_count, draw, self.lock)
         self._reader_rate = 0.0
         if read_share:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
         self._retries = RetryPolicy(rate, workload.generation)
-        self.running = False
         self._timeout_ns = plan.timing.operation_timeout_ns
-        self._mean_latency_ns = 0.0
-        self._clients: list[Client] = []
-        self._covers_every_node = self._pinned and workload.stateless_clients
-        self._caller = Caller(system, cluster, self.nodes, workload)
+        self._surges = Surges(workload, draw)
+
+        # What the harness has asked for.
+        self.running = False
+        self.started_ns = 0
+        self._marked = threading.Event()
         self._pauses: dict[int, threading.Event] = {}
         """Node -> an event that is set when the pause of its clients ends."""
-        self._surge_operations: dict[str, int] = {}
-        """The number of operations so far, by surge key."""
-        self._active_surges: dict[tuple[str, int], Surge] = {}
-        """By key and position."""
         self.paused = 0
         """How often ``pause`` has stopped a client."""
-        self.service = Service(len(self.numbers))
-        self.shards = Shards()
         self.wanted_nodes: list[int] = []
         """Nodes that must be probed by the load's own clients, because an extra client might keep a lock."""
-        self.methods: dict[str, str] = {}
-        """Kind of operation -> the method of the client."""
-        self.last_invoked: dict[str, int] = {}
-        """For each kind of operation, the value of ``counts["invoke"]`` at its latest invocation."""
-        self.started_ns = 0
         self._released = threading.Event()
         """Clear between ``hold`` and ``release``."""
         self._released.set()
@@ -132,7 +116,7 @@ class BlackBoxClients:
         self._schedule.restart(self.started_ns)
         roaming = self._roaming_count
         for index in range(roaming):
-            self._add_client(index, index, "roaming")
+            self._add_client(index, node_index=index, role="roaming")
         wants_pinned = self.plan.workload.pinned and self.workload.stateless_clients
         # The clients' indexes are those of the roaming ones, then the pinned ones, the readers and the surge clients.
         for position in range(len(self.nodes)):
@@ -168,9 +152,9 @@ class BlackBoxClients:
     def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0, together: float = 1) -> None:
         """Add clients that send extra writes to this node, or to another node if this one serves no clients."""
         position = next((position for position, one in enumerate(self.nodes) if one.number == node), node)
-        self._surge_operations.setdefault(key, 0)
+        self._surges.operations.setdefault(key, 0)
         if self.workload.stateless_clients:
-            self._active_surges[key, position] = surge = Surge(
+            surge = Surge(
                 key=key,
                 position=position,
                 max_clients=clients,
@@ -180,18 +164,17 @@ class BlackBoxClients:
                 reads_first=reads > 0,
                 together=int(together),
             )
+            self._surges.add(surge)
             self._add_surge_client(surge)
 
     def end_surge(self, key: str) -> None:
-        for surge in list(self._active_surges.values()):
-            if surge.key == key:
-                del self._active_surges[key, surge.position]
-                surge.max_clients = 0
+        self._surges.end(key)
         for client in self._clients:
             if client.surge is not None and client.surge.key == key:
                 client.replaced = True
 
     def _add_surge_client(self, surge: Surge) -> None:
+        """Add a client if all are busy, so that one is always waiting for the next due time."""
         with self.lock:
             if surge.idle or surge.clients >= surge.max_clients:
                 return
@@ -204,12 +187,12 @@ class BlackBoxClients:
     def poll(self) -> None:
         """Replace the clients that are overdue. Call it every ``CHECK_S``."""
         now_ns = time.monotonic_ns()
-        mean_latency_ns = self._mean_latency_ns
+        mean_latency_ns = self.ledger.mean_latency_ns
         for client in list(self._clients):
             with self.lock:
                 waited_ns = now_ns - client.began_ns if client.in_flight else 0
                 if waited_ns > self._timeout_ns:
-                    self._end(client, "info", TIMED_OUT)
+                    self.ledger.complete(client, Outcome("info", TIMED_OUT), time.monotonic_ns())
                     client.timed_out = True
                     self.stuck_threads += 1
                 needs_successor = self._retries.needs_successor(client, waited_ns, mean_latency_ns)
@@ -223,20 +206,24 @@ class BlackBoxClients:
                 self._add_client(client.index, node_index, client.role, client.rate, blocked_ns=blocked_ns)
 
     @property
+    def counts(self) -> dict[str, int]:
+        return self.ledger.counts
+
+    @property
     def shed(self) -> int:
         return self._schedule.shed
 
     def progress(self) -> dict[str, Any]:
         return {
             **self.counts,
-            "changes": self.changes,
+            "changes": self.ledger.changes,
             "shed": self.shed,
             "in_flight": sum(client.in_flight for client in self._clients),
             "clients": self._roaming_count,
-            "progressed": sum(now > before for now, before in zip(self.ok_counts, self.ok_counts_at_mark, strict=True)),
+            "progressed": sum(map(self.ledger.has_progressed, range(self._roaming_count))),
             "lost": self.stuck_threads,
             "paused": self.paused,
-            "surges": dict(self._surge_operations),
+            "surges": dict(self._surges.operations),
             **self._consumers(),
         }
 
@@ -269,7 +256,7 @@ class BlackBoxClients:
 
         Roaming clients that are in a long wait send their next request at once.
         """
-        self.ok_counts_at_mark = list(self.ok_counts)
+        self.ledger.mark()
         with self.lock:
             self.workload.mark_end()
         self._marked.set()
@@ -277,7 +264,7 @@ class BlackBoxClients:
     def _must_make_progress(self, client: Client) -> bool:
         if client.role != "roaming":
             return False
-        return not self._marked.is_set() or self.ok_counts[client.index] <= self.ok_counts_at_mark[client.index]
+        return not self._marked.is_set() or not self.ledger.has_progressed(client.index)
 
     # -- one client ---------------------------------------------------------------------------------------------------
 
@@ -299,13 +286,9 @@ class BlackBoxClients:
 
     def _new_client(self, index: int, node_index: int, role: Role) -> Client:
         with self.lock:
-            client = Client(index, self._new_process(), role)
+            client = Client(index, self.ledger.new_process(), role)
         client.node_index = node_index
         return client
-
-    def _new_process(self) -> int:
-        self._serial += 1
-        return FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | self._serial
 
     def _serve(self, client: Client) -> None:
         """Perform operations until the load ends or the client is replaced."""
@@ -340,7 +323,7 @@ class BlackBoxClients:
 
     def _move_to_wanted_node(self, client: Client) -> None:
         wanted = self.wanted_nodes
-        if wanted and self._node_number(client) not in wanted and self.workload.can_move(client.index):
+        if wanted and self.ledger.node_number(client) not in wanted and self.workload.can_move(client.index):
             close(client.connection)
             client.connection = None
             client.node_index = self.numbers.index(wanted[client.seq % len(wanted)])
@@ -349,25 +332,10 @@ class BlackBoxClients:
         if client.role == "reader":
             return self.workload.probe(position)
         if client.surge is not None:
-            return self._next_surge_request(client, client.surge, position)
+            return self._surges.next_request(client.surge, client.index, position)
         request = self.workload.next(client.index)
         if request is not None and self._seeks_owner(client):
             return self.with_own_key(client, request)
-        return request
-
-    def _next_surge_request(self, client: Client, surge: Surge, position: int) -> Request | None:
-        self._surge_operations[surge.key] += 1
-        # If writes block, the last free client keeps reading, because such a node may serve stale data.
-        is_last = surge.is_exhausted and self.workload.generation > 1
-        reads = surge.reads_first or (surge.reads and (is_last or self._draw() < surge.reads))
-        surge.reads_first = False
-        read = self.workload.probe(position) if reads else None
-        if read is not None:
-            return read
-        request = self.workload.next(client.index)
-        for _ in range(SKIPPED_READS):
-            if request is not None and request.function in OBSERVING:
-                request = self.workload.next(client.index)
         return request
 
     def _seeks_owner(self, client: Client) -> bool:
@@ -376,7 +344,7 @@ class BlackBoxClients:
 
     def with_own_key(self, client: Client, request: Request) -> Request:
         """Redirect a request to a key that the client's node has served. A shard may own none of the keys in use."""
-        key = self.shards.key_of(self._node_number(client))
+        key = self.ledger.shards.key_of(self.ledger.node_number(client))
         return request if key is None else self.workload.with_key(request, key)
 
     def _backoff_s(self, client: Client, failing_s: float) -> float:
@@ -439,20 +407,14 @@ class BlackBoxClients:
     def ask(self, client: Client, request: Request, intended_ns: int) -> Outcome:
         """Perform one operation and record it."""
         with self.lock:
-            client.seq += 1
-            client.request = request
-            client.began_ns = time.monotonic_ns()
-            kind = kind_of(request.function, request.value)
-            self.methods[kind] = request.f
-            self.last_invoked[kind] = self.counts["invoke"]
-            self._record(client, "invoke", client.began_ns, request.value, min(intended_ns, client.began_ns))
+            self.ledger.invoke(client, request, time.monotonic_ns(), intended_ns)
         outcome = self._caller.call(client, request)
         with self.lock:
             if client.timed_out:  # ``poll`` has already recorded that
                 if client.role == "probe":  # ``_serve`` does this for the other roles
                     self.stuck_threads -= 1
                 return Outcome("info", TIMED_OUT)
-            self._end(client, outcome.type, outcome.error, outcome.answer)
+            self.ledger.complete(client, outcome, time.monotonic_ns())
         client.blocked_ns = 0
         client.refusals = client.refusals + 1 if outcome.type == "fail" else 0
         if outcome.type != "ok" and (client.role == "roaming" or self._retries.suspects_connection(client)):
@@ -461,67 +423,3 @@ class BlackBoxClients:
             if client.role == "roaming":
                 client.node_index += 1
         return outcome
-
-    def _end(self, client: Client, type_: OperationType, error: str, answer: Any = None) -> None:
-        """Record the completion of the operation in flight. The caller holds the lock."""
-        request = client.request
-        assert request is not None
-        now_ns = time.monotonic_ns()
-        latency_ns = now_ns - client.began_ns
-        client.began_ns = 0
-        if client.index != NOT_IN_LOAD and type_ == "ok":
-            self._count_success(client, request, latency_ns)
-            try:
-                self.workload.answered(client.index, request, answer)
-            except (TypeError, ValueError, LookupError, AttributeError) as raised:
-                why = f"the workload cannot use the answer {answer!r:.60} to {request.f} ({describe_exception(raised)})"
-                type_ = "info"
-                error = describe_exception(UnreadableAnswer(why))
-        elif client.index != NOT_IN_LOAD and type_ == "fail":
-            self.workload.refused(client.index, request)
-            if self.workload.contended and client.declined and client.role == "roaming":
-                self.ok_counts[client.index] += 1  # being told that a lock is taken is progress too
-        declined = client.declined and error != TIMED_OUT
-        kind = kind_of(request.function, request.value)
-        self.service.observe(kind, self._node_number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)
-        self.shards.observe(request.key, self._node_number(client), type_ == "ok", declined, now_ns)
-        self._record(client, type_, now_ns, answer, error=error)
-        if type_ == "info":
-            client.process = self._new_process()
-
-    def _count_success(self, client: Client, request: Request, latency_ns: int) -> None:
-        if client.role == "roaming":
-            self.ok_counts[client.index] += 1
-        if request.function not in OBSERVING:
-            self.changes += 1
-        # A moving average. The cap keeps the few operations that waited through a fault from raising it much.
-        capped_ns = min(latency_ns, 2 * self._mean_latency_ns + 1e6)
-        self._mean_latency_ns += (capped_ns - self._mean_latency_ns) / 16
-
-    def _node_number(self, client: Client) -> int:
-        return self.numbers[client.node_index % len(self.numbers)]
-
-    def _record(
-        self, client: Client, type_: OperationType, now_ns: int, value: Any, intended_ns: int = 0, error: str = ""
-    ) -> None:
-        """Record a row as ``linearizability.recorded`` reads it. A write's completion repeats its argument."""
-        request = client.request
-        assert request is not None
-        self.counts[type_] += 1
-        applied: bool | None = None
-        seen: Any = None
-        f = request.function
-        if type_ != "invoke":
-            if type_ != "ok" or f in ("write", "delete"):
-                value = request.value
-            elif f == "append":
-                seen = value if isinstance(value, int) else None  # the list's new length
-                value = request.value
-            elif f == "cas":  # the answer is ``applied``, or ``[applied, the value found]``
-                applied, *found = value if isinstance(value, list) else [value]
-                applied = bool(applied)
-                seen = found[0] if found else None
-        key = "" if request.key is None else str(request.key)
-        node = self._node_number(client)
-        outcome = (applied, seen, error or None)
-        self.record(Operation(type_, now_ns, client.process, client.seq, f, key, value, intended_ns, node, *outcome))

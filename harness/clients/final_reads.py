@@ -29,8 +29,12 @@ CATCH_UP_S = 3.0
 
 If another node returns it, wait half the system's recovery time.
 """
-ANSWERS = "answers"
-"""The state of a node that has answered some of the final reads, but has not finished them yet."""
+# How far a node has got with the final reads. These words are recorded. Any other state is the node's last error.
+NO_REPLY = "asked"
+SOME_ANSWERED = "answers"
+ALL_ANSWERED = "answered"
+REFUSES = "refuses"
+
 WHOLE_CLUSTER = "the cluster"
 """Used instead of a node name if the system's clients decide for themselves which node to contact."""
 MAX_EMPTY_PAGES = 3
@@ -69,7 +73,7 @@ class FinalReads:
         workload = clients.workload
         self._reads = _plan_reads(clients, keys)
         names = [WHOLE_CLUSTER] if has_cluster_client(system) else [node.name for node in clients.nodes]
-        self._states = dict.fromkeys(names, "asked")
+        self._states = dict.fromkeys(names, NO_REPLY)
         self._answers: dict[str, dict[int, Any]] = {name: {} for name in names}
         """Each node's latest answer to each read, by the read's index."""
         self._up_to_date_somewhere: set[int] = set()
@@ -90,15 +94,12 @@ class FinalReads:
         self._cancelled = True
 
     def states(self) -> dict[str, str]:
-        """Each node's state.
-
-        It is "asked" (no reply), "answers" (partly done), "answered" (done), "refuses" or its last error.
-        """
+        """How far each node has got, such as ``ALL_ANSWERED``, or its last error."""
         return dict(self._states)
 
     def is_complete(self) -> bool:
         """Whether every node returned every acknowledged value, so that waiting would change nothing."""
-        serving = [name for name, state in self._states.items() if state != "refuses"]
+        serving = [name for name, state in self._states.items() if state != REFUSES]
         if not self._complete.issuperset(serving):
             return False
         workload = self.clients.workload
@@ -111,15 +112,16 @@ class FinalReads:
         return True
 
     def _read_all(self, name: str, position: int) -> None:
+        """The thread of one node. ``position`` is its index in ``clients.nodes``."""
         client = self.clients.extra_client(position)
         self._ask_until_answered(name, client, position)
         if not self._cancelled:
-            self._states[name] = ANSWERS
+            self._states[name] = SOME_ANSWERED
             if self._awaits_catch_up:
                 self._await_catch_up(client, self._answers[name])
             if self._has_everything(name):
                 self._complete.add(name)
-            self._states[name] = "answered"
+            self._states[name] = ALL_ANSWERED
         close(client.connection)
 
     def _ask_until_answered(self, name: str, client: Client, position: int) -> None:
@@ -130,7 +132,7 @@ class FinalReads:
         while waiting and not self._cancelled:
             index = waiting[0]
             not_its_key = bool(answers) and declines[index] >= MAX_DECLINES
-            if not_its_key and any(index in of_node for of_node in self._answers.values()):
+            if not_its_key and self._is_answered_anywhere(index):
                 waiting.popleft()
                 continue
             try:
@@ -145,13 +147,17 @@ class FinalReads:
                 if not declines:  # the first sign that the system may be sharded
                     waiting = self._own_keys_first(waiting, position)
                 declines[index] += 1
+                # A shard moves on to its next key at once. Wait only if it serves nothing, or nobody serves this key.
                 if not answers or declines[index] > MAX_DECLINES:
-                    self._states[name] = "refuses"
+                    self._states[name] = REFUSES
                     time.sleep(RETRY_S)
+
+    def _is_answered_anywhere(self, index: int) -> bool:
+        return any(index in answers for answers in self._answers.values())
 
     def _own_keys_first(self, indexes: Collection[int], position: int) -> deque[int]:
         node = self.clients.numbers[position]
-        shards = self.clients.shards
+        shards = self.clients.ledger.shards
         return deque(sorted(indexes, key=lambda index: shards.owner(self._reads[index].request.key) != node))
 
     def _perform(self, client: Client, read: _Read, name: str = "") -> Any:
@@ -160,13 +166,14 @@ class FinalReads:
         for _ in range(read.repeats):
             answer = self._ask(client, read.request)
             if name:
-                self._states[name] = ANSWERS
+                self._states[name] = SOME_ANSWERED
             if answer is None:
                 break
         self._follow(client, read.request, answer)
         return self._with_further_pages(client, read, answer)
 
     def _with_further_pages(self, client: Client, read: _Read, answer: Any) -> Any:
+        """A log is read in pages. Return ``answer``, the first one, joined with the others."""
         empty_pages = 0
         while empty_pages < MAX_EMPTY_PAGES:
             request = self.clients.workload.next_page(read.request, answer)
@@ -216,14 +223,14 @@ class FinalReads:
         return False
 
     def _await_catch_up(self, client: Client, answers: dict[int, Any]) -> None:
+        """Repeat the reads that lack an acknowledged write, with a backoff, and update ``answers``."""
         behind = [index for index, answer in answers.items() if self._check_if_behind(index, answer)]
         began_s = time.monotonic()
         while behind and not self._cancelled:
             waited_s = time.monotonic() - began_s
-            recovery_s = self.clients.system.recovery_s
-            limit_s = (
-                recovery_s / 2 if self._up_to_date_somewhere.issuperset(behind) else min(CATCH_UP_S, recovery_s / 2)
-            )
+            limit_s = self.clients.system.recovery_s / 2
+            if not self._up_to_date_somewhere.issuperset(behind):  # the write is probably lost
+                limit_s = min(CATCH_UP_S, limit_s)
             if waited_s >= limit_s:
                 return
             time.sleep(min(max(2 * RETRY_S, waited_s), limit_s - waited_s))

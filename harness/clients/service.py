@@ -84,34 +84,40 @@ class Service:
         """Yield each required (kind, node) without a success since ``since_ns``, by the rules at the top.
 
         ``served_again_ns`` maps each kind to when any node first served it again, or to None. Refusals before that time
-        do not count as answers, because there may have been no leader.
+        do not count as answers, because there may have been no leader. ``may_decline``: nodes that have handed their
+        keys over to others (``shards.py``).
         """
-        # The nodes that have answered in the past, and that the loop has neither heard from nor yielded yet.
-        silent = {node for _, node in (*self._last_served_ns, *self._last_declined_ns) if node in nodes}
+        accounted_for: set[int] = set()  # the nodes to which the last rule adds nothing
         for kind, again_ns in served_again_ns.items():
             if again_ns is None:
                 yield kind, ANYWHERE
-                silent.clear()  # no single node is to blame while the whole system is down
+                accounted_for.update(nodes)  # no single node is to blame while the whole system is down
                 continue
-            by_role = self._depends_on_role(kind, healthy_until_ns)
-            everywhere = not by_role and self._max_concurrent[kind] == self._node_count
+            followers_decline = self._depends_on_role(kind, healthy_until_ns)
+            all_have_served = not followers_decline and self._max_concurrent[kind] == self._node_count
+            # If one node served at a time and none declined, a deposed leader's silence is normal.
+            silence_is_normal = not followers_decline and self._max_concurrent[kind] == 1
             for node in nodes:
                 pair = kind, node
-                must_serve = everywhere and node not in may_decline
-                declines = not must_serve and self._last_declined_ns.get(pair, _NEVER) >= again_ns
-                if declines or self._last_served_ns.get(pair, _NEVER) >= since_ns:
-                    silent.discard(node)
-                elif pair in self._last_served_ns and (by_role or self._max_concurrent[kind] > 1):
-                    silent.discard(node)
+                served = self._last_served_ns.get(pair, _NEVER) >= since_ns
+                declined = self._last_declined_ns.get(pair, _NEVER) >= again_ns
+                declining_suffices = not all_have_served or node in may_decline
+                if served or (declined and declining_suffices):
+                    accounted_for.add(node)
+                elif pair in self._last_served_ns and not silence_is_normal:
+                    accounted_for.add(node)
                     yield pair
-        yield from ((kind, node) for node in sorted(silent) for kind in served_again_ns)
+        # The last rule. An answer of any kind will do, so all kinds are missing until one comes.
+        ever_answered = {node for _, node in (*self._last_served_ns, *self._last_declined_ns) if node in nodes}
+        for node in sorted(ever_answered - accounted_for):
+            yield from ((kind, node) for kind in served_again_ns)
 
     def never_served(self, nodes: Collection[int]) -> list[int]:
         served = {node for _, node in self._last_served_ns}
         return [node for node in nodes if node not in served]
 
     def lapsed(self, nodes: Collection[int], since_ns: int, healthy_until_ns: int) -> Iterator[Pair]:
-        """Like ``missing``, where refusals are normal.
+        """Like ``missing``, for a workload with locks, in which refusals are normal.
 
         If all nodes served before the first fault, each must serve again.
         """

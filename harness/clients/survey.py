@@ -32,7 +32,7 @@ def _steer(clients: BlackBoxClients) -> None:
     """Briefly send the load's own clients to the nodes that have served nobody yet."""
     for _ in range(STEERING_STEPS):
         with clients.lock:
-            clients.wanted_nodes = clients.service.never_served(clients.numbers)
+            clients.wanted_nodes = clients.ledger.service.never_served(clients.numbers)
         time.sleep(STEERING_S)
     clients.wanted_nodes = []
 

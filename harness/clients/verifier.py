@@ -3,6 +3,10 @@
 First, probes send each node the kinds of operation that it has not served since the verification began
 (``service.py``). They are ordinary operations of the history. Then the load is paused until the nodes have caught up
 and their state digests agree.
+
+The load process calls ``begin``, then ``poll`` repeatedly, and sends ``report`` to the harness, which enforces the
+deadline and calls ``end``. The report's stage goes from "operations" through "digests" to "done". Each probe, and the
+comparison of the digests, has a thread of its own.
 """
 
 import threading
@@ -53,14 +57,12 @@ class Verifier:
         self._attempts: Counter[Pair] = Counter()
 
     def begin(self, order: str) -> None:
+        """``order``: the harness's ``Order``, as JSON."""
         self.end()
         clients = self._clients
         self._order = msgspec.json.decode(order, type=Order)
-        workload = clients.workload
         with clients.lock:
-            kinds = clients.service.kinds() if clients.running or workload.can_probe() else []
-            kinds = [kind for kind in kinds if not workload.weights or workload.weights.get(clients.methods[kind])]
-            self._served_again_ns = dict.fromkeys(kind for kind in kinds if kind in READS or not self._read_only())
+            self._served_again_ns = dict.fromkeys(self._required_kinds())
         self.keys = set()
         self._began_ns = time.monotonic_ns()
         self._invoked_before = clients.counts["invoke"]
@@ -72,7 +74,20 @@ class Verifier:
             self._clients.wanted_nodes = []
             self._clients.release()
 
-    def _read_only(self) -> set[int]:
+    def _required_kinds(self) -> list[str]:
+        """The kinds of operation that have succeeded, and can be expected to again. The caller holds the lock."""
+        clients = self._clients
+        if not (clients.running or clients.workload.can_probe()):
+            return []  # nobody would send them
+        kinds = clients.ledger.service.kinds()
+        weights = clients.workload.weights
+        if weights:
+            kinds = [kind for kind in kinds if weights.get(clients.ledger.methods[kind])]
+        if self._read_only_nodes():
+            kinds = [kind for kind in kinds if kind in READS]
+        return kinds
+
+    def _read_only_nodes(self) -> set[int]:
         """Return the nodes that may stay read-only because of a fault."""
         hit = self._order.hit
         nodes: set[int] = set()
@@ -89,7 +104,10 @@ class Verifier:
             return
         missing = self._update_missing()
         if missing:
-            tried = [(kind, node) for kind, node in missing if clients.last_invoked[kind] >= self._invoked_before]
+            # The system is not to blame for a kind that nobody has sent yet.
+            tried = [
+                (kind, node) for kind, node in missing if clients.ledger.last_invoked[kind] >= self._invoked_before
+            ]
             self.report = Report(number, "operations", tried)
         elif self._digests is None:
             self.report = Report(number, "done")
@@ -111,26 +129,29 @@ class Verifier:
         first_fault_ns = self._order.first_fault_ns
         healthy_until_ns = self._began_ns if first_fault_ns is None else clients.started_ns + first_fault_ns
         intact = [node for node in clients.numbers if node in self._order.nodes and node not in self._order.damaged]
+        # Without probes, it is enough that any node serves each kind.
         nodes = intact if clients.workload.can_probe() else []
         with clients.lock:
             self._update_served_again()
-            may_decline = clients.shards.handed_over(healthy_until_ns)
+            may_decline = clients.ledger.shards.handed_over(healthy_until_ns)
             missing = list(
-                clients.service.missing(self._served_again_ns, nodes, self._began_ns, healthy_until_ns, may_decline)
+                clients.ledger.service.missing(
+                    self._served_again_ns, nodes, self._began_ns, healthy_until_ns, may_decline
+                )
             )
-            if clients.workload.contended and clients.running and not missing and not self._read_only():
-                missing = list(clients.service.lapsed(intact, self._began_ns, healthy_until_ns))
+            if clients.workload.contended and clients.running and not missing and not self._read_only_nodes():
+                missing = list(clients.ledger.service.lapsed(intact, self._began_ns, healthy_until_ns))
                 clients.wanted_nodes = [node for _, node in missing]
             return missing
 
     def _update_served_again(self) -> None:
-        """The caller holds the clients' lock."""
+        """Note the kinds that have succeeded again, and drop the obsolete ones. The caller holds the clients' lock."""
         clients = self._clients
         for kind, served_ns in list(self._served_again_ns.items()):
-            others_since = clients.counts["invoke"] - max(clients.last_invoked[kind], self._invoked_before)
+            others_since = clients.counts["invoke"] - max(clients.ledger.last_invoked[kind], self._invoked_before)
             if others_since > OBSOLETE_AFTER:
                 del self._served_again_ns[kind]
-            elif served_ns is None and clients.service.served_since(kind, self._began_ns):
+            elif served_ns is None and clients.ledger.service.served_since(kind, self._began_ns):
                 self._served_again_ns[kind] = time.monotonic_ns()
 
     def _ensure_probe(self, position: int, node: int) -> None:
@@ -153,6 +174,7 @@ class Verifier:
         return time.monotonic_ns() - sent_ns > max(PATIENCE_NS, sent_ns - self._began_ns)
 
     def _probe(self, probe: Client, node: int) -> None:
+        """Send the node its missing kinds of operation in turn, until it has served them all."""
         while not probe.replaced and self.report.stage == "operations":
             kinds = self._update_missing_at(node)
             if not kinds:
@@ -175,7 +197,7 @@ class Verifier:
         """Send one request, of this kind if the workload can choose. Returns whether it succeeded."""
         clients = self._clients
         with clients.lock:
-            request = clients.workload.next_of(probe.index, clients.methods.get(kind, ""))
+            request = clients.workload.next_of(probe.index, clients.ledger.methods.get(kind, ""))
         if request is None:
             return False
         if probe.declined and probe.seq % 3 != 0:  # not always, because that key may have moved
@@ -184,8 +206,9 @@ class Verifier:
         return clients.ask(probe, request, time.monotonic_ns()).type == "ok"
 
     def _compare(self, digests: DigestComparison, number: int) -> None:
+        """Report each round of digests, until they agree or the verification with this number has ended."""
         reads_sent = False
-        for agreed, evidence in digests.rounds(set(self._order.nodes) - self._read_only()):
+        for agreed, evidence in digests.rounds(set(self._order.nodes) - self._read_only_nodes()):
             with self._lock:
                 if self.report.number != number:
                     return

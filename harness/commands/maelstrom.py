@@ -1,37 +1,29 @@
-"""`torture maelstrom`: test Maelstrom nodes, with the flags of `maelstrom test`."""
+"""`torture maelstrom`: test Maelstrom nodes, with the flags of `maelstrom test`.
+
+This module parses the flags. ``maelstrom_plan`` turns them into a plan, and ``maelstrom_run`` runs it.
+"""
 
 import re
-import shutil
-import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import click
-import psutil
 
 from harness.commands.maelstrom_plan import FAULTS, LEVELS, maelstrom_plan
+from harness.commands.maelstrom_run import run_plan
 from harness.commands.options import Choice, Duration, json_option, store_option
-from harness.commands.output import emit, print_warnings
-from harness.commands.progress import Terminal
 from harness.errors import UserError
 from harness.maelstrom.command_line import ProgramError, maelstrom_words
-from harness.maelstrom.setting import LATENCIES, MESSAGES_LOG
+from harness.maelstrom.setting import LATENCIES
 from harness.maelstrom.topology import TOPOLOGIES
-from harness.record.results import Results
-from harness.record.rows import RecordedRun
-from harness.runs.progress import Status
-from nemesis.plan import Plan, members
 from nemesis.validation import MAX_NODES
 
 WORKLOADS = (
     *("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter", "lin-kv", "kafka"),
     *("txn-list-append", "txn-rw-register"),
 )
-CHECKABLE_EARLY = ("echo", "unique-ids", "lin-kv")
-"""Workloads whose history can be checked while the run is still going."""
-REPLIES_FOR_EARLY_CHECK = 2
 LIKE_MAELSTROM = "--like-maelstrom"
 
 
@@ -203,130 +195,9 @@ def command(ctx: click.Context, /, store: Path, as_json: bool, **options: Any) -
         if options["seed"] is not None:
             options["seed"] += 1
         with maelstrom_codes(ctx, options["like_maelstrom"], running=True):
-            code = _run(plan, store, as_json, options)
+            code = run_plan(plan, store, as_json, options)
         if code:
             break
         if options["test_count"] > 1 and not as_json:
             click.echo(f"run {number + 1} of {options['test_count']} passed")
     return code
-
-
-def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int:
-    """Run the plan and return the exit code. The verdict is printed before the report is rendered."""
-    from harness.commands.run import print_verdict, summary
-    from harness.runs.checking import index_store, render
-    from harness.runs.execute import execute
-    from harness.runs.like_maelstrom import UNKNOWN, VALID, as_maelstrom
-    from harness.runs.maelstrom import figures_of, mistakes_of
-
-    backend = "virtual" if options["backend"] == "virtual" else None
-    with nullcontext() if as_json else closing(_Progress(plan, options)) as progress:
-        show = None if progress is None else progress.show
-        run = execute(plan, store, backend=backend, adaptive=True, report=False, progress=show)
-    directory = run.directory
-    results = run.results
-    warnings = list(run.warnings)
-    shutil.rmtree(directory / "data", ignore_errors=True)
-    figures = figures_of(directory, results)
-    mistakes = mistakes_of(directory)
-    wanted = options["availability"]
-    available = wanted is None or figures.succeeded >= wanted
-    code = results.exit_code or (0 if available else 1)
-    maelstrom = as_maelstrom(directory, results, available)
-    differs = maelstrom.exit_code != UNKNOWN and (maelstrom.exit_code == VALID) != (code == 0)
-    if options["like_maelstrom"] and not results.interrupted:
-        code = maelstrom.exit_code
-    if as_json:
-        fields = {
-            "exit_code": code,
-            "warnings": warnings,
-            "figures": figures,
-            "mistakes": mistakes,
-            "available": available,
-            "maelstrom": {"verdict": maelstrom.word, "exit_code": maelstrom.exit_code, "why": maelstrom.why},
-        }
-        emit(summary(results, directory) | fields)
-    else:
-        for mistake in mistakes:
-            click.secho(f"mistake    {mistake}", fg="yellow")
-        print_verdict(results, directory, warnings)
-        click.echo("\n".join(figures.lines()))
-        if not available:
-            click.secho(
-                f"✘ availability: {figures.succeeded:.2%} succeeded, but {wanted:.2%} were required", fg="magenta"
-            )
-        if options["like_maelstrom"] or differs:
-            click.echo(f"Maelstrom  would say {maelstrom.word}: {maelstrom.why}")
-    if options["report"]:
-        _draw_messages(directory, results, as_json)
-        click.echo("drawing the report …", err=True)
-        print_warnings((*render(directory), *index_store(store)))
-        if not as_json:
-            click.echo(f"report     {directory / 'report.html'}")
-    return code
-
-
-def _draw_messages(directory: Path, results: Results, as_json: bool) -> None:
-    """Write the message diagram. A failure is only a warning, and never changes the verdict."""
-    from reports.messages import write_messages_page
-
-    try:
-        path = write_messages_page(directory, results)
-    except Exception as error:
-        click.echo(f"warning: the diagram of messages could not be written: {type(error).__name__}: {error}", err=True)
-        return
-    if not as_json:
-        click.echo(f"diagram    {path}")
-
-
-class _Progress:
-    """Prints live counts, a preliminary verdict after the first replies, and, on request, the nodes' logs."""
-
-    def __init__(self, plan: Plan, options: dict[str, Any]) -> None:
-        self._terminal = Terminal()
-        self._terminal.run_started(plan)
-        self._plan = plan
-        self._checked = options["workload"] not in CHECKABLE_EARLY
-        net = options["log_net_send"] or options["log_net_recv"]
-        self._patterns = [f"{name}.*.log" for name, _ in members(plan.cluster) if options["log_stderr"]]
-        if net:
-            self._patterns.append(MESSAGES_LOG)
-        self._logs: dict[Path, int] = {}
-        """Log file -> the number of bytes already printed."""
-        self._directory: Path | None = None
-
-    def show(self, status: Status) -> None:
-        self._terminal.run_progress(status)
-        if not self._checked and status.operations.get("ok", 0) >= REPLIES_FOR_EARLY_CHECK:
-            self._checked = True
-            self._print_early_verdict(status.directory)
-        self._directory = status.directory
-        self._show_logs()
-
-    def _print_early_verdict(self, directory: Path) -> None:
-        from harness.checkers.blackbox.consistency import check
-        from harness.checkers.case import Case
-
-        result = check(Case(RecordedRun(directory), self._plan))
-        assert result is not None, "every Maelstrom workload has a model"
-        after_s = time.time() - psutil.Process().create_time()
-        mark = {"PASS": "✔", "FAIL": "✘"}.get(result.verdict, "?")
-        click.echo(f"{mark} so far, after {after_s:.1f} s: {result.summary}", err=True)
-
-    def _show_logs(self) -> None:
-        if self._directory is None:
-            return
-        logs = self._directory / "logs"
-        for path in sorted(path for pattern in self._patterns for path in logs.glob(pattern)):
-            with path.open("rb") as file:
-                file.seek(self._logs.get(path, 0))
-                new = file.read()
-            whole = new[: new.rfind(b"\n") + 1]
-            self._logs[path] = self._logs.get(path, 0) + len(whole)
-            for line in whole.decode(errors="replace").splitlines():
-                who = "" if path.name == MESSAGES_LOG else f"{path.name.partition('.')[0]} "
-                click.echo(who + line, err=True)
-
-    def close(self) -> None:
-        self._show_logs()
-        self._terminal.close()

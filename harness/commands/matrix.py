@@ -1,4 +1,13 @@
-"""`torture matrix`: measure which planted bugs are found and how fast, and check that this does not get worse."""
+"""`torture matrix`: measure which planted bugs are found and how fast, and check that this does not get worse.
+
+A *trial* searches for one bug with one strategy, until a run finds ("kills") it or the budget is spent. The modes:
+
+* by default, run the trials and print their table (``_report``);
+* ``--power`` runs them for rival strategies too, and compares these (``_compare``);
+* ``--confirm`` runs them, and repeats each kill on real processes (``_confirm``);
+* ``--gate`` checks that the recorded kills still happen (``_gate``);
+* ``--systems`` searches for known bugs of real systems instead (``matrix_systems``).
+"""
 
 from __future__ import annotations
 
@@ -31,6 +40,8 @@ RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")
 CONFIRMED = Path("docs/reference/kill-matrix-confirmed.md")
 POWER = Path("docs/reference/power.md")
+DEEP_ABOVE_RUNS = 20.0
+"""Without --deep, the gate skips the bugs that usually take more runs than this."""
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -202,7 +213,7 @@ def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter |
     result = gate(
         read_recorded(RECORDED),
         ids=names,
-        deepest=None if options.deep else 20.0,
+        deepest=None if options.deep else DEEP_ABOVE_RUNS,
         jobs=options.jobs,
         progress=None if progress is None else progress.show,
     )

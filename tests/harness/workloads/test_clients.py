@@ -77,8 +77,8 @@ def test_writes_resume_while_every_earlier_request_is_still_stuck() -> None:
     with load(Store(lambda node: (healthy.is_set() and node != 0) or released.wait())) as (clients, rows):
         until(clients, lambda: clients.progress()["in_flight"] >= 9)
         healthy.set()
-        until(clients, lambda: clients.changes > 20)
-        assert clients.ok_counts == [0, 0, 0]
+        until(clients, lambda: clients.ledger.changes > 20)
+        assert clients.ledger.ok_counts == [0, 0, 0]
         clients.stop()
         released.set()
         until(clients, lambda: not clients.progress()["in_flight"])
@@ -175,7 +175,7 @@ def test_async_client_of_the_whole_cluster_is_supported() -> None:
 
     assert Driver().ready(CLUSTER.nodes[0], CLUSTER)
     with load(Driver()) as (clients, rows):
-        until(clients, lambda: clients.changes > 20)
+        until(clients, lambda: clients.ledger.changes > 20)
     until(clients, lambda: not clients.progress()["in_flight"])
     reads = FinalReads(clients)
     until(clients, lambda: set(reads.states().values()) == {"answered"})
@@ -218,8 +218,8 @@ def test_pausing_the_clients_of_one_node_does_not_stop_the_other_clients() -> No
     with load(Store()) as (clients, rows):
         clients.pause(0)
         until(clients, lambda: clients.paused >= 3)
-        asked, changes = sum(row.node == 0 for row in rows), clients.changes
-        until(clients, lambda: clients.changes > changes + 20)
+        asked, changes = sum(row.node == 0 for row in rows), clients.ledger.changes
+        until(clients, lambda: clients.ledger.changes > changes + 20)
         assert sum(row.node == 0 for row in rows) == asked
         clients.resume(0)
         until(clients, lambda: sum(row.node == 0 for row in rows) > asked)
