@@ -52,8 +52,11 @@ class RecordReader:
         """Filled by ``read``, for the check of ``unknown_fields``."""
         # Whether a result such as "ok" or 200 is a value or a status depends on what the whole file writes.
         by_function: dict[str, list[Record]] = defaultdict(list)
-        for row, _ in rows:
-            by_function[self._function(row, value=None)].append(row)
+        for row, line in rows:
+            f = self._function(row, value=None)
+            by_function[f].append(row)
+            if f == "cas":
+                self._expect_one_new_value(row, line)
         write_results = (fields.get(row, "result") for row in by_function["write"])
         self.results = ResultValues(fields, task.names.own, self._written_values(by_function), write_results)
         self.replies = ReplyParser(fields, task, self.results)
@@ -120,9 +123,20 @@ class RecordReader:
             return frozen(self.fields.get(row, "new")) if value is None else value
         new = frozen(self.fields.get(row, "new"))
         expected = frozen(self.fields.get(row, "expected"))
-        new_or_value = value if new is None else new
-        value_holds_both = isinstance(value, tuple) and expected is None
-        return new_or_value if value_holds_both else (expected, new_or_value)
+        if isinstance(value, tuple) and expected is None:  # one field holds both
+            return new if isinstance(new, tuple) else value
+        return expected, value if new is None else new
+
+    def _expect_one_new_value(self, cas: Record, line: int) -> None:
+        """Raise FormatError if a request has both ``[expected new]`` and a field with another new value."""
+        new = frozen(self.fields.get(cas, "new"))
+        if new is None or isinstance(new, tuple) or self._is_completion(cas):
+            return
+        expected_and_new = self._argument(cas, "cas")
+        if expected_and_new[-1:] != (new,):
+            name = self.fields.names["new"]
+            what = f"the field {name!r} contradicts the value [expected new] of this cas"
+            raise self.task.error(line, f"{what}; if it is irrelevant: --fields ignore={name}")
 
     # -- records that hold a whole operation
 

@@ -306,3 +306,14 @@ def test_edn_transaction_may_repeat_its_request_in_another_field(tmp_path):
     asked = "[[:w :x 1] [:r :x nil] [:r :y nil]]"
     text = transaction(asked, f":value [[:w :x 1] [:r :x 1] [:r :y nil]], :txn {asked}")
     assert checked(tmp_path, text).verdict is Verdict.PASS
+
+
+def test_cas_may_repeat_its_new_value_but_not_contradict_it(tmp_path):
+    path = tmp_path / "history.jsonl"
+    cas = {"client": 1, "op": "cas", "value": [None, 2], "start": 1, "end": 2}
+    path.write_text(json.dumps(cas | {"new": 2}))
+    assert check_file(path).verdict == "PASS"
+    path.write_text(json.dumps(cas | {"new": 3}))
+    with pytest.raises(ValueError, match="ignore=new"):
+        check_file(path)
+    assert check_file(path, fields={"ignore": "new"}).verdict == "PASS"
