@@ -171,7 +171,15 @@ class Process:
         finally:
             os.close(own_fd)
 
+    def is_open(self, fd: int) -> bool:
+        own_fd = self.borrow(fd)
+        if own_fd < 0:
+            return False
+        os.close(own_fd)
+        return True
+
     def forget_descriptors(self, fds: Iterable[int]) -> None:
+        """Release the tracer's state for descriptors that the kernel closes."""
         for fd in fds:
             if description := self.files.pop(fd, None):
                 description.release()

@@ -3,6 +3,7 @@
 If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
 """
 
+import errno
 import fcntl
 import os
 import socket
@@ -80,6 +81,8 @@ def write_at(thread: Thread, fd: int, address: int, size: int, offset: int, *_: 
 
 @handles("pwritev")
 def write_vector_at(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> Result:
+    if offset == _CURRENT_POSITION:
+        return -errno.EINVAL
     return write_vector_with_flags(thread, fd, vector, count, offset, _offset_high=0, flags=0)
 
 
@@ -109,8 +112,14 @@ def close(thread: Thread, fd: int, *_: int) -> Result:
 
 
 @handles("dup2", "dup3")
-def duplicate_onto(thread: Thread, old: int, new: int, *_: int) -> Result:
-    return UNLOGGED if signed(old) == signed(new) else close(thread, new)
+def duplicate_onto(thread: Thread, source: int, target: int, flags: int, *_: int) -> Result:
+    """The kernel closes ``target`` first, unless it is the source or the call is invalid."""
+    has_invalid_flags = thread.syscall == NUMBERS["dup3"] and signed(flags) not in (0, os.O_CLOEXEC)
+    if has_invalid_flags or signed(source) == signed(target):
+        return UNLOGGED
+    if thread.process.is_open(source):
+        thread.process.forget_descriptors([signed(target)])
+    return UNLOGGED
 
 
 @handles("close_range")

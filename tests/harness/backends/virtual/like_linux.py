@@ -560,6 +560,32 @@ def like_linux_files():
     assert error_of(os.rmdir, "c") == errno.ENOTEMPTY
 
 
+def like_linux_pwritev_rejects_the_offset_that_pwritev2_accepts():
+    fd = os.open("file", os.O_CREAT | os.O_WRONLY)
+    data = ctypes.create_string_buffer(b"x")
+    vector = struct.pack("PN", ctypes.addressof(data), 1)
+    assert libc.pwritev(fd, vector, 1, ctypes.c_long(-1)) == -1
+    assert ctypes.get_errno() == errno.EINVAL
+    assert libc.pwritev2(fd, vector, 1, ctypes.c_long(-1), 0) == 1
+    assert os.fstat(fd).st_size == 1
+
+
+def like_linux_failed_dup_leaves_its_target_open():
+    reader, writer = os.pipe()
+    epoll = select.epoll()
+    epoll.register(reader, select.EPOLLIN)
+    results = []
+
+    def fail_to_replace():
+        results.append(libc.dup2(-1, epoll.fileno()))
+        results.append(libc.dup3(reader, epoll.fileno(), os.O_APPEND))
+        os.write(writer, b"!")
+
+    threading.Timer(0.05, fail_to_replace).start()
+    assert epoll.poll(HANG_S) == [(reader, select.EPOLLIN)]
+    assert results == [-1, -1]
+
+
 def outcome(name):
     """Empty if the program passes."""
 
