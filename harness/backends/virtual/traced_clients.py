@@ -80,7 +80,10 @@ class TracedClients:
         try:
             return msgspec.msgpack.decode(helper.queue.get(block=False), type=str)
         except (queue.Empty, EOFError):
-            return f"replace() has not returned within {2 * REPLACE_S:g} s"
+            if helper.alive():
+                return f"replace() has not returned within {2 * REPLACE_S:g} s"
+            log = f"logs/clients-{helper.number}.log"
+            return f"the process that ran replace() died with exit code {helper.exit_code}; see {log}"
 
     def on_process_end(self, ended: Ended) -> None:
         if ended.first:

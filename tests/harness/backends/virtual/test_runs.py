@@ -7,6 +7,7 @@ from pathlib import Path
 
 import psutil
 import pytest
+from msgspec.structs import replace
 
 import harness
 from harness.backends.contract import CannotRun
@@ -16,6 +17,7 @@ from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.find import BUNDLED
+from nemesis.faults import Fault
 from nemesis.plan import SECOND, load_plan
 from tests.harness.runs.habits import plan_with
 
@@ -119,6 +121,14 @@ def test_a_run_can_be_traced_and_frozen_for_a_debugger(tmp_path, capfd):
     assert {words[1] for words in lines} == {"n2"}
     assert any(words[3].startswith("fsync(") for words in lines)
     assert 0.3 < float(lines[-1][0]) < 0.51
+
+
+@pytest.mark.slow
+def test_crash_of_the_replace_hook_is_not_reported_as_a_timeout(tmp_path):
+    crashing = plan_with(tmp_path, system="def replace(self, node, cluster): os._exit(7)", nodes=2)
+    wipe = Fault("wipe", "agent:n2", at_ns=SECOND // 10, duration_ns=SECOND // 10)
+    results = run(replace(crashing, faults=(wipe,)), tmp_path / "store").results
+    assert "exit code 7" in results.faults[0].evidence["n2"]["not_replaced"]
 
 
 def test_a_trace_shows_the_signal_that_ends_a_node(tmp_path, capfd):
