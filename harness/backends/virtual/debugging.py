@@ -5,6 +5,7 @@ import os
 import signal
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import pairwise
 from typing import Any
 
 from harness.backends.virtual.machine import Machine
@@ -53,16 +54,17 @@ class CallPrinter:
         if thread.machine.name not in self._machines:
             return
         name = NAMES.get(thread.syscall, str(thread.syscall))
-        signature = "" if name == "execve" else _SIGNATURE_OF.get(name, "xxx")
+        if name == "execve":  # the memory that held its arguments may be gone
+            self._print(thread, f"execve() = {_show_result(result)}")
+            return
         shown = [
-            _show(thread, kind, *arguments[place : place + 2]) for place, kind in enumerate(signature) if kind != "_"
+            _show(thread, kind, value, following)
+            for kind, (value, following) in zip(_SIGNATURE_OF.get(name, "xxx"), pairwise((*arguments, 0)), strict=False)
+            if kind != "_"
         ]
-        if thread.notification is None and name != "execve":
+        if thread.notification is None:  # the kernel has already executed the call
             result = thread.registers[RESULT]
-        outcome = result if isinstance(result, int) else "?"
-        if isinstance(result, int) and result < 0:
-            outcome = errno.errorcode.get(-result, "interrupted")
-        self._print(thread, f"{name}({', '.join(shown)}) = {outcome}")
+        self._print(thread, f"{name}({', '.join(shown)}) = {_show_result(result)}")
 
     def signal(self, thread: Thread, number: int) -> None:
         if thread.machine.name in self._machines:
@@ -75,7 +77,16 @@ class CallPrinter:
         print(f"{time:>10} {machine.name} [{thread.tid}] {text}")
 
 
-def _show(thread: Thread, kind: str, value: int, following: int = 0) -> str:
+def _show_result(result: object) -> str:
+    if not isinstance(result, int):
+        return "?"
+    if result < 0:
+        return errno.errorcode.get(-result, "interrupted")
+    return str(result)
+
+
+def _show(thread: Thread, kind: str, value: int, following: int) -> str:
+    """Format an argument by its letter in ``_SIGNATURES``. ``following`` is the next argument: a buffer's length."""
     with suppress(OSError):
         if kind == "s":
             return repr(thread.read_path(value)).removeprefix("b")
@@ -91,7 +102,7 @@ def freeze(machine: Machine) -> list[int]:
     """Stop every process of the machine with SIGSTOP, and stop tracing it; returns their ids."""
     for process in machine.processes:
         for thread in process.threads:
-            if thread.notification is not None:
+            if thread.notification is not None:  # only a thread in a ptrace stop can be detached
                 thread.interrupt()
                 thread.respond(RESTART_ALWAYS)
                 os.waitpid(thread.tid, ALL_CHILDREN)

@@ -6,11 +6,7 @@ import errno
 import os
 import stat
 
-from harness.backends.virtual.descriptors import (
-    Description,
-    PlainFile,
-    RandomDevice,
-)
+from harness.backends.virtual.descriptors import Description, PlainFile, RandomDevice
 from harness.backends.virtual.devices import stable_device
 from harness.backends.virtual.epoll import Epoll
 from harness.backends.virtual.machine import Machine
@@ -41,10 +37,8 @@ def describe(thread: Thread, fd: int) -> Description:
     elif not kind and os.readlink(f"/proc/self/fd/{own_fd}") == "anon_inode:[eventpoll]":  # noqa: PTH115
         description = Epoll(machine, own_fd)
     elif kind in (stat.S_IFREG, stat.S_IFDIR):
-        shown_device = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % own_fd) if status.st_nlink else 0
+        description = PlainFile(status, _is_host_file(machine, own_fd, status))
         os.close(own_fd)
-        is_host_file = shown_device == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns
-        description = PlainFile(status, is_host_file)
     else:
         os.close(own_fd)
         description = _describe_special_file(machine, kind, status)
@@ -52,9 +46,19 @@ def describe(thread: Thread, fd: int) -> Description:
     return description
 
 
+def _is_host_file(machine: Machine, own_fd: int, status: os.stat_result) -> bool:
+    """Whether the file's real status is the same in every run: it predates the run, and its device keeps its number."""
+    if not status.st_nlink:
+        return False
+    shown_device = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % own_fd)
+    return shown_device == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns
+
+
 def _describe_special_file(machine: Machine, kind: int, status: os.stat_result) -> Description:
     if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:  # /dev/null, /dev/zero and the like
         return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
-    from_tracer = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
-    known = from_tracer and machine.known_files.get(status.st_ino)
-    return known or (KernelSocket() if kind == stat.S_IFSOCK else Stream())
+    # It may be an inherited or duplicated descriptor of a simulated socket, or of the program's output.
+    may_be_from_tracer = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
+    if may_be_from_tracer and status.st_ino in machine.known_files:
+        return machine.known_files[status.st_ino]
+    return KernelSocket() if kind == stat.S_IFSOCK else Stream()

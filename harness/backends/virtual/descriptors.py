@@ -25,6 +25,9 @@ returns one of these. A handler may also raise OSError to fail the call with tha
 """
 UNLOGGED = object()
 """A handler result: let the kernel execute the call, without advancing virtual time or adding a row to the call log."""
+
+# The ``flags`` of ``Description.read`` and ``write`` are those of recv(2) and send(2).
+NO_FLAGS = 0
 DONT_WAIT = int(socket.MSG_DONTWAIT)
 WAIT_FOR_ALL = int(socket.MSG_WAITALL)
 PEEK = int(socket.MSG_PEEK)
@@ -95,4 +98,8 @@ class Output(Description):
 
 
 def total(spans: Spans) -> int:
-    return spans[0][1] if len(spans) == 1 else sum(size for _, size in spans)
+    """The combined size of the buffers."""
+    total_bytes = 0
+    for _, size in spans:
+        total_bytes += size
+    return total_bytes

@@ -58,7 +58,7 @@ class Disk:
         self.machine = machine
         self.device = home.stat().st_dev
         (home / "store").mkdir()
-        self.volume = Volume(home / "store", 0, 0, now_ns=lambda: machine.scheduler.now)
+        self.volume = Volume(home / "store", uid=0, gid=0, now_ns=lambda: machine.scheduler.now)
         self.operations: deque[FileOperation] = deque(maxlen=MAX_OPERATIONS)
         self.volume.observer = self._report_sites
         self.counts = dict.fromkeys(COUNTS, 0)
@@ -72,8 +72,9 @@ class Disk:
         self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self.mirror.inodes.values())
 
     def _report_sites(self, operation: str, *paths: str) -> None:
+        """Record a file operation, and report the triggers' patterns (*sites*) that it matches."""
         machine = self.machine
-        if not machine.processes:
+        if not machine.processes:  # the harness is preparing the disk
             return
         self.operations.append(FileOperation(machine.scheduler.now, machine.name, operation, paths))
         for site in machine.scheduler.sites.file_operation(machine.number, operation, *paths):
@@ -99,6 +100,7 @@ class Disk:
     ) -> Waiting:
         """Sync one file, or the whole disk if ``file`` is None. Returns 0 or an error."""
         sync = self.begin_sync(file, data_only, start, end)
+        # A runtime's monitor thread may notice the blocked thread, and hand its work to another (``go_monitor.py``).
         is_noticed = not monitor_misses(thread, sync.duration_ns)
         if is_noticed:
             end_short_sleeps(thread.process)
@@ -115,10 +117,10 @@ class Disk:
         elif (inode := self.mirror.inode(file.number)) is not None:
             self.mappings.collect(inode, start, end)
             coverage = self.volume.begin_sync(inode, data_only, start, end)
-        else:
+        else:  # the model learns of a nameless file only if it gets a name, so note how much of it is durable by then
             size = END_OF_FILE if file.own_fd == NO_DESCRIPTOR else os.fstat(file.own_fd).st_size
             self.mirror.synced_nameless[file.number] = size
-            coverage = Coverage([], 0, 0)
+            coverage = Coverage(files=[], last_change=0, last_name=0)
         duration_ns = int(self._sync_ns * (0.5 + 1.5 * self.machine.draw())) + self.slow_sync_ns
         return Sync(file, coverage, self.machine.scheduler.now, duration_ns)
 
@@ -160,9 +162,12 @@ class Disk:
 
         That way, they have their on-disk size again.
         """
-        still_open = self.open_inodes() | self.mappings.copies.keys() if self.failed else set()
-        for inode in (failed for failed in self.failed if failed not in still_open and failed.links):
-            self.volume.evict(inode)
+        if not self.failed:
+            return
+        still_open = self.open_inodes() | self.mappings.copies.keys()
+        for inode in self.failed:
+            if inode.links and inode not in still_open:
+                self.volume.evict(inode)
         self.failed = [inode for inode in self.failed if inode in still_open]
 
     # -- sizes
@@ -240,9 +245,13 @@ class DiskFile(Description):
         return self.write_at(thread, fd, thread.gather(spans), None)
 
     def write_at(self, thread: Thread, fd: int, data: bytes, offset: int | None, sync: int = 0) -> Result:
-        """Write at ``offset``, or at the file position if it is None. ``sync``: O_SYNC or O_DSYNC for this call alone."""
+        """Write at ``offset``, or at the file position if it is None. ``sync``: O_ flags for this call alone.
+
+        Returns the count, or a generator if a sync must follow. None leaves an empty or invalid write to the kernel.
+        """
         flags = self.flags(thread, fd) | sync
-        if flags & os.O_ACCMODE == os.O_RDONLY or not data or (offset or 0) < 0:
+        is_invalid = flags & os.O_ACCMODE == os.O_RDONLY or (offset is not None and offset < 0)
+        if is_invalid or not data:
             return None
         if flags & os.O_APPEND:
             inode = self.disk.mirror.inode(self.number)
@@ -251,7 +260,7 @@ class DiskFile(Description):
             at = os.lseek(self.own_fd, 0, os.SEEK_CUR) if offset is None else offset
         if self._size_limit is None:
             soft_limit, _ = resource.prlimit(thread.tid, resource.RLIMIT_FSIZE)
-            self._size_limit = soft_limit & (END_OF_FILE - 1)  # RLIM_INFINITY is -1
+            self._size_limit = END_OF_FILE - 1 if soft_limit < 0 else soft_limit  # RLIM_INFINITY is -1
         if at >= self._size_limit:
             return None  # the kernel fails the call and sends SIGXFSZ
         if flags & os.O_DIRECT:
@@ -260,7 +269,8 @@ class DiskFile(Description):
         if offset is None:
             os.lseek(self.own_fd, at + written, os.SEEK_SET)
         if flags & os.O_DSYNC:
-            return self._sync_written(thread, at, written, data_only=flags & os.O_SYNC != os.O_SYNC)
+            data_only = flags & os.O_SYNC != os.O_SYNC  # O_SYNC is O_DSYNC plus another bit
+            return self._sync_written(thread, at, written, data_only)
         return written
 
     def store(self, thread: Thread, own_fd: int, at: int, data: bytes) -> int:
@@ -283,7 +293,8 @@ class DiskFile(Description):
         return written
 
     def _sync_written(self, thread: Thread, at: int, written: int, data_only: bool) -> Waiting:
-        return (yield from self.disk.sync(thread, self, data_only, at, at + written)) or written
+        error = yield from self.disk.sync(thread, self, data_only, at, at + written)
+        return error or written
 
 
 def sync_flags(flags: int) -> int:

@@ -73,18 +73,23 @@ class Mirror:
         if known is not None:
             self.volume.link(known, folder, name)
             return
-        inode = self.inodes[status.st_ino] = self.volume.make(folder, name, status.st_mode, 0, 0)
+        inode = self.volume.make(folder, name, status.st_mode, uid=0, gid=0)
+        self.inodes[status.st_ino] = inode
         if stat.S_ISLNK(status.st_mode):
             inode.target = os.readlink(path)  # noqa: PTH115
         elif stat.S_ISREG(status.st_mode):
             # A hard link cannot cross mounts, so the file is reached through ``self.files``.
             os.link(self.files / _resolved(path, os.O_NOFOLLOW).relative_to(self.folder), self.volume.path(inode))
-            inode.size = size = status.st_size
-            durable = self.synced_nameless.pop(status.st_ino, 0)
-            if durable < size:
-                self.volume.note_write(inode, durable, size - durable, b"", durable)
-            if size and self.machine.processes:  # it was created with O_TMPFILE, and may be mapped
-                self.mappings.track(inode)
+            self._adopt_content(inode, status)
+
+    def _adopt_content(self, inode: Inode, status: os.stat_result) -> None:
+        """Record the bytes that a file had before it got its name. Those not yet synced count as one append."""
+        inode.size = status.st_size
+        durable = self.synced_nameless.pop(status.st_ino, 0)
+        if durable < inode.size:
+            self.volume.note_write(inode, offset=durable, written=inode.size - durable, old=b"", size=durable)
+        if inode.size and self.machine.processes:  # a program created it with O_TMPFILE, and may have mapped it
+            self.mappings.track(inode)
 
     def _adopt_with_parents(self, relative: Path) -> None:
         folder, path = self.volume.top, self.folder

@@ -15,13 +15,13 @@ from _socket import socketpair
 from collections import deque
 from typing import Any
 
-from harness.backends.virtual.descriptors import (
-    DONT_WAIT,
-    Result,
-)
+from harness.backends.virtual.descriptors import DONT_WAIT, Result
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.streams import Stream
-from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
+from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed, unsigned
+
+_HANG_UP_ONLY = 0
+"""An empty mask of events. poll and epoll always report a hang-up."""
 
 
 class Emulated(Stream):
@@ -38,7 +38,7 @@ class Emulated(Stream):
 
     def install(self, thread: Thread, flags: int, replacing: int | None = None) -> int:
         """Give the program its descriptor, and return the number or an error. ``flags``: O_NONBLOCK and O_CLOEXEC."""
-        if flags & 0xFFFFFFFF & ~(os.O_NONBLOCK | os.O_CLOEXEC):
+        if unsigned(flags) & ~(os.O_NONBLOCK | os.O_CLOEXEC):
             return -errno.EINVAL
         self.end, program_end = socketpair(socket.AF_UNIX, socket.SOCK_STREAM, 0)
         self.prepare(self.end, program_end)
@@ -50,13 +50,13 @@ class Emulated(Stream):
         self._flags = flags & os.O_NONBLOCK
         self._flags_version = self.machine.flags_changed
         self.machine.known_files[self._inode] = self
-        self.machine.scheduler.watch_descriptor(self.end.fileno(), 0, self.on_events)
+        self.machine.scheduler.watch_descriptor(self.end.fileno(), _HANG_UP_ONLY, self.on_events)
         fd = thread.install_fd(program_end.fileno(), bool(flags & os.O_CLOEXEC), replacing)
         program_end.close()
         if fd >= 0:
             thread.process.files[fd] = self
         else:
-            Emulated.on_events(self, select.EPOLLHUP)
+            self._uninstall()
         return fd
 
     def prepare(self, tracer_end: RawSocket, program_end: RawSocket) -> None:
@@ -71,6 +71,9 @@ class Emulated(Stream):
 
     def on_events(self, events: int) -> None:
         """Called when the program has closed its last descriptor for this object."""
+        self._uninstall()
+
+    def _uninstall(self) -> None:
         self.close_end()
         self.machine.known_files.pop(self._inode, None)
 
@@ -81,7 +84,7 @@ class Emulated(Stream):
         """
         if self.end is not None:
             poll = select.poll()
-            poll.register(self.end, 0)
+            poll.register(self.end, _HANG_UP_ONLY)
             for _, events in poll.poll(0):
                 self.on_events(events)
 
@@ -131,9 +134,12 @@ class Queue(Emulated):
 
     def until_item(self, thread: Thread, fd: int, flags: int) -> Waiting:
         """Returns None when there is an item, and otherwise the error with which the call ends."""
-        if not self.items and not self.blocks(thread, fd, flags):
+        if self.items:
+            return None
+        if not self.blocks(thread, fd, flags):
             return -errno.EAGAIN
-        if not self.items and (error := (yield from self.wait(thread, fd, select.POLLIN))) is not None:
+        error = yield from self.wait(thread, fd, select.POLLIN)
+        if error is not None:
             return error
         return None if self.items else -errno.EINVAL  # it was closed or shut down meanwhile
 

@@ -6,14 +6,10 @@ import errno
 import os
 import select
 
-from harness.backends.virtual.descriptors import (
-    Description,
-)
+from harness.backends.virtual.descriptors import Description
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tracee import Thread, Waiting
-from harness.backends.virtual.waiting import (
-    takes_signal,
-)
+from harness.backends.virtual.waiting import takes_signal
 
 _CLOSED = -1
 

@@ -22,13 +22,14 @@ from harness.backends.virtual.calls import HANDLERS
 from harness.backends.virtual.descriptors import Result
 from harness.backends.virtual.go_patches import patches_for
 from harness.backends.virtual.shortcuts import MAP_TABLE, SHORTCUT_HANDLERS
-from harness.backends.virtual.tracee import Thread, Waiting
+from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.waiting import takes_signal
 
 SHORT_MONITOR_SLEEP_NS = 25_000_000
 MONITOR_SLEEP_NS = 100_000_000
 _MONITORS_FIRST_SLEEP_NS = 20_000
 _MILLISECOND = 1_000_000
+_RUNTIME_MAX_TIMEOUT_MS = 10**9
 _RUNTIME_EVENTS = 128
 """The runtime's own epoll_pwait asks for this many events, which tells it from a library's."""
 
@@ -61,14 +62,15 @@ def _has_lazy_threads(thread: Thread) -> bool:
 def _sleep(thread: Thread, duration: int, *others: int) -> Result:
     """Handle nanosleep. The monitor is recognized as the first thread that sleeps for its typical 20 µs."""
     process = thread.process
-    if process.monitor is not thread:
-        duration_ns = thread.read_ns(duration)
-        if process.monitor is not None or duration_ns != _MONITORS_FIRST_SLEEP_NS:
-            if duration_ns >= _MILLISECOND:
-                thread.machine.scheduler.wake_monitor(process)
-            return HANDLERS[_NANOSLEEP](thread, duration, *others)
+    if process.monitor is thread:
+        return _monitor_sleep(thread)
+    duration_ns = thread.read_ns(duration)
+    if process.monitor is None and duration_ns == _MONITORS_FIRST_SLEEP_NS:
         process.monitor = thread
-    return _monitor_sleep(thread)
+        return _monitor_sleep(thread)
+    if duration_ns >= _MILLISECOND:  # long enough to hold up other goroutines
+        thread.machine.scheduler.wake_monitor(process)
+    return HANDLERS[_NANOSLEEP](thread, duration, *others)
 
 
 def _monitor_sleep(thread: Thread) -> Waiting:
@@ -78,13 +80,14 @@ def _monitor_sleep(thread: Thread) -> Waiting:
     seeing the thread blocked twice (or for 10 ms, if other processors are idle).
     """
     machine = thread.machine
-    thread.short_sleeps += 1
-    # ``Scheduler.wake_monitor`` resets the count, so a high one means that no thread has blocked since the last sleep.
-    has_seen_all = machine.virtual.lazy_threads and thread.short_sleeps > 2
-    sleep_ns = MONITOR_SLEEP_NS if machine.virtual.processors == 1 or has_seen_all else SHORT_MONITOR_SLEEP_NS
-    if thread.short_sleeps > 1 and not (thread.signalled and takes_signal(thread)):
-        machine.scheduler.block(thread, machine.monotonic() + sleep_ns)
-        yield
+    thread.short_sleeps += 1  # the sleeps since a thread last blocked; ``Scheduler.wake_monitor`` resets the count
+    if thread.short_sleeps == 1 or (thread.signalled and takes_signal(thread)):
+        return 0
+    # With several processors, the second sleep is short, so that the monitor looks again soon after those 10 ms.
+    has_looked_again = machine.virtual.lazy_threads and thread.short_sleeps > 2
+    sleep_ns = MONITOR_SLEEP_NS if machine.virtual.processors == 1 or has_looked_again else SHORT_MONITOR_SLEEP_NS
+    machine.scheduler.block(thread, machine.monotonic() + sleep_ns)
+    yield
     return 0
 
 
@@ -93,16 +96,17 @@ def _poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int,
 
     Add 1 ms to the runtime's timeout, which it rounds down, so that it does not need a second wait.
     """
-    if max_count & 0xFFFFFFFF != _RUNTIME_EVENTS:
+    if signed(max_count) != _RUNTIME_EVENTS:  # a library blocks outside the runtime
         thread.machine.scheduler.wake_monitor(thread.process)
-    elif 1 < timeout_ms < 10**9:
+    elif 1 < timeout_ms < _RUNTIME_MAX_TIMEOUT_MS:
         timeout_ms += 1
     return HANDLERS[_EPOLL_PWAIT](thread, fd, events, max_count, timeout_ms, mask, size)
 
 
 def _lazy_poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, size: int) -> Result:
+    """Like ``_poll``, but idle threads stay asleep while the runtime waits; see ``go_idle_threads.py``."""
     result = _poll(thread, fd, events, max_count, timeout_ms, mask, size)
-    if type(result) is GeneratorType and max_count & 0xFFFFFFFF == _RUNTIME_EVENTS:
+    if type(result) is GeneratorType and signed(max_count) == _RUNTIME_EVENTS:
         return go_idle_threads.poll_network(thread, result)
     return result
 

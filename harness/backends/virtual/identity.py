@@ -5,6 +5,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 UNCHANGED = 0xFFFFFFFF
+"""The argument -1, with which a call leaves an id as it is."""
 
 
 class Owner(NamedTuple):

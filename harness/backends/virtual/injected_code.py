@@ -25,6 +25,7 @@ Each is a ``DEFERRED_CALL``, plus a write's data.
 """
 DEFERRED_CALL = struct.Struct("qq")
 """The header of a deferred call: (descriptor, length) for a write, or (address, -1) for a futex wake."""
+NO_SHORTCUTS = 0
 DIRECT_READ = 1
 DEFERRED_WRITE = 2
 """The bits in the table of shortcuts, which has a byte for each of the first ``DESCRIPTORS`` descriptors."""

@@ -50,6 +50,7 @@ _INHERITED = ("HOME", "USER", "LD_LIBRARY_PATH", "PYTHONHOME")
 _WITHOUT_RANDOM_ADDRESSES = (
     "import ctypes, os, sys; ctypes.CDLL(None).personality(0x40000); os.execv(sys.argv[1], sys.argv[1:])"
 )
+# The launcher's main script. It gets the harness's import path as text, since it does not inherit the environment.
 _LAUNCH = (
     "import os, socket, sys, time; began_s = time.time(); sys.path[:] = {paths!r}; "
     "from harness.backends.virtual.tracer import launch_tracers; "
@@ -78,17 +79,23 @@ def _launcher(packages: tuple[str, ...]) -> socket.socket:
             _launchers.pop(key).requests.close()
         if key not in _launchers:
             stop_launchers(keep=MAX_LAUNCHERS - 1)
-            near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-            kept = {name: os.environ[name] for name in _INHERITED if name in os.environ}
-            environment = kept | {"PYTHONHASHSEED": "0", "LANG": "C.UTF-8", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
-            environment["GLIBC_TUNABLES"] = "glibc.pthread.rseq=0"  # client threads could not register for rseq
-            command = [sys.executable, "-S", "-P", "-c", _WITHOUT_RANDOM_ADDRESSES, sys.executable, "-P", "-c", code]
-            with far:
-                process = subprocess.Popen(
-                    command, stdin=far.fileno(), stdout=subprocess.DEVNULL, env=environment, cwd="/", process_group=0
-                )
-            _launchers[key] = _Launcher(process, near)
+            _launchers[key] = _start_launcher(code)
         return _launchers[key].requests
+
+
+def _start_launcher(code: str) -> _Launcher:
+    """Run ``code`` in a Python whose addresses and hashes are always the same. Its standard input is the socket."""
+    near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    kept = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+    environment = kept | {"PYTHONHASHSEED": "0", "LANG": "C.UTF-8", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
+    environment["GLIBC_TUNABLES"] = "glibc.pthread.rseq=0"  # client threads could not register for rseq
+    wrapper = [sys.executable, "-S", "-P", "-c", _WITHOUT_RANDOM_ADDRESSES]
+    command = [*wrapper, sys.executable, "-P", "-c", code]
+    with far:
+        process = subprocess.Popen(
+            command, stdin=far.fileno(), stdout=subprocess.DEVNULL, env=environment, cwd="/", process_group=0
+        )
+    return _Launcher(process, near)
 
 
 @atexit.register
@@ -174,6 +181,7 @@ class Tracer:
         raise BackendError(f"the tracer has failed:\n{reply}")
 
     def _next_message(self) -> Reply | Binary | Exception:
+        """Count heartbeats until the tracer sends a message or dies."""
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
         poll.register(self._heartbeat_pipe, select.POLLIN)
@@ -190,8 +198,9 @@ class Tracer:
 
     @property
     def pid(self) -> int:
-        with open(f"/proc/self/fdinfo/{self._pidfd}") as info:  # noqa: PTH123
-            return int(info.read().partition("Pid:")[2].split()[0])
+        """The tracer's id outside its namespace, from the line ``Pid: 4711`` that describes its pidfd."""
+        _, _, after_label = Path(f"/proc/self/fdinfo/{self._pidfd}").read_text().partition("Pid:")
+        return int(after_label.split()[0])
 
     def kill(self) -> None:
         """Kill the tracer. The kernel then kills every process in its namespace."""

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 CHECK_EVERY_NS = 10**9
 _KILOBYTES = re.compile(rb"^[RP]ss_?(Anon|Shmem):\s*(\d+)", re.MULTILINE)
+"""Matches ``RssAnon: 512 kB`` in /proc/PID/status, and ``Pss_Shmem: 512 kB`` in smaps_rollup."""
 
 
 def limit_message(machine: str, what: str, size: int) -> str:

@@ -10,6 +10,7 @@ from zlib import crc32
 from harness.backends.virtual import call_log
 from harness.backends.virtual.clock import NodeClock
 from harness.backends.virtual.identity import Owner
+from harness.backends.virtual.injected_code import NO_SHORTCUTS
 from harness.backends.virtual.tracee import Process, Thread
 from nemesis.dates import date_ns
 from nemesis.faults.messages import CLIENTS
@@ -80,10 +81,14 @@ class Machine:
 
         self.may_hold_threads = False
         """Whether any fault may keep a runnable thread from running."""
-        self.pauses = 0
+        self._pauses = 0
+        """The number of active pauses, which may overlap."""
         self.hogs = 0
+        """The number of simulated busy loops that compete for its core."""
         self._parked: list[Thread] = []
+        """Runnable threads that a fault keeps out of the scheduler's list."""
         self._slice_ends_ns = 0
+        """When the hogs next get the core."""
 
     @property
     def non_print_calls(self) -> int:
@@ -108,16 +113,17 @@ class Machine:
     def change_flags(self, *, may_block: bool) -> None:
         """Note that the flags of an open file are about to change. Any of the node's processes may share that file."""
         self.flags_changed += 1
-        if may_block:
+        if may_block:  # a read that bypasses the tracer (``shortcuts.py``) must never block
             for process in self.processes:
                 for fd in list(process.shortcuts):
-                    process.set_shortcuts(fd, 0)
+                    process.set_shortcuts(fd, NO_SHORTCUTS)
 
     def log_data(self, thread: Thread, data: bytes) -> None:
         """Add a checksum of the program's output to the call log, so that the run's digest depends on it."""
         self.supervisor.log.rows.append((self.scheduler.now, self.number, thread.tid, call_log.DATA, crc32(data)))
 
     def clock_changed(self) -> None:
+        """Reschedule all timeouts and timers, because their deadlines now fall on other virtual times."""
         self.supervisor.runner.forget_clock()
         for thread in self.threads():
             if thread.waits:
@@ -127,27 +133,39 @@ class Machine:
 
     def park_if_held(self, thread: Thread, new_turn: bool = True) -> bool:
         """Whether the thread must not run now. If so, it is parked until ``holds_changed``."""
-        now_ns = self.scheduler.now
-        if self.hogs and new_turn and now_ns >= self._slice_ends_ns:
-            wait_ns = int(self.draw() * self.hogs * TIME_SLICE_NS)
-            self._slice_ends_ns = now_ns + wait_ns + TIME_SLICE_NS
-            self.pause_for(wait_ns)
-        if self.pauses or thread.held or thread.process.stopped:
+        if self.hogs and new_turn and self.scheduler.now >= self._slice_ends_ns:
+            self._yield_to_hogs()
+        if self._pauses or thread.held or thread.process.stopped:
             self._parked.append(thread)
             return True
         return False
 
-    def pause(self, change: int) -> None:
-        self.pauses += change
+    def _yield_to_hogs(self) -> None:
+        """Pause for up to one time slice per hog. The node then gets one slice."""
+        wait_ns = int(self.draw() * self.hogs * TIME_SLICE_NS)
+        self._slice_ends_ns = self.scheduler.now + wait_ns + TIME_SLICE_NS
+        self.pause_for(wait_ns)
+
+    def pause(self) -> None:
+        """Run no thread until a matching ``resume``."""
+        self._pauses += 1
+        self.holds_changed()
+
+    def resume(self) -> None:
+        self._pauses -= 1
         self.holds_changed()
 
     def pause_for(self, duration_ns: int) -> None:
-        self.pause(1)
-        self.scheduler.at(self.scheduler.now + duration_ns, self.pause, -1)
+        self.pause()
+        self.scheduler.at(self.scheduler.now + duration_ns, self.resume)
 
     def holds_changed(self) -> None:
+        """Call this after changing ``hogs``, ``Thread.held`` or ``Process.stopped``.
+
+        The parked threads become runnable. Those that are still held are parked again at their next turn.
+        """
         held = any(thread.held or thread.process.stopped for thread in self.threads())
-        self.may_hold_threads = bool(self.pauses or self.hogs or held)
-        if not self.pauses:
+        self.may_hold_threads = bool(self._pauses or self.hogs or held)
+        if not self._pauses:
             self.scheduler.runnable += self._parked
             self._parked.clear()

@@ -40,13 +40,14 @@ def shared_regions(thread: Thread, device: int, address: int = 0, length: int = 
     wanted = b" %02x:%02x " % (os.major(device), os.minor(device))
     with open(f"/proc/{thread.tid}/maps", "rb") as maps:  # noqa: PTH123
         for line in (line for line in maps if wanted in line):
-            span, mode, offset, _, number = line.split()[:5]
+            # For example: 7f2c4000-7f2c5000 rw-s 00012000 00:2f 17 /run/torture/n1/db
+            span, mode, offset, _device, number, *_path = line.split()
             first, end = (int(part, 16) for part in span.split(b"-"))
             low = max(first, address)
             high = min(end, address + length)
-            shift = int(offset, 16) - first
+            to_file_offset = int(offset, 16) - first
             if low < high and mode.endswith(b"s"):
-                regions.append(Region(int(number), low + shift, high + shift))
+                regions.append(Region(int(number), low + to_file_offset, high + to_file_offset))
     return regions
 
 
@@ -135,7 +136,10 @@ class Mappings:
             scheduler.at(scheduler.now + WRITEBACK_NS, self._on_timer)
 
     def forget_unmapped(self) -> None:
-        threads = [process.threads[0] for process in self._machine.processes] if self.copies else []
+        """Stop tracking the files that no process maps any more, after collecting their last writes."""
+        if not self.copies:
+            return
+        threads = [process.threads[0] for process in self._machine.processes]
         mapped = {region.number for thread in threads for region in shared_regions(thread, self._device)}
         for inode in list(self.copies):
             if _is_deleted(inode) or self._volume.path(inode).stat().st_ino not in mapped:

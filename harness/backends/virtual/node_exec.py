@@ -52,13 +52,15 @@ class Execs:
         self._nodes[machine.number] = _Node(machine, box, program)
 
     def handle_call(self, thread: Thread, *arguments: int) -> int:
-        channels = Channels(*map(thread.process.borrow, arguments[: len(Channels._fields)]))
+        """The tracer's side of ``submit``. If the node is down, closing the descriptors is the answer."""
+        client_fds = arguments[: len(Channels._fields)]
+        channels = Channels(*map(thread.process.borrow, client_fds))
         try:
             request = channels.read_request()
             node = self._nodes.get(request.node)
             if node is not None and node.machine.processes:
                 self._start(node, request, channels)
-        except LookupError as error:
+        except LookupError as error:  # no such user
             os.write(channels.stderr, f"{error!s:.1000}\n".encode())
             os.write(channels.status, bytes([CANNOT_RUN]))
         finally:
@@ -88,7 +90,9 @@ class Execs:
         def cancel(_events: int) -> None:
             _kill([candidate for candidate in machine.processes if candidate.program == name])
 
-        status = self._status_fds[process] = os.dup(channels.status)
+        # The exit code goes to this socket. It becomes readable if the caller stops waiting.
+        status = os.dup(channels.status)
+        self._status_fds[process] = status
         machine.scheduler.watch_descriptor(status, select.EPOLLIN, cancel)
 
     def process_ended(self, process: Process, code: int) -> None:
@@ -101,7 +105,7 @@ class Execs:
                 os.write(status, bytes([shell_code(code)]))
             os.close(status)
         elif not process.from_hook and all(other.from_hook for other in machine.processes):
-            _kill(list(machine.processes))
+            _kill(list(machine.processes))  # as in a container, they end with the node's last own process
 
 
 def _kill(processes: Sequence[Process]) -> None:

@@ -25,7 +25,7 @@ from harness.images.signals import signal_name
 from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.systems.container import Container
-from harness.systems.incarnation import Incarnation, incarnation, source_name
+from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import DISK_COUNTERS, Parameter, steps_as
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
@@ -59,7 +59,9 @@ def padded_path(path: str) -> str:
 
     Its length affects a program's memory layout, and so the run.
     """
-    return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
+    rounded_up = (len(path) // PATH_STEP + 1) * PATH_STEP
+    room_for_suffix = 16
+    return f"{path}:/nonexistent".ljust(rounded_up + room_for_suffix, "/")
 
 
 @dataclass
@@ -72,6 +74,13 @@ class ProgramState:
     kept_down: bool = False
     """An active fault has stopped the program."""
     exit_code: int | None = None
+
+    def mark_started(self) -> None:
+        self.starts += 1
+        self.alive = True
+        self.expected_to_die = False
+        self.kept_down = False
+        self.exit_code = None
 
 
 class MachineControl:
@@ -94,8 +103,12 @@ class MachineControl:
         self.container: Container | None = None
         self.programs: dict[str, ProgramState] = {}
         self.incarnations = 0
-        self.wiped = self.stopping = False
+        self.wiped = False
+        """Whether its disk has been wiped since its last start."""
+        self.stopping = False
+        """Whether a fault has killed or signalled the whole node since its last start."""
         self.conditions = Conditions()
+        """The active faults of its disk."""
         self.named_files: dict[str, None] = {}
         """Files that the node's commands name, such as scripts."""
 
@@ -149,27 +162,26 @@ class MachineControl:
         for process in described.processes:
             if process.name not in names:
                 continue
-            name = process.name
             executable = process.command[0]
             if self._is_missing(executable, process.environment["PATH"]):
                 return {"error": f"the program {executable!r} was not found"}
-            program = self.programs[name]
-            source = source_name(self.name, name)
-            program.starts += 1
-            program.alive = True
-            program.expected_to_die = program.kept_down = False
-            program.exit_code = None
-            file = Path(assertions.environment(self._directory, source, program.starts)[assertions.VARIABLE])
-            environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
-            environment["PATH"] = padded_path(environment["PATH"])
-            log = f"{source}.{program.starts}.log"
-            if not self.container:
-                self.named_files |= dict.fromkeys(piece for word in process.command for piece in re.split("[=:]", word))
-            user = described.user, described.group
-            self._simulation.start(
-                self.number, Program(name, process.command, environment, log, *user, process.terminal)
-            )
+            self._start_program(process, described.user, described.group)
         return {}
+
+    def _start_program(self, process: Process, user: int, group: int) -> None:
+        state = self.programs[process.name]
+        state.mark_started()
+        source = source_name(self.name, process.name)
+        # The node sees its file of assertions at a path that does not depend on the run directory.
+        on_host = Path(assertions.environment(self._directory, source, state.starts)[assertions.VARIABLE])
+        environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / on_host.name)}
+        environment["PATH"] = padded_path(environment["PATH"])
+        if not self.container:
+            for word in process.command:  # such as --config=/etc/store.conf, or /a.jar:/b.jar
+                self.named_files |= dict.fromkeys(re.split("[=:]", word))
+        log = f"{source}.{state.starts}.log"
+        program = Program(process.name, process.command, environment, log, user, group, process.terminal)
+        self._simulation.start(self.number, program)
 
     def _is_missing(self, executable: str, search_path: str) -> bool:
         is_relative = "/" in executable and not executable.startswith("/")

@@ -267,27 +267,33 @@ class Simulation:
         while processes := self._processes(machine, name):
             self.supervisor.kill(processes[-1])
         if name is None:
-            self.pause(node, None, False)
+            self.pause(node, name=None, on=False)
         machine.holds_changed()
 
     def terminate(self, node: int, name: str | None) -> None:
-        self.pause(node, name, False)
+        """Send the stop signal to the top-level processes, which must not be paused to handle it."""
+        self.pause(node, name, on=False)
         image = self.nodes[node].image
         for process in self._processes(self.nodes[node], name):
             if process.parent is None and not process.from_hook:
                 send_signal(process, image.stop_signal if image else signal.SIGTERM)
 
     def pause(self, node: int, name: str | None, on: bool) -> None:
+        """Pause or resume a program or the whole node. Resuming a node also resumes each of its programs."""
         machine = self.nodes[node]
-        if name is None and on != (machine in self._paused):
-            if on:
-                self._paused.add(machine)
-            else:
-                self._paused.remove(machine)
-            machine.pause(1 if on else -1)
-        if name is not None or not on:  # resuming a node also resumes each of its programs
+        if name is not None:
             for process in self._processes(machine, name):
                 process.stopped = on
+        elif on:
+            if machine not in self._paused:
+                self._paused.add(machine)
+                machine.pause()
+        else:
+            if machine in self._paused:
+                self._paused.remove(machine)
+                machine.resume()
+            for process in machine.processes:
+                process.stopped = False
         machine.holds_changed()
 
     # -- faults

@@ -1,7 +1,8 @@
 """Reads and writes that can block, on pipes, sockets and the like.
 
 No thread may block in the kernel, because only one runs at a time. So it waits in virtual time until the descriptor is
-ready, and makes its call then. ``descriptors.py`` defines ``fd``, ``own_fd`` and ``Result``.
+ready, and makes its call then. ``fd`` is the program's descriptor, and ``own_fd`` the tracer's duplicate of it.
+``read`` and ``write`` return None to let the kernel execute the call; ``calls/table.py`` lists the other results.
 """
 
 from __future__ import annotations
@@ -75,13 +76,17 @@ class Stream(Description):
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if not self.blocks(thread, fd, flags) or flags & _NEVER_WAITS or self._flags & os.O_WRONLY:
-            return None
-        if self._may_be_unreadable and not flags:  # try once: a listening socket, for example, fails instead of waiting
-            self._may_be_unreadable = False
-            if thread.execute_call() in WOULD_BLOCK:
-                thread.set_result(RESTART_ALWAYS)
-            return UNLOGGED
+            return None  # it succeeds or fails at once
+        if self._may_be_unreadable and not flags:
+            return self._try_first_read(thread)
         return self._read_when_ready(thread, fd, spans, flags)
+
+    def _try_first_read(self, thread: Thread) -> Result:
+        """Let the kernel try the read, because a listening socket, for example, fails instead of waiting."""
+        self._may_be_unreadable = False
+        if thread.execute_call() in WOULD_BLOCK:
+            thread.set_result(RESTART_ALWAYS)  # the thread repeats its call, and then waits in virtual time
+        return UNLOGGED
 
     def answer_read(self, thread: Thread, own_fd: int, spans: Spans, flags: int) -> int | None:
         """The simulated result of a read, or None to let the kernel execute it."""
@@ -96,7 +101,8 @@ class Stream(Description):
             if error is not None:
                 return error
             if flags & WAIT_FOR_ALL and 0 < queued_bytes(own_fd) < total(spans) and _is_byte_stream(own_fd):
-                data = yield from self._collect(thread, own_fd, total(spans), flags)
+                collect = self._peek_all if flags & PEEK else self._read_all
+                data = yield from collect(thread, own_fd, total(spans))
                 return thread.scatter(spans, data)
             result = self.answer_read(thread, own_fd, spans, flags)
             if result is None and thread.process.files.get(signed(fd)) is not self:
@@ -106,23 +112,26 @@ class Stream(Description):
         finally:
             os.close(own_fd)
 
-    def _collect(self, thread: Thread, own_fd: int, size: int, flags: int) -> Waiting:
-        """MSG_WAITALL: returns ``size`` bytes.
-
-        Returns fewer after a signal, a timeout, an error or the end of the stream.
-        """
-        if flags & PEEK:
-            while queued_bytes(own_fd) < size:
-                if (yield from until_events(thread, {own_fd: select.POLLRDHUP}, RETRY_NS)) != TIMED_OUT:
-                    break
-            with as_socket(own_fd) as connection:
-                return connection.recv(size, PEEK | DONT_WAIT)
+    def _read_all(self, thread: Thread, own_fd: int, size: int) -> Waiting:
+        """MSG_WAITALL: returns ``size`` bytes, or fewer after a signal, a timeout, an error or the stream's end."""
         data = bytearray()
-        while count := min(queued_bytes(own_fd), size - len(data)):
-            data += os.read(own_fd, count)
-            if len(data) < size and (yield from self._wait(thread, own_fd, select.POLLIN)) is not None:
+        while available := queued_bytes(own_fd):
+            data += os.read(own_fd, min(available, size - len(data)))
+            if len(data) == size:
+                break
+            error = yield from self._wait(thread, own_fd, select.POLLIN)
+            if error is not None:
                 break
         return bytes(data)
+
+    def _peek_all(self, thread: Thread, own_fd: int, size: int) -> Waiting:
+        """MSG_WAITALL with MSG_PEEK. The socket stays readable throughout, so check for more bytes at intervals."""
+        while queued_bytes(own_fd) < size:
+            outcome = yield from until_events(thread, {own_fd: select.POLLRDHUP}, RETRY_NS)
+            if outcome != TIMED_OUT:
+                break
+        with as_socket(own_fd) as connection:
+            return connection.recv(size, PEEK | DONT_WAIT)
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         return self._write_all(thread, fd, spans, flags) if self.blocks(thread, fd, flags) else None
@@ -131,23 +140,34 @@ class Stream(Description):
         """A blocking write. The kernel takes what fits at once, and the tracer writes the rest as room appears."""
         size = total(spans)
         # A writable descriptor has room for PIPE_BUF bytes, so a write of that size cannot block.
-        if size <= select.PIPE_BUF and (yield from until_ready(thread, {fd: select.POLLOUT}, 0)) == READY:
-            return None
-        done = thread.execute_call()
-        if done in WOULD_BLOCK:  # the kernel restarts the call
-            if (yield from self.wait(thread, fd, select.POLLOUT)) == -errno.EAGAIN:
-                thread.set_result(-errno.EAGAIN)
-            return done
-        if 0 < done < size:
-            data = thread.gather(spans)
-            try:
-                with thread.process.borrowed(fd) as own_fd:
-                    while done < size and (yield from self._wait(thread, own_fd, select.POLLOUT)) is None:
-                        done += os.write(own_fd, data[done : done + select.PIPE_BUF])
-            except OSError:
-                if not self.is_socket:
-                    raise_sigpipe(thread, flags)
-            thread.set_result(done)
+        if size <= select.PIPE_BUF:
+            outcome = yield from until_ready(thread, {fd: select.POLLOUT}, timeout_ns=0)
+            if outcome == READY:
+                return None
+        result = thread.execute_call()
+        if result in WOULD_BLOCK:  # nothing fits; the kernel restarts the call after this wait
+            error = yield from self.wait(thread, fd, select.POLLOUT)
+            if error == -errno.EAGAIN:  # SO_SNDTIMEO has expired
+                thread.set_result(error)
+        elif 0 < result < size:
+            result = yield from self._write_rest(thread, fd, spans, flags, done=result)
+            thread.set_result(result)
+        return result
+
+    def _write_rest(self, thread: Thread, fd: int, spans: Spans, flags: int, done: int) -> Waiting:
+        """Continue after ``done`` bytes, in pieces that cannot block the tracer. Returns the total that was written."""
+        data = thread.gather(spans)
+        size = total(spans)
+        try:
+            with thread.process.borrowed(fd) as own_fd:
+                while done < size:
+                    error = yield from self._wait(thread, own_fd, select.POLLOUT)
+                    if error is not None:
+                        break
+                    done += os.write(own_fd, data[done : done + select.PIPE_BUF])
+        except OSError:  # the reader is gone; after a partial write, only a pipe raises the signal
+            if not self.is_socket:
+                raise_sigpipe(thread, flags)
         return done
 
 

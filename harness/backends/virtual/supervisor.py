@@ -15,8 +15,8 @@ from harness.backends.virtual import call_log, go_runtime, seccomp, spinning, tr
 from harness.backends.virtual.breakpoints import TRAPPED, Breakpoints
 from harness.backends.virtual.call_log import CallLog
 from harness.backends.virtual.calls import HANDLERS
+from harness.backends.virtual.calls.children import notify_parent_and_children
 from harness.backends.virtual.calls.futexes import wake_all_shared
-from harness.backends.virtual.calls.processes import notify_parent_and_children
 from harness.backends.virtual.calls.signals import report_state
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.debugging import CallPrinter

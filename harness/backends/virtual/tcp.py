@@ -18,8 +18,8 @@ import socket
 from _socket import socket as RawSocket
 from contextlib import suppress
 
-from harness.backends.virtual.descriptors import DONT_WAIT, PEEK, Result
-from harness.backends.virtual.injected_code import DEFERRED_WRITE, DIRECT_READ
+from harness.backends.virtual.descriptors import DONT_WAIT, NO_FLAGS, PEEK, Result
+from harness.backends.virtual.injected_code import DEFERRED_WRITE, DIRECT_READ, NO_SHORTCUTS
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.network import (
     CLOSE,
@@ -61,7 +61,7 @@ from harness.backends.virtual.tcp_segments import (
     Urgent,
 )
 from harness.backends.virtual.tcp_transmitter import Transmitter
-from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
+from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed, unsigned
 from harness.backends.virtual.waiting import raise_sigpipe
 
 FIRST_SYN_RETRY_NS = 10**9
@@ -153,8 +153,10 @@ class TcpSocket(InetSocket):
         return self.state == LISTENING
 
     def linux_state(self) -> int:
+        """Translate ``state`` to Linux's finer states, which /proc/net/tcp and TCP_INFO show."""
         if self.state == CLOSED:  # also after the program has shut down both directions
-            return FIN_WAIT_2 if self._sent_fin and not (self._received.has_fin or self._connection_lost) else CLOSE
+            peer_is_done = self._received.has_fin or self._connection_lost
+            return FIN_WAIT_2 if self._sent_fin and not peer_is_done else CLOSE
         if self.state == OPEN:
             if self._sent_fin:
                 return FIN_WAIT_2
@@ -176,7 +178,7 @@ class TcpSocket(InetSocket):
                 return -errno.EADDRINUSE
             self._plug(thread, fd)  # a listener is never writable
         self.state = LISTENING
-        self._backlog = min(backlog & 0xFFFFFFFF, MAX_BACKLOG)
+        self._backlog = min(unsigned(backlog), MAX_BACKLOG)
         return 0
 
     def accept(self, thread: Thread, fd: int, name: int, size_at: int, flags: int) -> Waiting:
@@ -268,15 +270,18 @@ class TcpSocket(InetSocket):
         return Stream.read(self, thread, fd, spans, flags)
 
     def offer_shortcuts(self, thread: Thread, fd: int) -> int:
-        """The shortcuts (see ``shortcuts.py``) allowed now.
+        """Grant the shortcuts (``shortcuts.py``) that are safe now, and return their bits.
 
-        Direct reads need no revoking: the tracer handles their errors.
+        ``_withdraw_shortcuts`` ends deferred writes as soon as a send could wait or fail. Direct reads need no
+        revoking: the tracer handles their errors.
         """
         if self.state != OPEN:
-            return 0
-        reads = not self._received.unread and self._received.low_water_bytes <= 1 and not self.blocks(thread, fd, 0)
+            return NO_SHORTCUTS
+        shortcuts = NO_SHORTCUTS
+        tracer_holds_data_back = self._received.unread or self._received.low_water_bytes > 1
+        if not tracer_holds_data_back and not self.blocks(thread, fd, NO_FLAGS):
+            shortcuts |= DIRECT_READ
         self._defers_writes = not (self.window.plugged or self._sent_fin)
-        shortcuts = DIRECT_READ if reads else 0
         if self._defers_writes:
             shortcuts |= DEFERRED_WRITE
         return shortcuts
@@ -286,12 +291,12 @@ class TcpSocket(InetSocket):
             self._defers_writes = False
             for process in self.machine.processes:
                 for fd in [fd for fd in process.shortcuts if process.files.get(fd) is self]:
-                    process.set_shortcuts(fd, 0)
+                    process.set_shortcuts(fd, NO_SHORTCUTS)
 
     def answer_read(self, thread: Thread, own_fd: int, spans: Spans, flags: int) -> int | None:
         """Once the socket pair is empty, return the bytes held back by SHUT_RD or SO_RCVLOWAT.
 
-        Any pending error comes after them.
+        Any pending error comes after them. None leaves the read to the kernel.
         """
         if not (self.error or self._received.unread) or flags & OUT_OF_BAND or queued_bytes(own_fd):
             return None
@@ -307,7 +312,7 @@ class TcpSocket(InetSocket):
             return None
         error = self.error
         self.error = 0
-        return -error or None
+        return -error if error else None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if len(spans) == 1:
@@ -351,9 +356,10 @@ class TcpSocket(InetSocket):
         machine.log_data(thread, data)
         self.window.in_flight_bytes += len(data)
         self.last_sent_ns = scheduler.now
-        if flags & OUT_OF_BAND:
-            for segment in filter(None, (data[:-1], Urgent(data[-1:]))):
-                self.transmitter.send(segment)
+        if flags & OUT_OF_BAND:  # only the last byte is urgent
+            if len(data) > 1:
+                self.transmitter.send(data[:-1])
+            self.transmitter.send(Urgent(data[-1:]))
         else:
             self.transmitter.send(data)
         if machine.disk is not None:
@@ -361,20 +367,28 @@ class TcpSocket(InetSocket):
         if "sent" in scheduler.watched:
             scheduler.report(machine.number, "sent")
         if self.window.in_flight_bytes >= self.window.size_bytes and self.state == OPEN and not self.window.plugged:
-            self._plug(thread, fd)
-            self._grow_buffers()
-            if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
-                scheduler.at(self.last_sent_ns + limit_ms * 10**6, self._check_progress, self.window.delivered_bytes)
+            self._on_full_window(thread, fd)
+
+    def _on_full_window(self, thread: Thread, fd: int) -> None:
+        self._plug(thread, fd)
+        self._grow_buffers()
+        limit_ms = self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT)
+        if limit_ms:
+            due_ns = self.last_sent_ns + limit_ms * 10**6
+            self.machine.scheduler.at(due_ns, self._check_progress, self.window.delivered_bytes)
 
     def _grow_buffers(self) -> None:
         """Like Linux's autotuning.
 
         Buffers that stayed small would cap the bandwidth, and a follower might never catch up.
         """
-        for end in (self, self.peer):
-            if end is not None and 0 < self.network.buffer_bytes << end._doublings < WINDOW_BYTES:
-                end._doublings += 1
-                end.option_changed(SEND_BUFFER)
+        initial_bytes = self.network.buffer_bytes
+        if not initial_bytes:  # the plan does not ask for small buffers
+            return
+        for sock in (self, self.peer):
+            if sock is not None and (initial_bytes << sock._doublings) < WINDOW_BYTES:
+                sock._doublings += 1
+                sock.option_changed(SEND_BUFFER)
 
     def _check_progress(self, delivered_before: int) -> None:
         """TCP_USER_TIMEOUT also ends a connection whose peer has stopped reading."""
@@ -450,6 +464,7 @@ class TcpSocket(InetSocket):
             self.transmitter.send(RESET)
 
     def fail(self, error: int) -> None:
+        """Drop the connection without telling the peer. As on Linux, a reset after the peer's FIN reads as EPIPE."""
         self.error = errno.EPIPE if error == errno.ECONNRESET and self._received.has_fin else error
         self.state = CLOSED
         self._connection_lost = True
@@ -508,13 +523,19 @@ class TcpSocket(InetSocket):
     def _answer_with_reset(self) -> None:
         """Simulate the reset that the other machine's kernel sends for a connection that it does not know."""
         if self.peer is None or self.peer.transmitter.powered_off:
-            self.peer = TcpSocket(self.target, self.family)
-            self.peer.peer = self
-            self.peer.target = self.machine
-            self.peer.state = CLOSED
+            # A closed socket stands in for that kernel, so that the reset is subject to the link's faults.
+            self.peer = self._new_peer(self.family, CLOSED)
             self.peer._connection_lost = True
             self.peer.unbind()
         self.peer.transmitter.send(RESET)
+
+    def _new_peer(self, family: int, state: int) -> TcpSocket:
+        """Create a socket on the other machine that points back at this one."""
+        peer = TcpSocket(self.target, family)
+        peer.peer = self
+        peer.target = self.machine
+        peer.state = state
+        return peer
 
     def _on_syn(self) -> None:
         """This socket's SYN has arrived. Act as the other machine's kernel: create the accepting end, or refuse."""
@@ -530,11 +551,8 @@ class TcpSocket(InetSocket):
         if len(listener.items) > listener._backlog:  # Linux drops the SYN
             self._retransmit_syn_later()
             return
-        self.peer = peer = TcpSocket(self.target, listener.family)
-        peer.peer = self
-        peer.target = self.machine
+        self.peer = peer = self._new_peer(listener.family, ACCEPTING)
         peer._listener = listener
-        peer.state = ACCEPTING
         peer.local = self.remote
         peer.remote = self.local
         peer._connect_returned = True
@@ -573,5 +591,6 @@ class TcpSocket(InetSocket):
                 self.abort()
 
     def _plug(self, thread: Thread, fd: int) -> None:
+        """Make the descriptor unwritable, so that the program's sends and polls wait."""
         self.window.plug(thread, fd)
         self._withdraw_shortcuts()

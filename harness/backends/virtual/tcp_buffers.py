@@ -32,6 +32,8 @@ WINDOW_BYTES = 1 << 20
 """The most bytes in flight: sent by the program, but not yet in the peer's receive buffer."""
 RECEIVE_BUFFER_BYTES = 100_000
 PLUG_BYTES = 4096
+"""SO_SNDBUF of the program's end. Linux doubles it, and calls the socket writable until a quarter of that is used."""
+_JUNK = bytes(PLUG_BYTES // 2)
 _QUIETLY = DONT_WAIT | int(socket.MSG_NOSIGNAL)
 
 
@@ -56,15 +58,19 @@ class SendWindow:
         self.plugged = False
 
     def plug(self, thread: Thread, fd: int) -> None:
-        """Make the program's end unwritable. The last byte is the one that ``unplug`` leaves unread."""
+        """Make the program's end unwritable, by writing junk that the tracer does not read.
+
+        One byte is always unread, so that closing the tracer's end resets the connection. ``unplug`` has to read that
+        byte to get at the junk, so a new one follows the junk.
+        """
         with thread.process.borrowed(fd) as own_fd:
-            os.write(own_fd, bytes(PLUG_BYTES // 2))
+            os.write(own_fd, _JUNK)
             os.write(own_fd, b"!")
         self.plugged = True
 
     def unplug(self) -> None:
         if self.plugged and self._socket.end is not None:
-            self._socket.end.recv(1 + PLUG_BYTES // 2, DONT_WAIT)
+            self._socket.end.recv(1 + len(_JUNK), DONT_WAIT)
         self.plugged = False
 
 
@@ -89,13 +95,15 @@ class ReceiveBuffer:
             return
         while unread:
             segment = unread[0]
-            if not isinstance(segment, bytes):
+            if not isinstance(segment, bytes):  # FIN
                 unread.popleft()
                 end.shutdown(socket.SHUT_WR)
                 self.has_fin = True
                 continue
+            flags = (_QUIETLY | OUT_OF_BAND) if type(segment) is Urgent else _QUIETLY
             try:
-                self.consume(segment, end.send(segment, _QUIETLY | (OUT_OF_BAND if type(segment) is Urgent else 0)))
+                sent_bytes = end.send(segment, flags)
+                self.consume(segment, sent_bytes)
             except OSError as error:  # the pair is full, or the program has shut down reading
                 if error.errno == errno.EOPNOTSUPP:  # this kernel's Unix sockets have no urgent data
                     unread[0] = segment[:]  # a slice of ``Urgent`` is plain bytes
@@ -110,9 +118,9 @@ class ReceiveBuffer:
         """SO_RCVLOWAT: bytes enter an empty socket pair only when there are enough of them."""
         peer = self._socket.peer
         if self._congested or peer is None or peer.window.plugged or FIN in self.unread:
-            return False
-        in_pair = any(fcntl.ioctl(end, termios.TIOCOUTQ, bytes(4)))
-        if in_pair:
+            return False  # no more bytes can come, so waiting for them would deadlock
+        pair_has_data = any(fcntl.ioctl(end, termios.TIOCOUTQ, bytes(4)))
+        if pair_has_data:
             return False
         waiting_bytes = sum(len(segment) for segment in self.unread if isinstance(segment, bytes))
         return waiting_bytes < self.low_water_bytes

@@ -7,9 +7,7 @@ import socket
 from typing import Protocol
 
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.tcp_segments import (
-    OPEN,
-)
+from harness.backends.virtual.tcp_segments import OPEN
 from harness.backends.virtual.tcp_transmitter import Transmitter
 
 KEEPALIVE_IDLE_S = 7200

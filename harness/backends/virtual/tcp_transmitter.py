@@ -7,12 +7,8 @@ from collections import deque
 from typing import Protocol
 
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.network import (
-    Network,
-)
-from harness.backends.virtual.tcp_segments import (
-    Segment,
-)
+from harness.backends.virtual.network import Network
+from harness.backends.virtual.tcp_segments import Segment
 from nemesis.faults.messages import CLIENTS
 
 FIRST_RETRY_NS = 200_000_000

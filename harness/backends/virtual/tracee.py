@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from harness.backends.virtual import seccomp, x86_64
 from harness.backends.virtual.identity import Identity
-from harness.backends.virtual.injected_code import SHORTCUTS
+from harness.backends.virtual.injected_code import NO_SHORTCUTS, SHORTCUTS
 from harness.backends.virtual.seccomp import CONTINUE, RESPONSE, SEND, libc
 from harness.backends.virtual.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
 
@@ -69,7 +69,9 @@ RESTART_BLOCK = -516
 WOULD_BLOCK = (RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK, -errno.EINTR)
 PATH_MAX = 4096
 IOV_MAX = 1024
-DROPS_EARLY_ANSWERS = [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [6, 17]
+_KERNEL_VERSION = tuple(int(part) for part in re.findall(r"\d+", os.uname().release))
+DROPS_EARLY_ANSWERS = _KERNEL_VERSION < (6, 17)
+"""See ``Thread.wait_until_asleep``."""
 EXEC_PREFIX = "exec:"
 """How the name of a program from ``Node.exec`` begins. No other name contains a colon."""
 _PIDFD_GETFD = x86_64.NUMBERS["pidfd_getfd"]
@@ -85,6 +87,11 @@ signed = _Signed({small: small for small in range(1024)}).__getitem__
 
 Small values are a fast dict lookup.
 """
+
+
+def unsigned(value: int) -> int:
+    """Decode a system call argument of type unsigned int."""
+    return value & 0xFFFFFFFF
 
 
 def ptrace_event(status: int) -> int:
@@ -111,6 +118,8 @@ class StateChange(NamedTuple):
 
 
 class Process:
+    """The state that a process's threads share. Creating one records its machine in ``Supervisor.owners``."""
+
     def __init__(self, pid: int, machine: Machine, parent: Process | None, program: str) -> None:
         self.pid = pid
         self.machine = machine
@@ -183,16 +192,20 @@ class Process:
         for fd in fds:
             if description := self.files.pop(fd, None):
                 description.release()
-                self.set_shortcuts(fd, 0)
+                self.set_shortcuts(fd, NO_SHORTCUTS)
 
     def set_shortcuts(self, fd: int, allowed: int) -> None:
-        if self.shortcuts.pop(fd, 0) != allowed:
+        """Set the descriptor's byte in the process's table of shortcuts, and in the tracer's copy."""
+        before = self.shortcuts.pop(fd, NO_SHORTCUTS)
+        if allowed != before:
             os.pwrite(self.memory, bytes([allowed]), SHORTCUTS + fd)
         if allowed:
             self.shortcuts[fd] = allowed
 
 
 class Thread:
+    """A thread's scheduling state, and access to its memory and registers. Creating one adds it to its process."""
+
     __slots__ = (
         "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "machine", "notification",
         "process", "registers", "retry_until", "short_sleeps", "signal", "signalled", "spin_length", "spins",
@@ -341,7 +354,11 @@ class Thread:
         self.store_registers()
 
     def inject(self, wait: Callable[[Thread], int], calls: Iterable[tuple[Any, ...]]) -> list[int]:
-        """Execute calls that the program did not make. ``wait`` lets the thread run to its next ptrace stop."""
+        """Execute calls such as ``("close", 3)`` in a stopped thread, and return their results.
+
+        The thread's next instruction is replaced by ``syscall`` and single-stepped for each call. Code and registers
+        are restored afterwards. ``wait`` lets the thread run to its next ptrace stop.
+        """
         self.load_registers()
         saved = self.registers[:]
         place = self.registers[INSTRUCTION]
@@ -398,10 +415,11 @@ class Thread:
         return chr(after_name[0])
 
     def signal_state(self) -> SignalState:
-        """The masks SigPnd, ShdPnd, SigBlk, SigIgn and SigCgt, which are consecutive lines of the status file."""
-        words = self.proc_file("status").partition(b"SigPnd:")[2].split(maxsplit=9)
-        own, shared, blocked, ignored, caught = (int(word, 16) for word in words[:9:2])
-        return SignalState(own | shared, blocked, ignored, caught)
+        """Read ``SigPnd: 0000 ShdPnd: 0000 SigBlk: 0000 SigIgn: 1000 SigCgt: 0002`` from the status file."""
+        _, _, masks = self.proc_file("status").partition(b"SigPnd:")
+        for_thread, _, for_process, _, blocked, _, ignored, _, caught, _rest = masks.split(maxsplit=9)
+        pending = int(for_thread, 16) | int(for_process, 16)
+        return SignalState(pending, int(blocked, 16), int(ignored, 16), int(caught, 16))
 
 
 FIRST_RESULT = object()

@@ -14,8 +14,8 @@ from functools import partial
 from harness.backends.virtual import seccomp
 from harness.backends.virtual.calls.paths import AT_CWD, resolved_path
 from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
-from harness.backends.virtual.identity import UNCHANGED, Identity, Ids, Owner, require_among, updated
-from harness.backends.virtual.tracee import Thread, signed
+from harness.backends.virtual.identity import Identity, Ids, Owner, require_among, updated
+from harness.backends.virtual.tracee import Thread, signed, unsigned
 from harness.backends.virtual.x86_64 import NUMBERS
 
 GROUPS_MAX = 65_536
@@ -31,14 +31,14 @@ def _identity(thread: Thread) -> Identity:
 
 def _set_users(change: Callable[..., Ids], thread: Thread, *arguments: int) -> int:
     identity = _identity(thread)
-    users = change(identity.users, identity.privileged, *(argument & UNCHANGED for argument in arguments))
+    users = change(identity.users, identity.privileged, *map(unsigned, arguments))
     thread.process.identity = identity._replace(users=users)
     return 0
 
 
 def _set_groups(change: Callable[..., Ids], thread: Thread, *arguments: int) -> int:
     identity = _identity(thread)
-    groups = change(identity.groups, identity.privileged, *(argument & UNCHANGED for argument in arguments))
+    groups = change(identity.groups, identity.privileged, *map(unsigned, arguments))
     thread.process.identity = identity._replace(groups=groups)
     return 0
 
@@ -75,6 +75,7 @@ def _get_supplementary(thread: Thread, size: int, address: int, *_: int) -> int:
 
 
 def _set_capabilities(thread: Thread, header: int, address: int, *_: int) -> None:
+    """Note whether a process that has left root may still change its groups. The kernel then executes the call."""
     identity = _identity(thread)
     if identity.users.effective:
         effective = thread.read_int(address)
@@ -85,7 +86,7 @@ def _set_owner(thread: Thread, status: os.stat_result, user: int, group: int) ->
     identity = _identity(thread)
     file = (status.st_dev, status.st_ino)
     old = thread.machine.file_owners.get(file, identity.owner)
-    new = Owner(updated(old.user, user & UNCHANGED), updated(old.group, group & UNCHANGED))
+    new = Owner(updated(old.user, unsigned(user)), updated(old.group, unsigned(group)))
     if not identity.privileged:
         require_among(new.user, (old.user,))
         require_among(new.group, (old.group, identity.groups.effective, *identity.supplementary))

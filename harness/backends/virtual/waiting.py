@@ -49,15 +49,17 @@ def raise_sigpipe(thread: Thread, flags: int) -> None:
 def takes_signal(thread: Thread, mask: int | None = None) -> bool:
     """Whether a signal ends the wait; it is delivered when the call returns.
 
-    ``mask`` is the call's signal mask, if any.
+    ``mask`` is the call's signal mask, if any. This also refreshes the hint ``thread.signalled``.
     """
     state = thread.signal_state()
     thread.signalled = bool(state.pending)
     ignored = state.ignored | (IGNORED_BY_DEFAULT & ~state.caught)
-    if not state.pending & ~(state.blocked if mask is None else mask) & ~ignored:
+    blocked = state.blocked if mask is None else mask
+    deliverable = state.pending & ~blocked & ~ignored
+    if not deliverable:
         return False
     if thread.notification is not None:
-        thread.interrupt()
+        thread.interrupt()  # makes the kernel check this thread for signals when its call is answered
     return True
 
 
@@ -146,7 +148,11 @@ def _selects(wanted: int, events: int) -> bool:
 
 
 def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: int = -errno.EAGAIN) -> Waiting:
-    """Try the call. If it would block, wait a moment and let the kernel restart it, which brings it here again."""
+    """Try the call. If it would block, wait a moment and let the kernel restart it, which brings it here again.
+
+    Each attempt is thus a new system call. ``thread.retry_until`` carries the first attempt's deadline to the next one,
+    unless a signal intervenes: the thread's next call then belongs to the signal's handler.
+    """
     machine = thread.machine
     deadline = thread.retry_until
     thread.retry_until = None
@@ -161,13 +167,15 @@ def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: i
     if deadline is not None and now_ns >= deadline:
         thread.set_result(on_timeout)
         return on_timeout
-    if result == -errno.EINTR:
+    if result == -errno.EINTR:  # calls such as semop do not restart by themselves
         thread.set_result(RESTART_UNLESS_HANDLED)
-    if not (thread.signalled and takes_signal(thread)):
-        thread.yield_streak += 1
-        again_ns = now_ns + RETRY_NS * min(thread.yield_streak, 20)
-        machine.scheduler.block(thread, again_ns if deadline is None else min(deadline, again_ns))
-        yield
-        if not (thread.signalled and takes_signal(thread)):
-            thread.retry_until = deadline
+    if thread.signalled and takes_signal(thread):
+        return result
+    thread.yield_streak += 1  # each pause is longer, up to a limit
+    again_ns = now_ns + RETRY_NS * min(thread.yield_streak, 20)
+    machine.scheduler.block(thread, again_ns if deadline is None else min(deadline, again_ns))
+    yield
+    if thread.signalled and takes_signal(thread):
+        return result
+    thread.retry_until = deadline
     return result

@@ -124,9 +124,16 @@ RDTSCP = b"\x0f\x01\xf9"
 CPUID = b"\x0f\xa2"
 
 CPUID_FUNCTION = (  # void cpuid(int leaf, int subleaf, uint32_t result[4])
-    b"\x53\x49\x89\xd0\x89\xf8\x89\xf1"
-    + CPUID
-    + b"\x41\x89\x00\x41\x89\x58\x04\x41\x89\x48\x08\x41\x89\x50\x0c\x5b\xc3"
+    b"\x53"  # push rbx
+    b"\x49\x89\xd0"  # mov r8, rdx
+    b"\x89\xf8"  # mov eax, edi
+    b"\x89\xf1"  # mov ecx, esi
+    b"\x0f\xa2"  # cpuid
+    b"\x41\x89\x00"  # mov [r8], eax
+    b"\x41\x89\x58\x04"  # mov [r8 + 4], ebx
+    b"\x41\x89\x48\x08"  # mov [r8 + 8], ecx
+    b"\x41\x89\x50\x0c"  # mov [r8 + 12], edx
+    b"\x5b\xc3"  # pop rbx; ret
 )
 CPUID_RESULTS = (RAX, RBX, RCX, RDX)
 CPUID_SUBLEAVES = frozenset(
@@ -141,13 +148,15 @@ def censor_cpuid(leaf: int, subleaf: int, result: tuple[int, ...]) -> tuple[int,
     """Hide hardware random numbers, transactional memory and the identity of the core."""
     eax, ebx, ecx, edx = result
     if leaf == 1:
-        ebx, ecx = ebx & 0xFFFFFF, ecx & ~(1 << 30)  # APIC id; rdrand
+        ebx &= 0xFFFFFF  # the top byte is the APIC id
+        ecx &= ~(1 << 30)  # rdrand
     elif leaf == 7 and subleaf == 0:
-        ebx, ecx = ebx & ~(1 << 18 | 1 << 11 | 1 << 4), ecx & ~(1 << 22)  # rdseed, rtm, hle; rdpid
-    elif leaf in (0xB, 0x1F, 0x80000026):
-        edx = 0
-    elif leaf == 0x8000001E:
-        eax = 0
-        ebx = ebx & ~0xFF
-        ecx = ecx & ~0xFF
+        ebx &= ~(1 << 18 | 1 << 11 | 1 << 4)  # rdseed, rtm, hle
+        ecx &= ~(1 << 22)  # rdpid
+    elif leaf in (0xB, 0x1F, 0x80000026):  # topology
+        edx = 0  # x2APIC id
+    elif leaf == 0x8000001E:  # AMD's topology
+        eax = 0  # APIC id
+        ebx &= ~0xFF  # core id
+        ecx &= ~0xFF  # node id
     return eax, ebx, ecx, edx

@@ -36,6 +36,8 @@ TRANSFER_NS = 200_000
 _NOTIFY_EVENTFD = 1
 _REQUEST = struct.Struct("Q4xIH2xiqqq8xIi")
 _EVENT = struct.Struct("QQq8x")
+"""struct io_event: the request's ``data``, its address, and its result."""
+_POINTER = struct.Struct("q")
 
 Steps = Generator[int, None, int]
 """A request in progress. It yields each delay in nanoseconds, and returns the request's result."""
@@ -56,6 +58,8 @@ class Request(NamedTuple):
 
 
 class Context:
+    """A queue of completion events. ``capacity`` bounds those plus the requests in flight."""
+
     def __init__(self, capacity: int) -> None:
         self.capacity = capacity
         self.destroyed = False
@@ -73,10 +77,10 @@ def _context(thread: Thread, number: int) -> Context:
 
 @handles("io_setup")
 def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
-    """Any readable address works as a context id.
+    """Create a context, and write its id to ``address``, which must hold zero.
 
     Libraries treat the id as the address of the kernel's event ring, and fall back to a system call if they do not find
-    the ring's magic number there.
+    the ring's magic number there. So ids are addresses in the injected code (``CODE``), which every process can read.
     """
     if signed(capacity) <= 0 or any(thread.read(address, 8)):
         return -errno.EINVAL
@@ -85,7 +89,7 @@ def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
     contexts = thread.process.aio_contexts
     number = next(candidate for candidate in range(CODE, CODE + len(contexts) + 1) if candidate not in contexts)
     thread.write(address, struct.pack("Q", number))
-    contexts[number] = Context(max(128, 2 * signed(capacity)))
+    contexts[number] = Context(max(128, 2 * signed(capacity)))  # Linux also grants more than was asked for
     return 0
 
 
@@ -109,15 +113,19 @@ def cancel(thread: Thread, *_: int) -> int:
 
 @handles("io_submit")
 def submit(thread: Thread, number: int, count: int, addresses: int, *_: int) -> int:
+    """Start requests until one is invalid, and return their number. Only an error in the first fails the call."""
     context = _context(thread, number)
-    for done in range(count):
+    if count < 0:
+        return -errno.EINVAL
+    for started in range(count):
         try:
-            _start(thread, context, struct.unpack("q", thread.read(addresses + 8 * done, 8))[0])
+            (address,) = _POINTER.unpack(thread.read(addresses + _POINTER.size * started, _POINTER.size))
+            _start(thread, context, address)
         except OSError:
-            if done:
-                return done
+            if started:
+                return started
             raise
-    return count if count >= 0 else -errno.EINVAL
+    return count
 
 
 def _start(thread: Thread, context: Context, address: int) -> None:
@@ -131,29 +139,33 @@ def _start(thread: Thread, context: Context, address: int) -> None:
     _validate(thread, request, file)
     # The program may close its descriptors before the request completes.
     own_fd = thread.process.borrow(request.fd)
-    eventfds = [thread.process.borrow(request.eventfd)] if request.flags & _NOTIFY_EVENTFD else []
+    eventfd = thread.process.borrow(request.eventfd) if request.flags & _NOTIFY_EVENTFD else None
     steps = _execute(thread, request, file if isinstance(file, DiskFile) else None, own_fd)
     context.in_flight += 1
 
     def advance() -> None:
-        """Run the request to its next delay. If it ends instead, post its event."""
-        result = -errno.EIO
+        """Run the request to its next delay, or to its end."""
+        if machine.boots != boots:  # a power cut drops the request
+            complete(-errno.EIO)
+            return
         try:
-            if machine.boots == boots:  # a power cut drops the request
-                machine.scheduler.at(machine.scheduler.now + next(steps), advance)
-                return
+            delay_ns = next(steps)
         except StopIteration as stop:
-            result = stop.value
+            complete(stop.value)
         except OSError as error:
-            result = -(error.errno or errno.EIO)
+            complete(-(error.errno or errno.EIO))
+        else:
+            machine.scheduler.at(machine.scheduler.now + delay_ns, advance)
+
+    def complete(result: int) -> None:
         context.in_flight -= 1
         context.events.append(_EVENT.pack(request.data, address, result))
         for waiter in context.waiters:
             machine.scheduler.wake(waiter)
         os.close(own_fd)
-        for fd in eventfds:
-            os.eventfd_write(fd, 1)
-            os.close(fd)
+        if eventfd is not None:
+            os.eventfd_write(eventfd, 1)
+            os.close(eventfd)
 
     advance()
 
@@ -167,12 +179,15 @@ def _validate(thread: Thread, request: Request, file: Description) -> None:
     if file.flags(thread, request.fd) & os.O_ACCMODE == wrong_access_mode.get(request.operation):
         raise OSError(errno.EBADF, "not open for this")
     if request.flags & _NOTIFY_EVENTFD:
-        describe(thread, request.eventfd)
+        describe(thread, request.eventfd)  # raises EBADF unless it is open
 
 
 def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: int) -> Steps:
+    """``file`` is None outside the node's disk. ``own_fd`` is the tracer's duplicate of the descriptor."""
     if request.operation in (SYNC, SYNC_DATA):
-        return 0 if file is None else (yield from _sync(file, request.operation == SYNC_DATA))
+        if file is None:
+            return 0
+        return (yield from _sync(file, data_only=request.operation == SYNC_DATA))
     vector = request.operation in (READ_VECTOR, WRITE_VECTOR)
     reads = request.operation in (READ, READ_VECTOR)
     spans = thread.read_spans(request.buffer, request.length) if vector else [(request.buffer, request.length)]
@@ -183,15 +198,15 @@ def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: in
         check_alignment(request.offset, size)
         yield 1 + int(TRANSFER_NS * thread.machine.draw())
     if reads:
-        if thread.process.threads:
-            return thread.scatter(spans, os.pread(own_fd, size, request.offset))
-        return 0
+        if not thread.process.threads:  # the process has exited meanwhile
+            return 0
+        return thread.scatter(spans, os.pread(own_fd, size, request.offset))
     if file is None or not data:
         return os.pwrite(own_fd, data, request.offset)
     at = os.fstat(own_fd).st_size if flags & os.O_APPEND else request.offset
     written = file.store(thread, own_fd, at, data)
     if flags & os.O_DSYNC:
-        data_only = flags & os.O_SYNC != os.O_SYNC
+        data_only = flags & os.O_SYNC != os.O_SYNC  # O_SYNC is O_DSYNC plus another bit
         error = yield from _sync(file, data_only, at, at + written)
         return error or written
     return written

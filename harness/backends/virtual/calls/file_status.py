@@ -2,6 +2,9 @@
 
 The kernel executes the call, and the tracer overwrites what would differ between runs: timestamps, device and inode
 numbers, and free space. ``table.py`` explains the handlers' arguments and results.
+
+As in openat(2), ``directory`` is the descriptor at which a relative path starts. ``address`` points to the path; null
+means that descriptor itself. ``number`` is an inode number.
 """
 
 import os
@@ -132,8 +135,14 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
     return UNLOGGED
 
 
-handles("stat", "lstat")(lambda thread, path, buffer, *_: status_at(thread, AT_CWD, path, buffer))
-handles("fstat")(lambda thread, fd, buffer, *_: status_at(thread, fd, address=0, buffer=buffer))
+@handles("stat", "lstat")
+def status_by_path(thread: Thread, address: int, buffer: int, *_: int) -> Result:
+    return status_at(thread, AT_CWD, address, buffer)
+
+
+@handles("fstat")
+def status_by_descriptor(thread: Thread, fd: int, buffer: int, *_: int) -> Result:
+    return status_at(thread, fd, address=0, buffer=buffer)
 
 
 @handles("statx")

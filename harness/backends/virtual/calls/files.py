@@ -1,37 +1,31 @@
-"""System calls that sync, resize and map files, and that set their modes and times.
+"""System calls that sync, resize and map files.
 
 Only a ``DiskFile`` is on the node's simulated disk (``disk.py``). The kernel handles other files, and invalid
 arguments.
 
-If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+A handler returns None to let the kernel execute the call. ``UNLOGGED`` does the same, but the call then takes no
+virtual time and stays out of the call log. ``table.py`` describes handlers.
 """
 
 import mmap
 import os
 import stat
-import struct
-from contextlib import suppress
 
 from harness.backends.boxes.disk.ranges import PAGE
 from harness.backends.virtual.calls.names import locate, truncate
-from harness.backends.virtual.calls.paths import AT_CWD, path_at
+from harness.backends.virtual.calls.paths import AT_CWD
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptor_lookup import describe
 from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.disk import NO_DESCRIPTOR, Disk, DiskFile
 from harness.backends.virtual.mappings import Region, shared_regions
-from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.seccomp import When
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.x86_64 import NUMBERS
 
-# Constants of fallocate, msync and utimensat.
-_PUNCH_HOLE = 2
-_ZERO_RANGE = 16
-_SYNCHRONOUSLY = 4
-_NO_FOLLOW = 0x100
-_NOW = 2**30 - 1
-_OMIT = 2**30 - 2
+_PUNCH_HOLE = 2  # FALLOC_FL_PUNCH_HOLE
+_ZERO_RANGE = 16  # FALLOC_FL_ZERO_RANGE
+_SYNCHRONOUSLY = 4  # MS_SYNC
 
 
 @handles("fsync", "fdatasync")
@@ -44,7 +38,7 @@ def sync_file(thread: Thread, fd: int, *_: int) -> Result:
 @handles("sync")
 def sync_everything(thread: Thread, *_: int) -> Waiting:
     if thread.machine.disk is not None:
-        yield from thread.machine.disk.sync(thread, None)
+        yield from thread.machine.disk.sync(thread, file=None)
     return 0
 
 
@@ -52,7 +46,7 @@ def sync_everything(thread: Thread, *_: int) -> Waiting:
 def sync_file_system(thread: Thread, fd: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
     if isinstance(file, DiskFile):
-        return file.disk.sync(thread, None)
+        return file.disk.sync(thread, file=None)
     return 0
 
 
@@ -70,10 +64,12 @@ def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
 
 @handles("truncate")
 def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
-    place = locate(thread, AT_CWD, thread.read_path(address), follow=True)
+    entry = locate(thread, AT_CWD, thread.read_path(address), follow=True)
     disk = thread.machine.disk
-    inode = place and place.folder.entries.get(place.name)
-    if not inode or disk is None or size < 0 or not stat.S_ISREG(inode.mode):
+    if entry is None or disk is None or size < 0:
+        return UNLOGGED
+    inode = entry.folder.entries.get(entry.name)
+    if inode is None or not stat.S_ISREG(inode.mode):
         return UNLOGGED
     return truncate(thread, disk, inode, size)
 
@@ -81,18 +77,28 @@ def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
 @handles("fallocate")
 def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    if not isinstance(file, DiskFile) or offset < 0 or length <= 0 or not file.flags(thread, fd) & os.O_ACCMODE:
+    if not isinstance(file, DiskFile) or offset < 0 or length <= 0:
+        return UNLOGGED
+    if file.flags(thread, fd) & os.O_ACCMODE == os.O_RDONLY:
         return UNLOGGED
     disk = file.disk
     inode = disk.mirror.inode(file.number)
     disk.volume.check_io()
-    if not mode & _PUNCH_HOLE and disk.space.take(inode, offset, length) < length:
-        raise disk.space.refuse()
-    if inode is not None:
-        zeroed_end = offset + length if mode & (_PUNCH_HOLE | _ZERO_RANGE) else 0
-        with disk.mappings.changing(inode, offset, zeroed_end):
-            disk.volume.allocate(inode, offset, length, signed(mode))
-    return None if inode is None or mode & _PUNCH_HOLE else 0
+    if not mode & _PUNCH_HOLE:
+        granted_bytes = disk.space.take(inode, offset, length)
+        if granted_bytes < length:
+            raise disk.space.refuse()
+    if inode is None:  # a file without a name is not in the disk model
+        return None
+    zeroed_end = offset + length if mode & (_PUNCH_HOLE | _ZERO_RANGE) else 0  # other modes change no bytes
+    with disk.mappings.changing(inode, offset, zeroed_end):
+        disk.volume.allocate(inode, offset, length, signed(mode))
+    if mode & _PUNCH_HOLE:
+        return None  # the model has only written zeros; the kernel frees the pages
+    return 0  # the space is reserved in the model alone, so that it takes none of the host's memory
+
+
+# -- shared mappings. The tracer cannot see writes through them, so ``mappings.py`` tracks each file that may get some.
 
 
 @handles("mmap", when=When(argument=3, values=(mmap.MAP_SHARED,), mask=mmap.MAP_SHARED | mmap.MAP_ANONYMOUS))
@@ -127,71 +133,8 @@ def sync_mapping(thread: Thread, address: int, length: int, *_: int) -> Result:
 
 def _sync_regions(thread: Thread, disk: Disk, regions: list[Region]) -> Waiting:
     for number, start, end in regions:
-        if error := (
-            yield from disk.sync(thread, DiskFile(disk, NO_DESCRIPTOR, number), data_only=True, start=start, end=end)
-        ):
+        file = DiskFile(disk, NO_DESCRIPTOR, number)
+        error = yield from disk.sync(thread, file, data_only=True, start=start, end=end)
+        if error:
             return error
     return 0
-
-
-@handles("fchmodat", "fchmodat2")
-def set_mode(thread: Thread, directory: int, address: int, mode: int, *_: int) -> Result:
-    disk = thread.machine.disk
-    if disk is None:
-        return UNLOGGED
-    inode = disk.mirror.inode_at(path_at(thread, directory, address))
-    if inode is not None and thread.execute_call() == 0:
-        disk.mirror.set_mode(inode, mode & 0o7777)
-    return UNLOGGED
-
-
-handles("chmod")(lambda thread, path, mode, *_: set_mode(thread, AT_CWD, path, mode))
-handles("fchmod")(lambda thread, fd, mode, *_: set_mode(thread, fd, address=0, mode=mode))
-
-
-@handles("utimensat")
-def set_times(thread: Thread, directory: int, address: int, times: int, flags: int, *_: int) -> Result:
-    seconds = 0
-    part = _NOW
-    if times:  # the access time, then the modification time
-        seconds, part = struct.unpack("qq", thread.read(times + 16, 16))
-    if part != _OMIT:
-        time_ns = None if part == _NOW else seconds * 10**9 + part
-        follow = not flags & _NO_FOLLOW
-        _set_modified(thread, path_at(thread, directory, address, follow), time_ns, follow)
-    return UNLOGGED
-
-
-@handles("futimesat")
-def set_times_in_microseconds(thread: Thread, directory: int, address: int, times: int, *_: int) -> Result:
-    path = path_at(thread, directory, address)
-    time_ns = thread.read_ns(times + 16, unit_ns=1000) if times else None
-    _set_modified(thread, path, time_ns)
-    return UNLOGGED
-
-
-handles("utimes")(lambda thread, path, times, *_: set_times_in_microseconds(thread, AT_CWD, path, times))
-
-
-@handles("utime")
-def set_times_in_seconds(thread: Thread, address: int, times: int, *_: int) -> Result:
-    time_ns = None
-    if times:
-        (seconds,) = struct.unpack("q", thread.read(times + 8, 8))
-        time_ns = seconds * 10**9
-    _set_modified(thread, path_at(thread, AT_CWD, address), time_ns)
-    return UNLOGGED
-
-
-def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool = True) -> None:
-    machine = thread.machine
-    time_ns = machine.wall() if time_ns is None else time_ns
-    with suppress(OSError):
-        status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116
-        machine.modified_ns[status.st_dev, status.st_ino] = time_ns
-        if (
-            machine.disk
-            and status.st_dev == machine.disk.device
-            and (inode := machine.disk.mirror.inode(status.st_ino))
-        ):
-            inode.mtime_ns = time_ns - machine.clock.epoch_ns + BOOT_NS

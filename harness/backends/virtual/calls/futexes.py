@@ -60,7 +60,7 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
         return wake_waiters(thread, address, private, signed(value))
     if kind in (WAIT, WAIT_BITSET):
         return _wait_if_unchanged(thread, address, operation, value, timeout)
-    if kind == WAKE_BITSET:
+    if kind == WAKE_BITSET:  # the waiters' bits are not stored, so a selective wake wakes them all
         count = signed(value) if value3 & ANY_BIT == ANY_BIT else ALL
         return wake_waiters(thread, address, private, count)
     if kind in (REQUEUE, CMP_REQUEUE):
@@ -84,7 +84,9 @@ def _wait_if_unchanged(thread: Thread, address: int, operation: int, value: int,
     if thread.read_int(address) != signed(value):
         return -errno.EAGAIN
     is_plain = operation & COMMAND_MASK == WAIT
-    if not is_plain or value & ANY_BIT:  # skip Go's idle threads, which use a plain WAIT on the value 0
+    # Go's monitor thread must notice a thread that blocks while it has work; see ``go_runtime.py``.
+    may_be_idle_go_thread = is_plain and not signed(value)
+    if not may_be_idle_go_thread:
         thread.machine.scheduler.wake_monitor(thread.process)
     deadline = None
     if timeout:
@@ -112,25 +114,31 @@ def _change_word(thread: Thread, address: int, encoded: int) -> None:
     From the top, ``encoded`` holds a shift flag (1 bit), the operation (3), a comparison (4), the operand (12) and the
     value to compare with (12). The comparison is ignored, because waking too many waiters is allowed.
     """
-    operand = ((encoded >> 12 & 0xFFF) ^ 0x800) - 0x800  # twelve bits with a sign
-    if encoded >> 28 & 8:  # FUTEX_OP_ARG_SHIFT
-        operand = 1 << (operand & 31)
-    change = _CHANGES[min(4, encoded >> 28 & 7)]
+    is_shift = (encoded >> 31) & 1
+    operation = (encoded >> 28) & 0b111
+    operand = (encoded >> 12) & 0xFFF
+    if operand >= 0x800:  # its sign bit
+        operand -= 0x1000
+    if is_shift:
+        operand = 1 << (operand % 32)
+    change = _CHANGES[min(operation, len(_CHANGES) - 1)]
     thread.write_int(address, change(thread.read_int(address), operand))
 
 
 def wake_waiters(thread: Thread, address: int, private: int, max_count: int) -> int:
+    """Wake the oldest waiters, or all of a shared futex. Returns their number, but at most ``max_count``."""
     key = address if private else address & _PAGE_OFFSET
     queues = thread.process.futexes if private else thread.machine.shared_futexes
     queue = queues.get(key)
     if not queue:
         return 0
-    woken = queue[: max(max_count, 1)] if private else queue[:]
+    max_count = max(max_count, 1)  # Linux wakes one even if it is asked for none
+    woken = queue[:max_count] if private else queue[:]
     for waiter in woken:
         _dequeue(waiter)
         waiter.waker = thread
         thread.machine.scheduler.wake(waiter)
-    return min(len(woken), max(max_count, 1))
+    return min(len(woken), max_count)
 
 
 def wake_all_shared(machine: Machine) -> None:
@@ -155,6 +163,7 @@ def _dequeue(thread: Thread) -> None:
 
 
 def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:
+    """Wait in the futex's queue. ``deadline`` is on the wall clock if ``wall``, and otherwise on the monotonic one."""
     machine = thread.machine
     if private:
         _enqueue(thread, thread.process.futexes, address)
@@ -169,7 +178,7 @@ def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall
                 return -errno.ETIMEDOUT
             machine.scheduler.block(thread, deadline, wall)
             yield
-            if thread.futex is None:
+            if thread.futex is None:  # a waker has dequeued it
                 return 0
     finally:
         _dequeue(thread)

@@ -3,11 +3,11 @@
 import errno
 import struct
 
-from harness.backends.virtual.calls.processes import RUSAGE_BYTES
+from harness.backends.virtual.calls.children import RUSAGE_BYTES
+from harness.backends.virtual.calls.clocks import processor_ns
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.calls.timers import processor_ns
 from harness.backends.virtual.descriptors import Result
-from harness.backends.virtual.tracee import Thread, signed
+from harness.backends.virtual.tracee import Thread, signed, unsigned
 
 _TICK_NS = 10**7
 _MAX_RANDOM_BYTES = 1 << 25
@@ -23,7 +23,7 @@ def random_bytes(thread: Thread, address: int, size: int, *_: int) -> Result:
 
 @handles("sched_getaffinity")
 def get_affinity(thread: Thread, pid: int, size: int, address: int, *_: int) -> Result:
-    if size & 0xFFFFFFFF < _AFFINITY_BYTES:
+    if unsigned(size) < _AFFINITY_BYTES:
         return -errno.EINVAL
     thread.write(address, struct.pack("Q", 2**thread.machine.virtual.processors - 1))
     return _AFFINITY_BYTES

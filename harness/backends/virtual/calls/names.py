@@ -2,7 +2,8 @@
 
 The kernel executes them; those on the node's disk also update the disk model.
 
-If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+A handler returns None to let the kernel execute the call. ``UNLOGGED`` does the same, but the call then takes no
+virtual time and stays out of the call log. ``table.py`` describes handlers.
 As in openat(2), ``directory`` is the descriptor at which a relative path starts. ``address``, ``old`` and ``new`` point
 to paths in the program's memory.
 """
@@ -33,6 +34,11 @@ from harness.record import assertions
 _ASSERTIONS = bytes(FOLDERS / assertions.FOLDER)
 _EXCHANGE = 2
 _LINK_IN_PROC = re.compile(rb"(^|fd/)\d+$|ns/\w+$")
+"""Matches /proc/self/fd/3, a relative 3, and /proc/self/ns/net."""
+_INODE_TARGET = re.compile(rb"(?P<kind>\w+):\[\d+\]")
+"""Matches socket:[4711]."""
+_OPEN_NEVER_WAITS = os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL
+"""With any of these flags, opening a FIFO does not wait for its other end."""
 
 
 class Entry(NamedTuple):
@@ -130,13 +136,14 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     disk = thread.machine.disk
     if disk is not None:
         _before_open(thread, disk, directory, path)
-    if disk is not None and _is_project_bytecode(path):
-        return -errno.ENOENT
-    whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _absolute_path(thread, directory, path)
-    text = host_facts.content(thread, whole) if whole.startswith(host_facts.PREFIXES) else None
-    if text is not None:
-        return _open_text(thread, text, flags)
-    if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
+        if _is_project_bytecode(path):
+            return -errno.ENOENT
+    full_path = _with_directory(thread, directory, path)
+    if full_path.startswith(host_facts.PREFIXES):
+        text = host_facts.content(thread, full_path)
+        if text is not None:
+            return _open_text(thread, text, flags)
+    if not flags & _OPEN_NEVER_WAITS and _is_named_pipe(thread, directory, path):
         return _open_named_pipe(thread, resolved_path(thread, directory, path), flags)
     if path.rpartition(b"/")[0] == _ASSERTIONS and flags & os.O_CREAT and not flags & os.O_APPEND:
         assertions.move_aside(Path(os.fsdecode(path)))  # or this process would overwrite those of an earlier one
@@ -175,7 +182,10 @@ def _is_project_bytecode(path: bytes) -> bool:
     return path.endswith(b".pyc") and b"/__pycache__/" in path and b"/lib/python" not in path and b"/lib64/" not in path
 
 
-def _absolute_path(thread: Thread, directory: int, path: bytes) -> bytes:
+def _with_directory(thread: Thread, directory: int, path: bytes) -> bytes:
+    """Make the path absolute if it is relative to a descriptor."""
+    if path.startswith(b"/") or signed(directory) == AT_CWD:
+        return path
     try:
         return os.readlink(tracer_path(thread, directory, b"")) + b"/" + path  # noqa: PTH115
     except OSError:
@@ -184,7 +194,7 @@ def _absolute_path(thread: Thread, directory: int, path: bytes) -> bytes:
 
 def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
     if path.startswith(b"/") and not path.startswith(PRIVATE) and not thread.machine.image:
-        return False
+        return False  # a node can create FIFOs only in its private directories
     try:
         # Without an image, the node's links mostly lead to the same files for the tracer, which allows a quick answer.
         if not thread.machine.image:
@@ -201,17 +211,10 @@ def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
     fd = None
     try:
         for attempt in count(1):
-            try:
-                if fd is None:
-                    fd = os.open(path, flags & os.O_ACCMODE | os.O_NONBLOCK)
-                # Reading an empty FIFO returns nothing without a writer, and would block with one.
-                if flags & os.O_WRONLY or select.select([fd], [], [], 0)[0] or os.read(fd, 1):
-                    break
-            except BlockingIOError:  # there is a writer, which has not written yet
+            if fd is None:
+                fd = _open_without_waiting(path, flags)
+            if fd is not None and (flags & os.O_WRONLY or _has_writer(fd)):
                 break
-            except OSError as error:
-                if error.errno != errno.ENXIO:  # no reader
-                    raise
             pause_ns = RETRY_NS * min(attempt, 20)
             outcome = yield from sleep_until(thread, thread.machine.monotonic() + pause_ns)
             if outcome == SIGNALLED:
@@ -222,6 +225,26 @@ def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
     finally:
         if fd is not None:
             os.close(fd)
+
+
+def _open_without_waiting(fifo: bytes, flags: int) -> int | None:
+    """Returns None for a writer while there is no reader. A reader succeeds at once."""
+    try:
+        return os.open(fifo, (flags & os.O_ACCMODE) | os.O_NONBLOCK)
+    except OSError as error:
+        if error.errno == errno.ENXIO:
+            return None
+        raise
+
+
+def _has_writer(fifo_fd: int) -> bool:
+    readable, _, _ = select.select([fifo_fd], [], [], 0)
+    if readable:
+        return True
+    try:  # reading an empty FIFO returns nothing without a writer, and would block with one
+        return bool(os.read(fifo_fd, 1))
+    except BlockingIOError:
+        return True
 
 
 def _open_text(thread: Thread, text: bytes, flags: int) -> int:
@@ -236,12 +259,17 @@ def _open_text(thread: Thread, text: bytes, flags: int) -> int:
 def read_link_at(thread: Thread, directory: int, address: int, buffer: int, size: int, *_: int) -> Result:
     """Links in /proc to sockets, pipes and namespaces contain an inode number; replace it with a deterministic one."""
     path = thread.read_path(address)
-    count = thread.execute_call() if _LINK_IN_PROC.search(path) else 0
-    if count > 0 and (match := re.fullmatch(rb"(\w+):\[\d+\]", thread.read(buffer, count))):
+    if not _LINK_IN_PROC.search(path):
+        return UNLOGGED
+    length = thread.execute_call()
+    if length <= 0:
+        return UNLOGGED
+    match = _INODE_TARGET.fullmatch(thread.read(buffer, length))
+    if match:
         with suppress(OSError):
             status = os.stat(tracer_path(thread, directory, path))  # noqa: PTH116
-            target = b"%s:[%d]" % (match[1], thread.machine.stable_number(status.st_dev, status.st_ino))
-            thread.write(buffer, bytes(count))
+            target = b"%s:[%d]" % (match["kind"], thread.machine.stable_number(status.st_dev, status.st_ino))
+            thread.write(buffer, bytes(length))  # the real target may be longer
             thread.set_result(thread.scatter([(buffer, signed(size))], target))
     return UNLOGGED
 

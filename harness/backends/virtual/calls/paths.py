@@ -30,30 +30,39 @@ def split_resolved(thread: Thread, directory: int, path: bytes, follow: bool) ->
     """Split a path into its directory, as the tracer sees it, and its last name. ``follow``: resolve a final link too.
 
     The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's
-    root."""
+    root.
+    """
     root = b"/proc/%d/root" % thread.tid
     here = root if path.startswith(b"/") else tracer_path(thread, directory, b"")
-    parts = path.split(b"/")[::-1]  # a stack of the names that remain
+    remaining = path.split(b"/")[::-1]  # a stack, with the next name on top
     links = 0
     while True:
-        part = parts.pop()
-        if part in (b"self", b"thread-self") and here == root + b"/proc":
-            part = b"%d" % thread.tid
-        try:
-            target = os.readlink(here + b"/" + part) if part and (parts or follow) else b""  # noqa: PTH115
-        except OSError:
-            target = b""
-        if not parts and here.endswith(b"/fd") and _NAMELESS.fullmatch(target):
-            return here, part
+        name = remaining.pop()  # empty for a leading, trailing or doubled slash
+        is_last = not remaining
+        if name in (b"self", b"thread-self") and here == root + b"/proc":
+            name = b"%d" % thread.tid  # these links would lead to the tracer
+        if is_last and not follow:
+            return here, name
+        target = _link_target(here + b"/" + name) if name else b""
+        if is_last and here.endswith(b"/fd") and _NAMELESS.fullmatch(target):
+            return here, name
         if target and links < _MAX_LINKS:
             links += 1
             if target.startswith(b"/"):
                 here = root
-            parts += target.split(b"/")[::-1]
-        elif not parts:
-            return here, part
-        elif part:
-            here += b"/" + part
+            remaining += reversed(target.split(b"/"))
+        elif is_last:
+            return here, name
+        elif name:
+            here += b"/" + name
+
+
+def _link_target(path: bytes) -> bytes:
+    """Empty unless the path is a symbolic link."""
+    try:
+        return os.readlink(path)  # noqa: PTH115
+    except OSError:
+        return b""
 
 
 def resolved_path(thread: Thread, directory: int, path: bytes, follow: bool = True) -> bytes:

@@ -1,6 +1,10 @@
 """epoll, poll and select. The tracer holds the thread until the kernel's own call would return at once.
 
-If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+A handler returns None to let the kernel execute the call. ``UNLOGGED`` does the same, but the call then takes no
+virtual time and stays out of the call log. ``table.py`` describes handlers.
+
+So the kernel reports ready descriptors and signals, and the tracer reports only timeouts. A *mask* is the set of
+signals that are blocked during the wait.
 """
 
 import errno
@@ -20,8 +24,9 @@ from harness.backends.virtual.waiting import BAD_DESCRIPTOR, TIMED_OUT, until_re
 from harness.backends.virtual.x86_64 import NUMBERS
 
 _POLL_FD = struct.Struct("iHH")
+"""struct pollfd: descriptor, requested events, returned events."""
+_TIMEOUT_BYTES = 16
 _EPOLL_WAIT = NUMBERS["epoll_wait"]
-_POLL = NUMBERS["poll"]
 _SELECT = NUMBERS["select"]
 
 
@@ -29,7 +34,7 @@ def read_mask(thread: Thread, address: int) -> int | None:
     return int.from_bytes(thread.read(address, 8), "little") if address else None
 
 
-@handles("epoll_wait", "epoll_pwait", when=When(argument=3))
+@handles("epoll_wait", "epoll_pwait", when=When(argument=3))  # a timeout of zero needs no tracer
 def epoll_wait(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, _: int) -> Result:
     description = thread.process.files.get(fd) or describe(thread, signed(fd))
     if not isinstance(description, Epoll) or signed(max_count) <= 0:
@@ -50,30 +55,42 @@ def epoll_wait_precisely(
     return description.wait(thread, thread.read_ns(timeout) if timeout else None, read_mask(thread, mask))
 
 
-@handles("poll", "ppoll")
-def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *_: int) -> Waiting:
-    if thread.syscall == _POLL:
-        timeout_ns = signed(timeout) * 1_000_000 if signed(timeout) >= 0 else None
-        mask = None
-    else:
-        timeout_ns = thread.read_ns(timeout) if timeout else None
-        mask = read_mask(thread, mask_at)
+@handles("poll")
+def poll(thread: Thread, address: int, count: int, timeout_ms: int, *_: int) -> Waiting:
+    timeout_ns = signed(timeout_ms) * 1_000_000 if signed(timeout_ms) >= 0 else None
+    return _poll(thread, address, count, timeout_ns, mask=None)
+
+
+@handles("ppoll")
+def poll_precisely(thread: Thread, address: int, count: int, timeout_at: int, mask_at: int, *_: int) -> Waiting:
+    """Unlike poll, this call writes the remaining time back to ``timeout_at``."""
+    timeout_ns = thread.read_ns(timeout_at) if timeout_at else None
+    result = yield from _poll(thread, address, count, timeout_ns, read_mask(thread, mask_at))
+    if not timeout_ns:
+        return result
+    if result is None:
+        return _without_real_time(thread, timeout_at)
+    thread.write_ns(timeout_at, 0)
+    return result
+
+
+def _poll(thread: Thread, address: int, count: int, timeout_ns: int | None, mask: int | None) -> Waiting:
+    """Wait on an array of struct pollfd. Returns None if the kernel's call will return at once, and 0 on timeout."""
     if timeout_ns == 0:
         return None
     size = _POLL_FD.size * signed(count)
     asked = list(_POLL_FD.iter_unpack(thread.read(address, size))) if size else []
+    if _can_send(thread, asked):
+        return None
     wanted: dict[int, int] = {}
     for fd, events, _returned in asked:
-        if fd >= 0:
+        if fd >= 0:  # poll ignores other entries
             wanted[fd] = wanted.get(fd, 0) | events
-    if _can_send(thread, asked) or (yield from until_ready(thread, wanted, timeout_ns, mask)) != TIMED_OUT:
-        if thread.syscall == _POLL or not timeout:
-            return None
-        return _without_real_time(thread, timeout)
-    if any(returned for _, _, returned in asked):
+    outcome = yield from until_ready(thread, wanted, timeout_ns, mask)
+    if outcome != TIMED_OUT:
+        return None
+    if any(returned for _, _, returned in asked):  # clear the results of an earlier call
         thread.write(address, b"".join(_POLL_FD.pack(fd, events, 0) for fd, events, _ in asked))
-    if thread.syscall != _POLL:
-        thread.write_ns(timeout, 0)
     return 0
 
 
@@ -84,13 +101,14 @@ def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
     """
     if not asked:
         return False
-    fd, events = asked[0][:2]
+    fd, events, _returned = asked[0]
     description = thread.process.files.get(fd) if events & select.POLLOUT else None
     return isinstance(description, TcpSocket) and description.state == OPEN and description.room_bytes() > 0
 
 
 @handles("select", "pselect6")
 def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, timeout: int, mask_at: int) -> Waiting:
+    """``reads``, ``writes`` and ``errors`` point to sets of ``count`` bits. The remaining time goes to ``timeout``."""
     unit_ns = 1000 if thread.syscall == _SELECT else 1
     timeout_ns = thread.read_ns(timeout, unit_ns) if timeout else None
     if timeout_ns == 0 or signed(count) < 0:
@@ -132,7 +150,7 @@ def _members(fd_set: bytes, count: int) -> Iterator[int]:
 
 def _without_real_time(thread: Thread, timeout: int) -> int:
     """Let the kernel execute the call, but keep it from subtracting real time from the timeout."""
-    before = thread.read(timeout, 16)
+    before = thread.read(timeout, _TIMEOUT_BYTES)
     result = thread.execute_call()
     thread.write(timeout, before)
     return result

@@ -1,29 +1,28 @@
-"""Exit, exec, waiting for children, scheduling, and blocking calls that are simply retried in the kernel.
+"""Exit, exec, scheduling, and blocking calls that are simply retried in the kernel.
 
-If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+A handler returns None to let the kernel execute the call. ``UNLOGGED`` does the same, but the call then takes no
+virtual time and stays out of the call log. ``table.py`` describes handlers.
 """
 
 import errno
 import os
 import signal
-import struct
 
 from harness.backends.virtual.calls.refusal import refuse
-from harness.backends.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.injected_code import NOW, SLICE_END
 from harness.backends.virtual.limits import check_limits
 from harness.backends.virtual.scheduler import YIELD_NS
 from harness.backends.virtual.seccomp import When
-from harness.backends.virtual.tracee import WOULD_BLOCK, Process, Thread, Waiting, signed
-from harness.backends.virtual.waiting import retry_in_kernel, takes_signal
-from harness.backends.virtual.x86_64 import NUMBERS
+from harness.backends.virtual.tracee import Thread, Waiting, signed
+from harness.backends.virtual.waiting import retry_in_kernel
 
-RUSAGE_BYTES = 144
 FIRST_YIELDS = 11
 BOUNDED_YIELDS = 12_000
 """In a series of yields, those from number ``FIRST_YIELDS`` to this one are short; see ``yield_processor``."""
+_YIELDS_PER_STEP = 1024
+"""A short yield gets longer by ``YIELD_NS`` after this many."""
 
 # Options of prctl
 _SET_DEATH_SIGNAL = 1
@@ -36,13 +35,8 @@ _NEW_PID_OR_NETWORK = 0x60000000
 _NEW_TIME = 0x80
 _UNTRACED = 0x800000
 
-_CHILD_TIMES_IN_SIGINFO = 32
 _NICE_ZERO = 20
-_ANY_CHILD = -1
-
-# The status that wait4 reports
-_STOPPED = 0x7F
-_CONTINUED = 0xFFFF
+"""The raw getpriority returns this minus the nice value, so that no result looks like an error."""
 
 
 @handles("exit_group")
@@ -75,92 +69,24 @@ def execute(thread: Thread, *_: int) -> Result:
     return 0
 
 
-def notify_parent_and_children(process: Process) -> None:
-    """The process has ended: signal its parent, and record the new parent of each child."""
-    machine = process.machine
-    parent = process.parent
-    if parent is not None and parent.threads:
-        signal_sent(parent, signal.SIGCHLD)
-    wake_waiting_parents(machine)
-    for child in [other for other in machine.processes if other.parent is process]:
-        if child.threads:
-            adopter = _parent_pid(child)  # a subreaper, or init
-            child.parent = next((other for other in machine.processes if other.pid == adopter), None)
-            child.signal_files += process.signal_files  # a daemon may open a signalfd before it forks
-        if child.parent_death_signal:
-            send_signal(child, child.parent_death_signal)
-
-
-def _parent_pid(process: Process) -> int:
-    _, _, after_name = process.threads[0].proc_file("stat").rpartition(b")")
-    _state, parent_pid, *_ = after_name.split()
-    return int(parent_pid)
-
-
-def _stopped_or_continued(thread: Thread, pid: int, options: int) -> Process | None:
-    """Return a child with an unreported stop or continue. ``pid`` selects the children as in waitpid(2)."""
-    for child in thread.machine.processes:
-        is_wanted = child.unreported is not None and child.unreported.wait_option & options
-        if child.parent is thread.process and is_wanted and pid in (_ANY_CHILD, child.pid, -os.getpgid(child.pid)):
-            return child
-    return None
-
-
-def _report_change(thread: Thread, child: Process, options: int, status: int, info: int) -> None:
-    """Write a child's stop or continue to the address ``info`` (a siginfo_t) or ``status`` (an int)."""
-    assert child.unreported is not None
-    signal_number = child.unreported.signal
-    stopped = child.unreported.wait_option == os.WUNTRACED
-    if not options & os.WNOWAIT:
-        child.unreported = None
-    if info:
-        code = os.CLD_STOPPED if stopped else os.CLD_CONTINUED
-        thread.write(info, struct.pack("i4xi4xi4xi", signal.SIGCHLD, code, child.pid, signal_number))
-    elif status:
-        thread.write_int(status, signal_number << 8 | _STOPPED if stopped else _CONTINUED)
-
-
-@handles("wait4", "waitid")
-def wait_for_child(thread: Thread, *arguments: int) -> Waiting:
-    """Stops and continues are simulated, so they are reported here. The kernel reports exits."""
-    is_wait4 = thread.syscall == NUMBERS["wait4"]
-    if is_wait4:
-        id_, status, options, usage, *_ = arguments
-        pid = signed(id_)
-        info = 0
-    else:
-        id_type, id_, info, options, usage, *_ = arguments
-        pid = {os.P_ALL: _ANY_CHILD, os.P_PID: signed(id_), os.P_PGID: -signed(id_)}.get(id_type, 0)
-        status = 0
-    child = _stopped_or_continued(thread, pid, options)
-    if child:
-        _report_change(thread, child, options, status, info)
-        return child.pid if is_wait4 else 0
-    result = thread.execute_call()
-    # Erase the child's processor times, which differ between runs.
-    if result >= 0 and usage:
-        thread.write(usage, bytes(RUSAGE_BYTES))
-    if result >= 0 and info:
-        thread.write(info + _CHILD_TIMES_IN_SIGINFO, bytes(16))
-    if result in WOULD_BLOCK and not (thread.signalled and takes_signal(thread)):
-        thread.yield_streak = 0
-        thread.machine.scheduler.block(thread, None)  # a child's exit wakes the thread; the kernel restarts the call
-        yield
-    return result
-
-
 @handles("sched_yield")
 def yield_processor(thread: Thread, *_: int) -> Waiting:
-    """The first few yields back off, which ends most waits cheaply; the following ones take little virtual time.
+    """Delay the thread. A series of yields (``yield_streak``) has three phases:
 
-    Spin locks often yield a fixed number of times before they sleep, and on Linux a thousand yields take a millisecond.
-    The injected clock code also calls this when a thread that polls the clock has used up its time slice.
+    1. The delays double, which ends most waits after a few traced calls.
+    2. They are short. Spin locks often yield a fixed number of times before they sleep, and on Linux a thousand yields
+       take a millisecond.
+    3. They are long, because the thread evidently yields until something happens.
+
+    The injected clock code also calls this when a thread that polls the clock has used up its time slice. Such a thread
+    waits for time to pass, so it skips the second phase.
     """
     machine = thread.machine
-    words = machine.supervisor.pages.words
-    if FIRST_YIELDS <= thread.yield_streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:
+    shared_words = machine.supervisor.pages.words
+    polls_clock = shared_words[NOW] >= shared_words[SLICE_END]
+    if FIRST_YIELDS <= thread.yield_streak < BOUNDED_YIELDS and not polls_clock:
         thread.yield_streak += 1
-        yield from machine.scheduler.delay(thread, YIELD_NS * (1 + thread.yield_streak // 1024))
+        yield from machine.scheduler.delay(thread, YIELD_NS * (1 + thread.yield_streak // _YIELDS_PER_STEP))
     else:
         yield from machine.scheduler.back_off(thread)
     return 0
@@ -212,6 +138,12 @@ def set_priority(thread: Thread, which: int, who: int, nice: int, *_: int) -> Re
     return 0
 
 
-# The simulation has its own scheduler, so the kernel's policy is constant and changes to it have no effect.
-handles("sched_getscheduler")(lambda *_: os.SCHED_OTHER)
-handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr")(lambda *_: 0)
+@handles("sched_getscheduler")
+def get_policy(thread: Thread, *_: int) -> Result:
+    return os.SCHED_OTHER
+
+
+@handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr")
+def set_policy(thread: Thread, *_: int) -> Result:
+    """These succeed without an effect, because the simulation has its own scheduler."""
+    return 0

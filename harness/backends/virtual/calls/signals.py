@@ -1,6 +1,7 @@
 """Signals. The kernel queues and delivers them; the tracer wakes the thread that should receive one.
 
-If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+A handler returns None to let the kernel execute the call. ``UNLOGGED`` does the same, but the call then takes no
+virtual time and stays out of the call log. ``table.py`` describes handlers.
 """
 
 import errno
@@ -34,6 +35,7 @@ _INFO = struct.Struct("iii4xiiq96x")
 _FILE_INFO = struct.Struct("iiiii4xi4xi4xiiq72x")
 """signalfd_siginfo: number, error, code, sender, user, timer, overrun, status, and the value as int and as pointer."""
 _FROM_TIMER = -2  # SI_TIMER
+_MASK_BYTES = 8
 
 
 class SignalFile(Queue):
@@ -62,18 +64,19 @@ class SignalFile(Queue):
         return pending
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
+        """Wait for a signal in ``mask``, and then take as many as fit into the first buffer."""
         address, size = spans[0]
         if size < _INFO.size:
             return -errno.EINVAL
         self.watch(thread)
         while not self.refresh(thread, fd):
-            error = yield from self.until_item(thread, fd, 0)
+            error = yield from self.until_item(thread, fd, flags=0)
             if error is not None:
                 return error
-        if takes_signal(thread):
+        if takes_signal(thread):  # another signal's handler must run first
             return RESTART_ALWAYS
         thread.write(address, bytes(_INFO.size))  # a bad address must fail while the call can still be answered
-        thread.stop_with(0)
+        thread.stop_with(result=0)  # calls can be injected only in a ptrace stop; the true result is set below
         done = 0
         while self.refresh(thread, fd) and done + _INFO.size <= size:
             self._dequeue(thread, address + done)
@@ -87,9 +90,10 @@ class SignalFile(Queue):
         That buffer first holds the arguments of an injected rt_sigtimedwait, and then its siginfo_t.
         """
         thread.write(address, struct.pack("Q16x", self.mask))  # the set, and a timeout of zero
-        thread.inject(
-            thread.machine.supervisor.runner.until_stop, [("rt_sigtimedwait", address, address, address + 8, 8)]
-        )
+        mask_at = info_at = address
+        timeout_at = address + _MASK_BYTES
+        call = ("rt_sigtimedwait", mask_at, info_at, timeout_at, _MASK_BYTES)
+        thread.inject(thread.machine.supervisor.runner.until_stop, [call])
         number, error, code, first, second, value = _INFO.unpack(thread.read(address, _INFO.size))
         sender = user = timer = overrun = status = 0
         if code == _FROM_TIMER:
@@ -110,7 +114,9 @@ def signal_sent(process: Process, number: int, to: Thread | None = None) -> None
         process.machine.holds_changed()
         report_state(process, os.WCONTINUED, number)
     for file in process.signal_files:
-        if file.mask & bit(number) & (to or process.threads[0]).signal_state().blocked:
+        receiver = to or process.threads[0]
+        readable = file.mask & receiver.signal_state().blocked  # a signal that is not blocked is delivered instead
+        if readable & bit(number):
             file.put(None)
     announce_signal(process, number, to)
 
@@ -144,9 +150,13 @@ def send_timer_signal(process: Process, number: int, tid: int, timer: int, value
     Returns False if the previous one is still pending.
     """
     target = next((thread for thread in process.threads if thread.tid == tid), None)
-    if (tid and target is None) or (target or process.threads[0]).signal_state().pending & bit(number):
+    if tid and target is None:  # the thread has exited
         return False
-    info = _INFO.pack(number, 0, _FROM_TIMER, timer, 0, value)
+    receiver = target or process.threads[0]
+    if receiver.signal_state().pending & bit(number):
+        return False
+    error = overrun = 0
+    info = _INFO.pack(number, error, _FROM_TIMER, timer, overrun, value)
     if tid:
         libc.syscall(NUMBERS["rt_tgsigqueueinfo"], process.pid, tid, number, info)
     else:
@@ -156,9 +166,10 @@ def send_timer_signal(process: Process, number: int, tid: int, timer: int, value
 
 
 def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None = None) -> Result:
+    """Carry out the thread's call, which signals ``targets``, or only their thread ``to``."""
     if not targets:
         return -errno.ESRCH
-    if not 0 < number <= signal.SIGRTMAX:
+    if not 0 < number <= signal.SIGRTMAX:  # nothing is sent: 0 only tests whether the target exists
         return None
     if number == signal.SIGKILL:
         for process in sorted(targets, key=lambda target: target is thread.process):  # the caller dies last
@@ -187,7 +198,7 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
     if pid > 0:
         targets = [process for process in processes if _has_id(process, pid)]
     else:
-        group = -pid or os.getpgid(thread.process.pid)
+        group = os.getpgid(thread.process.pid) if pid == 0 else -pid
         targets = [process for process in processes if os.getpgid(process.pid) == group]
     if not targets and thread.machine.supervisor.owners.get(abs(pid)) is thread.machine:
         return None  # only the kernel knows whether a zombie is left
@@ -207,23 +218,26 @@ def kill_thread(thread: Thread, tid: int, number: int, *_: int) -> Result:
     return _send(thread, [target.process], signed(number), target)
 
 
-handles("tgkill", "rt_tgsigqueueinfo")(lambda thread, pid, tid, number, *_: kill_thread(thread, tid, number))
+@handles("tgkill", "rt_tgsigqueueinfo")
+def kill_thread_of_process(thread: Thread, pid: int, tid: int, number: int, *_: int) -> Result:
+    return kill_thread(thread, tid, number)
 
 
 @handles("pidfd_send_signal")
 def kill_by_descriptor(thread: Thread, fd: int, number: int, *_: int) -> Result:
-    describe(thread, signed(fd))
-    words = thread.proc_file(f"fdinfo/{signed(fd)}").partition(b"Pid:")[2].split()
-    if not words:
+    describe(thread, signed(fd))  # raises EBADF unless it is open
+    _, is_pidfd, after_label = thread.proc_file(f"fdinfo/{signed(fd)}").partition(b"Pid:")
+    if not is_pidfd:
         return -errno.EBADF
-    pid = int(words[0])
+    pid = int(after_label.split()[0])  # -1 once the process is gone
     return kill(thread, pid, number) if pid > 0 else -errno.ESRCH
 
 
 @handles("pause", "rt_sigsuspend")
-def wait_for_signal(thread: Thread, mask: int, *_: int) -> Waiting:
-    thread.signalled = True
-    yield from sleep_until(thread, None, mask=None if thread.syscall == NUMBERS["pause"] else read_mask(thread, mask))
+def wait_for_signal(thread: Thread, mask_at: int, *_: int) -> Waiting:
+    thread.signalled = True  # the new mask may unblock a signal that is already pending
+    mask = None if thread.syscall == NUMBERS["pause"] else read_mask(thread, mask_at)
+    yield from sleep_until(thread, deadline=None, mask=mask)
     return None
 
 

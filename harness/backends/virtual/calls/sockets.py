@@ -1,6 +1,10 @@
 """The socket calls. Internet sockets are simulated (``tcp.py``, ``udp.py``); Unix and netlink sockets are real.
 
-If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+A handler returns None to let the kernel execute the call. ``UNLOGGED`` does the same, but the call then takes no
+virtual time and stays out of the call log. ``table.py`` describes handlers.
+
+``address`` is a pointer into the program's memory. As in struct msghdr, ``name`` points to a peer's socket address, and
+may be null. ``size_at`` points to a size that the call reads and updates.
 """
 
 import errno
@@ -8,11 +12,10 @@ import select
 import socket
 import struct
 from types import GeneratorType
-from typing import Any
 
 from harness.backends.virtual.calls.names import bind_to_path
 from harness.backends.virtual.calls.refusal import refuse
-from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.calls.table import Handler, handles
 from harness.backends.virtual.descriptor_lookup import describe
 from harness.backends.virtual.descriptors import DONT_WAIT, UNLOGGED, Result
 from harness.backends.virtual.network import CLOSE, LISTEN, SEGMENT_BYTES, SYN_SENT, InetSocket
@@ -29,7 +32,12 @@ _HEADER = struct.Struct("qi4xqqqqi4x")
 """struct msghdr: name, its size, vector, its length, control, its size, flags."""
 _NAME_SIZE_AT = 8
 _CONTROL_SIZE_AT = 40
+_CONTROL_SIZE_AND_FLAGS_BYTES = 12
 _MMSGHDR_BYTES = 64
+"""A struct mmsghdr is a msghdr, followed by the number of bytes transferred."""
+_FAMILY_BYTES = 2
+"""Every socket address begins with its family."""
+_MAX_OPTION_BYTES = 1024
 
 _MULTICAST = {(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP), (socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP)}
 _TYPE_MASK = 0xF  # the other bits of a socket's type are flags
@@ -71,9 +79,13 @@ def bind(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
     if isinstance(sock, InetSocket):
         sock.bind(sock.read_address(thread, address, signed(size)))
         return 0
-    if sock.is_socket and signed(size) == 2 and thread.read(address, 2) == struct.pack("H", socket.AF_UNIX):
+    if sock.is_socket and signed(size) == _FAMILY_BYTES and _read_family(thread, address) == socket.AF_UNIX:
         return _autobind(thread, fd)
     return bind_to_path(thread, address, signed(size))
+
+
+def _read_family(thread: Thread, address: int) -> int:
+    return int.from_bytes(thread.read(address, _FAMILY_BYTES), "little")
 
 
 def _autobind(thread: Thread, fd: int) -> int:
@@ -107,7 +119,7 @@ def accept(thread: Thread, fd: int, address: int, size_at: int, flags: int, *_: 
         return -errno.EOPNOTSUPP if sock.is_socket else -errno.ENOTSOCK
     with thread.process.borrowed(fd) as own_fd:
         listens = any(kernel_option(own_fd, socket.SO_ACCEPTCONN))
-    if listens and sock.blocks(thread, fd, 0):
+    if listens and sock.blocks(thread, fd, flags=0):
         return sock.wait(thread, fd, select.POLLIN)
     return None
 
@@ -117,7 +129,7 @@ def connect(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result
     sock = describe(thread, signed(fd))
     if not isinstance(sock, _Simulated):
         return retry_in_kernel(thread)
-    if not any(thread.read(address, 2)):  # AF_UNSPEC
+    if _read_family(thread, address) == socket.AF_UNSPEC:
         sock.disconnect(thread, fd)
         return 0
     return sock.connect(thread, fd, sock.read_address(thread, address, signed(size)))
@@ -159,9 +171,12 @@ def set_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
         return UNLOGGED
     if key in _MULTICAST:
         return refuse(thread, detail="multicast", error=errno.ENODEV)
-    sock.options.set(key, thread.read(address, min(signed(size), 1024)) if signed(size) > 0 else b"")
+    size = min(signed(size), _MAX_OPTION_BYTES)
+    sock.options.set(key, thread.read(address, size) if size > 0 else b"")
     sock.option_changed(key)
-    return None if key == (socket.SOL_SOCKET, socket.SO_OOBINLINE) else 0
+    if key == (socket.SOL_SOCKET, socket.SO_OOBINLINE):
+        return None  # the real socket pair behind the descriptor delivers urgent data, so it needs the option too
+    return 0
 
 
 @handles("getsockopt")
@@ -175,7 +190,7 @@ def get_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
         return -errno.EINVAL
     number = _simulated_option(thread, fd, sock, key)
     value = sock.options.get(key, size) if number is None else struct.pack("i", number)
-    if key == (socket.IPPROTO_TCP, socket.TCP_INFO):
+    if key == (socket.IPPROTO_TCP, socket.TCP_INFO):  # only its first field, the state, is simulated
         value = bytes([sock.linux_state()]).ljust(len(value), b"\0")
     thread.write_int(size_at, thread.scatter([(address, size)], value))
     return 0
@@ -247,26 +262,41 @@ def receive_message(thread: Thread, fd: int, header: int, flags: int, *_: int) -
         return sock.receive(thread, fd, spans, flags, name, header + _NAME_SIZE_AT, header)
     if isinstance(sock, TcpSocket):  # clear the address, control data and flags, as the tracer may answer
         thread.write_int(header + _NAME_SIZE_AT, 0)
-        thread.write(header + _CONTROL_SIZE_AT, bytes(12))
+        thread.write(header + _CONTROL_SIZE_AT, bytes(_CONTROL_SIZE_AND_FLAGS_BYTES))
     return sock.read(thread, fd, spans, flags) if sock.is_socket else -errno.ENOTSOCK
 
 
-@handles("sendmmsg", "recvmmsg")
-def several_messages(
+@handles("sendmmsg")
+def send_messages(thread: Thread, fd: int, headers: int, max_count: int, flags: int, *_: int) -> Waiting:
+    if not isinstance(describe(thread, signed(fd)), _Simulated):
+        return retry_in_kernel(thread)
+    return _transfer_each(send_message, thread, fd, headers, max_count, flags, deadline=None)
+
+
+@handles("recvmmsg")
+def receive_messages(
     thread: Thread, fd: int, headers: int, max_count: int, flags: int, timeout: int, _: int
 ) -> Waiting:
-    sock = describe(thread, signed(fd))
-    sends = thread.syscall == NUMBERS["sendmmsg"]
-    if not isinstance(sock, _Simulated if sends else UdpSocket):
-        return (yield from retry_in_kernel(thread))
-    deadline = thread.machine.monotonic() + thread.read_ns(timeout) if timeout and not sends else None
-    transfer = send_message if sends else receive_message
+    if not isinstance(describe(thread, signed(fd)), UdpSocket):
+        return retry_in_kernel(thread)
+    deadline = thread.machine.monotonic() + thread.read_ns(timeout) if timeout else None
+    return _transfer_each(receive_message, thread, fd, headers, max_count, flags, deadline)
+
+
+def _transfer_each(
+    transfer: Handler, thread: Thread, fd: int, headers: int, max_count: int, flags: int, deadline: int | None
+) -> Waiting:
+    """Call ``transfer`` for each struct mmsghdr. Returns the number of messages, or an error if the first one fails.
+
+    As on Linux, the deadline is checked only between messages.
+    """
     for done in range(signed(max_count)):
         if done and deadline is not None and thread.machine.monotonic() >= deadline:
             return done
         header = headers + done * _MMSGHDR_BYTES
-        own_flags = flags | DONT_WAIT if done and flags & _WAIT_FOR_ONE else flags
-        result: Any = transfer(thread, fd, header, own_flags)
+        if done and flags & _WAIT_FOR_ONE:
+            flags |= DONT_WAIT
+        result = transfer(thread, fd, header, flags)
         if isinstance(result, GeneratorType):
             result = yield from result
         if result < 0:

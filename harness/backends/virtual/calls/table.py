@@ -1,9 +1,15 @@
 """Classifies every system call: passed to the kernel, absent (ENOSYS), modelled by the tracer, or refused.
 
 A *handler* models a call. It gets the thread and the six raw arguments: a pointer is an address in the program's
-memory, and an int must be decoded with ``signed``. It returns the call's result or a negative errno. If it returns None
-or ``UNLOGGED``, the kernel executes the call. A handler that may wait is a generator, and yields while its thread is
-blocked.
+memory, and an int must be decoded with ``signed``. It returns one of these:
+
+* The call's result, or a negative errno. Raising OSError also fails the call.
+* None: the kernel executes the call. Like an answered call, it takes virtual time and enters the call log.
+* ``UNLOGGED``: the kernel executes the call, and it does neither. This is for calls such as reading a library, whose
+  number may depend on the host.
+
+A handler that needs the kernel's result gets it from ``Thread.execute_call``. What it returns then affects only the
+log. A handler that may wait is a generator, and yields while its thread is blocked.
 """
 
 from collections.abc import Callable

@@ -1,6 +1,6 @@
-"""Clocks, sleeping, and timers: alarm, setitimer, timer_create and timerfd.
+"""Timers in virtual time: alarm, setitimer, timer_create and timerfd. ``table.py`` describes handlers.
 
-If a handler returns None or ``UNLOGGED``, the kernel executes the call; see ``table.py``.
+All are a ``Timer``. They differ in what an expiry does: it sends a signal, or makes a descriptor readable.
 """
 
 import errno
@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 
+from harness.backends.virtual.calls.clocks import ABSOLUTE, counts_processor_time, validate_clock
 from harness.backends.virtual.calls.signals import send_signal, send_timer_signal
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.clock import WALL_CLOCKS
@@ -17,24 +18,10 @@ from harness.backends.virtual.descriptor_lookup import describe
 from harness.backends.virtual.descriptors import Result, total
 from harness.backends.virtual.emulated import Queue
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.scheduler import CALL_NS
-from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
-from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
-from harness.backends.virtual.x86_64 import NUMBERS
+from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed, unsigned
 
-SLACK_NS = 50_000
-MAX_SLACK_NS = 10_000_000
-"""Extra time added to each sleep.
-
-It is Linux's timer slack, growing to the maximum for a thread that polls with short sleeps.
-"""
-SHORT_SLEEP_NS = 1_000_000
-SLEEPS_BEFORE_POLLING = 2
-"""A thread counts as polling after more than this many short sleeps in a row."""
-_MAX_DOUBLINGS = 10
 MIN_INTERVAL_NS = 50_000
 """A periodic timer fires at most this often, and then reports several periods at once."""
-ABSOLUTE = 1
 _CANCEL_ON_SET = 2
 _SIGEVENT = struct.Struct("qiii")
 """struct sigevent: the value to pass, the signal, whom to notify, and a thread id."""
@@ -43,105 +30,6 @@ _NOTIFY_NONE = 1
 _NOTIFY_THREAD = 4
 _VALUE_AT = 16
 """A struct itimerspec or itimerval holds the interval, and at this offset the time to the next expiry."""
-_TIMEX = struct.Struct("72x3q112x")
-"""struct timex, all zero except for the seconds, the microseconds and the length of a tick."""
-_TICK_US = 10_000
-
-
-def processor_ns(machine: Machine) -> int:
-    """Return the simulated CPU time.
-
-    Computing takes no virtual time, so this is derived from the node's system call count.
-    """
-    return machine.calls * CALL_NS
-
-
-def _counts_processor_time(clock: int) -> bool:
-    """A negative id names the processor time of a given process or thread."""
-    return signed(clock) < 0 or signed(clock) in (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
-
-
-def _validate_clock(clock: int) -> None:
-    if signed(clock) > max(WALL_CLOCKS):
-        raise OSError(errno.EINVAL, "no such clock")
-
-
-def _reading(machine: Machine, clock: int) -> int:
-    """Return the current value of a clock. Raises OSError for an unknown clock id."""
-    _validate_clock(clock)
-    if _counts_processor_time(clock):
-        return processor_ns(machine)
-    return machine.wall() if signed(clock) in WALL_CLOCKS else machine.monotonic()
-
-
-@handles("clock_gettime")
-def read_clock(thread: Thread, clock: int, address: int, *_: int) -> Result:
-    thread.write_ns(address, _reading(thread.machine, clock))
-    return 0
-
-
-@handles("clock_getres")
-def read_resolution(thread: Thread, clock: int, address: int, *_: int) -> Result:
-    if address:
-        thread.write_ns(address, 1)
-    return 0
-
-
-@handles("gettimeofday")
-def read_time_of_day(thread: Thread, address: int, *_: int) -> Result:
-    if address:
-        thread.write_ns(address, thread.machine.wall(), unit_ns=1000)
-    return 0
-
-
-@handles("time")
-def read_seconds(thread: Thread, address: int, *_: int) -> Result:
-    seconds = thread.machine.wall() // 10**9
-    if address:
-        thread.write(address, struct.pack("q", seconds))
-    return seconds
-
-
-handles("settimeofday", "clock_settime")(lambda *_: -errno.EPERM)
-
-
-@handles("adjtimex", "clock_adjtime")
-def adjust_clock(thread: Thread, first: int, second: int, *_: int) -> Result:
-    """Programs may only read the status, which is always "synchronized, without error"."""
-    address = first if thread.syscall == NUMBERS["adjtimex"] else second
-    if thread.read_int(address):
-        return -errno.EPERM
-    seconds, microseconds = divmod(thread.machine.wall() // 1000, 10**6)
-    thread.write(address, _TIMEX.pack(seconds, microseconds, _TICK_US))
-    return 0
-
-
-@handles("nanosleep")
-def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
-    machine = thread.machine
-    duration_ns = thread.read_ns(duration)
-    thread.short_sleeps = thread.short_sleeps + 1 if duration_ns < SHORT_SLEEP_NS else 0
-    deadline = machine.monotonic() + duration_ns
-    if thread.short_sleeps > SLEEPS_BEFORE_POLLING and not thread.signalled:
-        # Polling would cost a traced call every few microseconds, so oversleep, for twice as long each time.
-        # A signal or ``end_short_sleeps`` ends this early; the wait below still ensures the requested duration.
-        slack_ns = min(SLACK_NS << min(thread.short_sleeps, _MAX_DOUBLINGS), MAX_SLACK_NS)
-        machine.scheduler.block(thread, deadline + slack_ns)
-        yield
-    if (yield from sleep_until(thread, deadline + SLACK_NS)) == TIMED_OUT:
-        return 0
-    if remaining:
-        thread.write_ns(remaining, deadline - thread.machine.monotonic())
-    return -errno.EINTR
-
-
-@handles("clock_nanosleep")
-def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining: int, *_: int) -> Waiting:
-    _validate_clock(clock)
-    if not flags & ABSOLUTE:
-        return (yield from sleep(thread, time, remaining))
-    outcome = yield from sleep_until(thread, thread.read_ns(time) + SLACK_NS, signed(clock) in WALL_CLOCKS)
-    return 0 if outcome == TIMED_OUT else -errno.EINTR
 
 
 class Timer:
@@ -153,7 +41,7 @@ class Timer:
     def __init__(
         self, machine: Machine, clock: int, expire: Callable[[int], object], alive: Callable[[], object]
     ) -> None:
-        _validate_clock(clock)
+        validate_clock(clock)
         self.machine = machine
         self.clock = clock
         self.expire = expire
@@ -167,6 +55,7 @@ class Timer:
         self.follows_wall = False
         """Whether ``deadline`` is on the wall clock rather than the monotonic clock."""
         self.on_jump: Callable[[], None] | None = None
+        """Called if a fault moves the wall clock while the timer is armed."""
 
     def _now_ns(self) -> int:
         return self.machine.wall() if self.follows_wall else self.machine.monotonic()
@@ -180,9 +69,10 @@ class Timer:
         self._schedule()
 
     def _schedule(self, earliest_ns: int = 0) -> None:
+        """Replace the pending ``_check`` by one at the deadline. A clock fault moves that moment, so watch for one."""
         self._generation += 1
         self.machine.clock_watchers.pop(self, None)
-        if self.deadline and not _counts_processor_time(self.clock):
+        if self.deadline and not counts_processor_time(self.clock):
             self.machine.clock_watchers[self] = partial(self._clock_changed, self.machine.clock.wall_offset_ns)
             due_ns = max(self.machine.clock.time_of_reading(self.deadline, self.follows_wall), earliest_ns)
             self.machine.scheduler.at(due_ns, self._check, self._generation)
@@ -208,16 +98,20 @@ class Timer:
         self._schedule(self.machine.scheduler.now + MIN_INTERVAL_NS)
 
     def remaining_ns(self) -> int:
+        """An armed timer reports at least a microsecond, because zero would mean that it is disarmed."""
         return max(1000, self.deadline - self._now_ns()) if self.deadline else 0
 
     def exchange(self, thread: Thread, new: int, old: int, flags: int = 0, unit_ns: int = 1) -> int:
         """Write the current setting to the address ``old``, and apply the one at ``new``. Either address may be 0."""
-        setting = (thread.read_ns(new + _VALUE_AT, unit_ns), thread.read_ns(new, unit_ns)) if new else None
+        value_ns = interval_ns = 0
+        if new:  # read it first, because both may be the same buffer
+            value_ns = thread.read_ns(new + _VALUE_AT, unit_ns)
+            interval_ns = thread.read_ns(new, unit_ns)
         if old:
             thread.write_ns(old, self.interval_ns, unit_ns)
             thread.write_ns(old + _VALUE_AT, self.remaining_ns(), unit_ns)
-        if setting is not None:
-            self.set(*setting, bool(flags & ABSOLUTE))
+        if new:
+            self.set(value_ns, interval_ns, absolute=bool(flags & ABSOLUTE))
         return 0
 
 
@@ -233,7 +127,7 @@ def _interval_timer(thread: Thread, which: int) -> Timer:
     if which not in process.interval_timers:
         clock = time.CLOCK_MONOTONIC if which == signal.ITIMER_REAL else time.CLOCK_PROCESS_CPUTIME_ID
         process.interval_timers[which] = Timer(
-            thread.machine, clock, lambda _: send_signal(process, signal.SIGALRM), lambda: process.threads
+            thread.machine, clock, expire=lambda _: send_signal(process, signal.SIGALRM), alive=lambda: process.threads
         )
     timer: Timer = process.interval_timers[which]
     return timer
@@ -243,7 +137,7 @@ def _interval_timer(thread: Thread, which: int) -> Timer:
 def alarm(thread: Thread, seconds: int, *_: int) -> Result:
     timer = _interval_timer(thread, signal.ITIMER_REAL)
     remaining_s = max(1, round(timer.remaining_ns() / 10**9)) if timer.deadline else 0
-    timer.set((seconds & 0xFFFFFFFF) * 10**9, 0)
+    timer.set(unsigned(seconds) * 10**9, interval_ns=0)
     return remaining_s
 
 
@@ -267,11 +161,16 @@ def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) ->
         return -errno.EINVAL
 
     def expire(periods: int) -> None:
-        if notify != _NOTIFY_NONE:
-            sent = send_timer_signal(process, number, tid if notify == _NOTIFY_THREAD else 0, id_, value)
-            timer.overruns = periods - 1 if sent else timer.overruns + periods
+        """Count each period that gets no signal of its own as an overrun."""
+        if notify == _NOTIFY_NONE:
+            return
+        if send_timer_signal(process, number, tid if notify == _NOTIFY_THREAD else 0, id_, value):
+            timer.overruns = periods - 1
+        else:
+            timer.overruns += periods
 
-    timer = process.timers[id_] = Timer(thread.machine, clock, expire, lambda: process.timers.get(id_) is timer)
+    timer: Timer = Timer(thread.machine, clock, expire, alive=lambda: process.timers.get(id_) is timer)
+    process.timers[id_] = timer
     thread.write_int(id_at, id_)
     return 0
 
@@ -300,12 +199,12 @@ class TimerFile(Queue):
 
     def __init__(self, machine: Machine, clock: int) -> None:
         super().__init__(machine)
-        self.timer = Timer(machine, clock, self.put, lambda: self.end)
+        self.timer = Timer(machine, clock, expire=self.put, alive=lambda: self.end is not None)
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
         if total(spans) < 8:
             return -errno.EINVAL
-        error = yield from self.until_item(thread, fd, 0)
+        error = yield from self.until_item(thread, fd, flags=0)
         if error is not None:
             return error
         periods = list(self.items)
@@ -332,7 +231,19 @@ def set_timer_file(thread: Thread, fd: int, flags: int, new: int, old: int, *_: 
     return file.timer.exchange(thread, new, old, flags)
 
 
-# Reading a timer is the same as setting it without a new value.
-handles("getitimer")(lambda thread, which, old, *_: set_interval_timer(thread, which, new=0, old=old))
-handles("timer_gettime")(lambda thread, id_, old, *_: set_timer(thread, id_, flags=0, new=0, old=old))
-handles("timerfd_gettime")(lambda thread, fd, old, *_: set_timer_file(thread, fd, flags=0, new=0, old=old))
+# -- reading a timer is the same as setting it without a new value
+
+
+@handles("getitimer")
+def get_interval_timer(thread: Thread, which: int, old: int, *_: int) -> Result:
+    return set_interval_timer(thread, which, new=0, old=old)
+
+
+@handles("timer_gettime")
+def get_timer(thread: Thread, id_: int, old: int, *_: int) -> Result:
+    return set_timer(thread, id_, flags=0, new=0, old=old)
+
+
+@handles("timerfd_gettime")
+def get_timer_file(thread: Thread, fd: int, old: int, *_: int) -> Result:
+    return set_timer_file(thread, fd, flags=0, new=0, old=old)

@@ -586,6 +586,21 @@ def like_linux_failed_dup_leaves_its_target_open():
     assert results == [-1, -1]
 
 
+def like_linux_ppoll_writes_back_the_remaining_time():
+    sys_ppoll = 271  # libc's wrapper hides the remaining time
+    reader, writer = os.pipe()
+    entry = ctypes.create_string_buffer(struct.pack("iHH", reader, select.POLLIN, select.POLLIN), 8)
+    timeout = (ctypes.c_long * 2)(0, 1_000_000)
+    assert libc.syscall(sys_ppoll, entry, 1, timeout, None, 8) == 0
+    assert list(timeout) == [0, 0]
+    assert struct.unpack("iHH", entry) == (reader, select.POLLIN, 0)
+    os.write(writer, b"!")
+    timeout[0] = HANG_S
+    assert libc.syscall(sys_ppoll, entry, 1, timeout, None, 8) == 1
+    assert timeout[0] > 0
+    assert libc.syscall(sys_ppoll, entry, 1, None, None, 8) == 1
+
+
 def outcome(name):
     """Empty if the program passes."""
 
