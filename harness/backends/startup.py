@@ -29,6 +29,7 @@ UP_STATES = frozenset({"ready", "refuses"})
 ANYWHERE = ("0.0.0.0", "::")
 NOT_FOUND = re.compile(r"not found|could not find", re.IGNORECASE)
 """Matches the message with which a shell or Java reports a missing program."""
+# The severity of a log line: a word, a JSON field such as MongoDB's "s":"F", or a letter as in etcd's " I | ".
 FATAL = re.compile(r'\b(fatal|panic|critical)\b|"s":"F"', re.IGNORECASE)
 ERROR = re.compile(
     FATAL.pattern + r'|(error|exception)\b|\b(err|failed|cannot|denied|invalid|not found)\b|"s":"E"', re.IGNORECASE
@@ -90,14 +91,15 @@ class SetUp:
     def settled(self) -> bool:
         """Whether start-up is over.
 
-        It is over when all nodes are up and one serves clients, or it is clear that this will not happen.
+        It is over when all nodes are up and one serves clients, or it is clear that this will not happen. The run polls
+        this, so it also prints the note about a slow start, and remembers a successful one.
         """
         self._report_errors()
-        wrong = any(state.startswith(PERMANENT_FAILURES) for state in self.backend.clients.nodes.values())
         if self._ready():
             _has_started.add(self.name)
             return True
-        return bool(self.ended) or wrong
+        states = self.backend.clients.nodes.values()
+        return bool(self.ended) or any(state.startswith(PERMANENT_FAILURES) for state in states)
 
     def _ready(self) -> bool:
         states = set(self.backend.clients.nodes.values())
@@ -161,18 +163,17 @@ class SetUp:
         node = source.partition(".")[0]
         process = str(how.get("process", ""))
         lines = [_printable(line) for line in str(how.get("said") or "").strip().splitlines()]
-        last = "".join(f"\n  {line}" for line in lines)
-        last = f"; its last output:{last}" if lines else " and printed nothing"
+        details = "\n  ".join(["; its last output:", *lines]) if lines else " and printed nothing"
         error = self._last_error(node, process)
-        if error and error not in last:
-            last += f"\n  its last error: {error}"
+        if error and error not in details:
+            details += f"\n  its last error: {error}"
         who = f"process {process} of {node}" if process else node
         service = next((candidate.service for candidate in self.backend.cluster.nodes if candidate.name == node), "")
         if service:
             who += f" ({service})"
         if service and how.get("code") == 0:
-            last += "\n  if this service should run only once, give it once=True"
-        return f"{who} exited with code {how.get('code')} before it was ready{last}{self._advice(last)}"
+            details += "\n  if this service should run only once, give it once=True"
+        return f"{who} exited with code {how.get('code')} before it was ready{details}{self._advice(details)}"
 
     def _advice(self, output: str) -> str:
         if REFUSES_ROOT.search(output) and not self.system.refuses_root:

@@ -84,6 +84,7 @@ class LockstepRunner(SimulatorRunner):
     """Runs real processes under the simulator's control. The digests are equal, so the simulator records kept runs."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
+        """``limit_s`` is not applied. It suits the simulator's speed, and would report a long run here as a hang."""
         from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
         return _attempt_of(run_in_lockstep(plan))
@@ -96,7 +97,7 @@ class ProcessRunner(RecordedRunner):
     """Runs processes in real time. A plan that was made for the simulator is slowed down."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
-        return super().attempt(in_real_time(plan), scratch, generated=generated)
+        return super().attempt(in_real_time(plan), scratch, generated=generated, limit_s=limit_s)
 
     def symptoms(self, violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
         return ()  # as in the simulator, the rule is the symptom

@@ -34,6 +34,7 @@ QUEUE_PACKETS = 10_000
 """The length of the switch's queue. The kernel's default of 500 would drop packets on a busy machine."""
 
 _DETOUR_TABLE = 77
+# A packet that the switch writes back must match its rule first, or it would enter the detour again.
 _BACK_PRIORITY = 10
 _DETOUR_PRIORITY = 20
 
@@ -46,7 +47,7 @@ _SET_NETMASK = 0x891C
 _SET_MTU = 0x8922
 _SET_FLAGS = 0x8914
 
-_UP = 0x1 | 0x40
+_UP = 0x1 | 0x40  # IFF_UP, IFF_RUNNING
 _NO_ARP = 0x80
 
 

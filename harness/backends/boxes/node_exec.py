@@ -23,7 +23,11 @@ NODE_SPACES = Space.MOUNTS | Space.HOST_NAME | Space.IPC | Space.PROCESSES | Spa
 
 
 def run_in_node(setup: Setup, start: Start, init: int, channels: Channels) -> int:
-    """Serve one call. ``init`` is a pidfd of the node's init, and ``start`` the request that has started it."""
+    """Serve one call. ``init`` is a pidfd of the node's init, and ``start`` the request that has started it.
+
+    Only a child enters the pid namespace, hence the fork. This process stays outside, so it can write an exit code to
+    ``channels.status`` even if the node dies.
+    """
     try:
         namespaces.enter(init, NODE_SPACES)
         pid = os.fork()
@@ -60,9 +64,10 @@ def _supervise(setup: Setup, start: Start, channels: Channels) -> int:
     program = replace(start.programs[0], command=request.command, environment=environment)
     pid = os.fork()
     if pid == 0:
-        raise OSError(execute_program(start, program, channels.streams))
+        failure = execute_program(start, program, channels.streams)
+        raise OSError(failure)  # ``run_in_node`` prints it, and ends this child
     readable, _, _ = select.select([os.pidfd_open(pid), channels.status], [], [])
-    if channels.status in readable:
+    if channels.status in readable:  # the caller has stopped waiting
         os.kill(pid, signal.SIGKILL)
         with suppress(ProcessLookupError):  # it had no process group yet
             os.killpg(pid, signal.SIGKILL)

@@ -58,6 +58,7 @@ UNSUPPORTED = {
     if kind.device in ("disk", "clock", "memory", "members", "lifecycle", "simulation") or kind.name == "power"
 }
 SILENT = "it has not answered init with init_ok"
+"""A node's first state in ``clients.nodes``. It changes to "ready", or to the reason why the node cannot get ready."""
 
 
 class ProcessGroup(Tree):
@@ -85,7 +86,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self.cluster = Cluster(tuple(Node(node.name, node.id, self._address, data) for node in nodes))
         super().__init__(directory.resolve(), nodes, note)
         setting = read_setting(system.arguments)
-        self._strict = setting.one_mistake
+        self._ignores_node_after_bad_line = setting.one_mistake
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
         self.clients.offered = functions_of(CLIENTS[setting.workload])
         self.clients.nodes = {name: SILENT for name, _ in names}
@@ -276,8 +277,9 @@ class MaelstromBackend(RealTimeBackend[Member]):
     def _on_mistake(self, node: Member, kind: str, text: str) -> None:
         """Record a breach of the protocol. If it keeps the node from getting ready, it becomes the node's state."""
         self.note("mistake", (node.name,), {"kind": kind, "text": text})
-        ignored = self._strict and kind in BAD_LINES and self.clients.nodes[node.name] != "ready"
-        if kind == "init" or ignored:
+        is_ignored_from_now = self._ignores_node_after_bad_line and kind in BAD_LINES
+        is_starting = self.clients.nodes[node.name] != "ready"
+        if kind == "init" or (is_ignored_from_now and is_starting):
             self.clients.nodes[node.name] = text
 
     # -- faults -------------------------------------------------------------------------------------------------------

@@ -21,6 +21,7 @@ from harness.backends.output import NodeOutput
 from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000
+"""With a longer backlog, lines are written without waiting for the program to read the previous one."""
 MAX_BACKLOG = 100_000
 """The maximum number of lines buffered for a program that does not read its input. Further lines are dropped."""
 FIRST_POLL_NS = 200_000
@@ -118,10 +119,10 @@ class Program:
             return True
         self.poll_ns = FIRST_POLL_NS
         while backlog:
-            backlog[0] = self._write(backlog[0])
-            if backlog[0]:
+            unwritten = self._write(backlog.popleft())
+            if unwritten:  # the pipe is full
+                backlog.appendleft(unwritten)
                 break
-            backlog.popleft()
             if len(backlog) <= FAR_BEHIND:
                 break
         return bool(backlog)

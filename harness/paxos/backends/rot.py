@@ -23,7 +23,8 @@ NOTHING: Evidence = {"nothing": "this agent has no such entry"}
 def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
     """Corrupt a stored value (``part`` "entry") or a session's cached result ("session").
 
-    Trace and return what was changed.
+    Trace and return what was changed, such as ``{"after": 40, "key": "k1", "value": "v!"}``, where ``after`` is the
+    last applied slot. Returns ``NOTHING`` if there is nothing to corrupt.
     """
     learner = learner_of(node.agent)
     evidence = NOTHING if learner is None else _damage(learner, part, seed)

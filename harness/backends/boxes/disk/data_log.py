@@ -106,17 +106,17 @@ class DataLog:
         start = coverage.start
         end = coverage.end
         changes = inode.unsynced
-        count = len(changes)
-        while count and changes[count - 1].number > coverage.last_change:
-            count -= 1
-        if not count:
+        covered = len(changes)  # those that were made before the sync began
+        while covered and changes[covered - 1].number > coverage.last_change:
+            covered -= 1
+        if not covered:
             return None
-        last = changes[count - 1]
+        last = changes[covered - 1]
         if last.length and start <= last.last_write_offset < end:
             self.last_synced_write = SyncedWrite(inode, last.last_write_offset, min(end, last.end))
         if start or end < END_OF_FILE:  # only a part of the file is synced
-            left = unsynced.outside(changes[:count], start, end)
-            changes[count:count] = left  # they take the place of the covered changes, which are dropped below
-            self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in left)
-        self.forget(inode, end=count)
+            still_unsynced = unsynced.outside(changes[:covered], start, end)
+            changes[covered:covered] = still_unsynced  # inserted behind the covered changes, which are dropped below
+            self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in still_unsynced)
+        self.forget(inode, end=covered)
         return last.number

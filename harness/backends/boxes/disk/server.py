@@ -95,22 +95,29 @@ class Server:
         self.unique = 0
         """The id of the current request."""
         self.counts = dict.fromkeys(COUNTERS, 0)
+        self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))  # a page more, for the headers
+        self.ended = False
+        self.close_requested = False
+        """Whether the harness waits to hear that the files have been exported."""
+
+        # Triggers
         self.watched: frozenset[str] = frozenset()
         self.held: _Held | None = None
         """The request that is held for a trigger. No other request is handled meanwhile."""
         self.harness_responds = True
         """False after a hold has expired, until the next command from the harness."""
+        self._sites = SiteWatcher()
+        self._reached_sites: list[str] = []
+        """The watched sites (trigger patterns, see ``nemesis.sites``) that the current operation has matched."""
+        self.volume.observer = self._on_file_operation
+
+        # Faults
         self.slow_syncs: list[_SlowSync] = []
         """In order of arrival."""
         self.slow_sync_ns = 0
         self.fail_next_sync = False
         self.power = True
-        self.ended = self.close_requested = False
-        self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))
-        self._sites = SiteWatcher()
-        self._reached_sites: list[str] = []
-        """The watched sites (trigger patterns, see ``nemesis.sites``) that the current operation has matched."""
-        self.volume.observer = self._on_file_operation
+
         self.requests = Requests(self.volume)
         self.handlers = self.requests.handlers | {
             Operation.WRITE: self.write,
@@ -176,22 +183,30 @@ class Server:
         requests.uid = uid
         requests.gid = gid
         if operation in (Operation.FORGET, Operation.BATCH_FORGET, Operation.INTERRUPT):
-            requests.forget(operation, node, body)
+            requests.forget(operation, node, body)  # these get no reply, and an interrupt is ignored
             return
-        handler = self.handlers.get(operation)
         try:
-            if handler is None:
-                raise OSError(errno.ENOSYS, "not needed")
-            if not self.power and operation != Operation.INIT:
-                raise OSError(errno.EIO, "the power is off")
-            if operation in CHANGES:
-                self.volume.check_io(requests.known(node) if operation == Operation.WRITE else None)
-            reply = handler(self.volume.top if operation == Operation.INIT else requests.known(node), body)
+            reply = self._dispatch(operation, node, body)
         except OSError as error:
             self._refuse(self.unique, error)
             return
         if reply is not None:
             self.reply(self.unique, reply)
+
+    def _dispatch(self, operation: int, node: int, body: memoryview) -> Reply:
+        """Call the handler, unless a fault fails the request. ``node`` is FUSE's id of an inode. Raises OSError."""
+        handler = self.handlers.get(operation)
+        if handler is None:
+            raise OSError(errno.ENOSYS, "not needed")
+        if operation == Operation.INIT:
+            return handler(self.volume.top, body)
+        if not self.power:
+            raise OSError(errno.EIO, "the power is off")
+        if operation == Operation.WRITE:
+            self.volume.check_io(written=self.requests.known(node))
+        elif operation in CHANGES:
+            self.volume.check_io()
+        return handler(self.requests.known(node), body)
 
     def _refuse(self, unique: int, error: OSError) -> None:
         """Reply with a simulated error. A real error of the host's disk is raised instead, which aborts the run."""
@@ -208,7 +223,8 @@ class Server:
         while self._reached_sites:
             site = self._reached_sites.pop(0)
             if self._holds_at(site) and not error and self.held is None:
-                self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
+                event = wire.DiskEvent(site, number=unique, file="")
+                self._withhold_reply(event, unique, answer=lambda: self.reply(unique, body))
                 return
         head = protocol.ANSWER.pack(protocol.ANSWER.size + len(body), -error, unique)
         try:
@@ -342,10 +358,11 @@ class Server:
                 self.volume.sync(inode, data_only=True)
             self.reply(unique, reply)
 
-        self._hold(wire.DiskEvent(kind, number, inode.name.decode(errors="backslashreplace")), unique, answer)
+        event = wire.DiskEvent(kind, number, file=inode.name.decode(errors="backslashreplace"))
+        self._withhold_reply(event, unique, answer)
         return None
 
-    def _hold(self, event: wire.DiskEvent, unique: int, answer: Callable[[], None]) -> None:
+    def _withhold_reply(self, event: wire.DiskEvent, unique: int, answer: Callable[[], None]) -> None:
         self.held = _Held(event, unique, answer, time.monotonic_ns() + int(HOLD_S * 1e9))
         self.send(event)
 

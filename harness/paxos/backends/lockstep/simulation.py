@@ -1,7 +1,8 @@
 """The harness's side of lockstep: the simulator, with ``RemoteNode`` instead of ``Node``.
 
-The simulator's disk model is fed with the changes that the process really made. Power cuts and corruption are written
-through to the real files, and before each recovery the model and the files must match byte for byte.
+An *agent* is one Paxos server over all its restarts, and a ``Node`` is the protocol code of one incarnation. Here each
+``Node`` runs in a forked process (``agent.py``). ``RemoteNode`` sends it the simulator's calls as requests, and replays
+the *effects* in its answers: file changes go to the disk model (``disk.py``), and trace events to the checks.
 
 Time, the network and SIGSTOP are not real: a paused agent simply gets no requests.
 """
@@ -10,7 +11,8 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -20,9 +22,9 @@ from harness.backends.memory import memory_directory
 from harness.errors import HarnessFault, UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.lockstep.agent import run_in_child
+from harness.paxos.backends.lockstep.disk import LockstepDisk
 from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_answer, encode
 from harness.paxos.backends.rot import NOTHING
-from harness.paxos.backends.simulated.disk import SimulatedDisk
 from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.process import MakeTrace, SimulatedProcess
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
@@ -38,77 +40,26 @@ _TIME_UNUSED = 0
 """The ``now_ns`` of requests for which the agent does not read its clock."""
 
 
-class LockstepDisk(SimulatedDisk):
-    """The disk model, and the directory that it mirrors."""
+# The simulator reads three parts of a ``Node`` directly. These copies hold what the process last reported about them.
 
-    def __init__(self, directory: Path) -> None:
-        super().__init__()
-        self.directory = directory
 
-    def apply(self, change: FileChange) -> None:
-        match change.what:
-            case "create":
-                self.create(change.name)
-            case "append":
-                self.append(change.name, change.data)
-            case "append_half":
-                self.files[change.name].data += change.data
-            case "truncate":
-                self.truncate(change.name, change.size)
-            case "rename":
-                self.rename(change.name, change.other)
-            case "remove":
-                self.remove(change.name)
-            case "sync":
-                self.sync(change.name)
-            case "sync_directory":
-                self.sync_directory()
+@dataclass
+class _AgentCopy:
+    applied: int = 0
 
-    def initialise(self) -> None:
-        super().initialise()
-        self.directory.mkdir(parents=True, exist_ok=True)
-        self.write_through()
+    def applied_slot(self) -> int:
+        return self.applied
 
-    def end_sync(self) -> None:
-        try:
-            super().end_sync()
-        except OSError:
-            self.write_through()
-            raise
 
-    def power_cut(self, mode: str, draw: Callable[[], float]) -> dict[str, int]:
-        counts = super().power_cut(mode, draw)
-        self.write_through()
-        return counts
+@dataclass
+class _LogCopy:
+    wants_sync: bool = False
 
-    def wipe(self) -> dict[str, int]:
-        lost = super().wipe()
-        self.write_through()
-        return lost
 
-    def corrupt(self, draw: Callable[[], float], newest: bool = False) -> dict[str, int | str]:
-        what = super().corrupt(draw, newest)
-        self.write_through()
-        return what
-
-    def write_through(self) -> None:
-        """Make the real files match the model."""
-        if not self.directory.exists():
-            return
-        for path in self.directory.iterdir():
-            if path.name not in self.files:
-                path.unlink()
-        for name, file in self.files.items():
-            (self.directory / name).write_bytes(bytes(file.data))
-
-    def compare(self) -> None:
-        """Raises HarnessFault if model and files differ: then lockstep would prove nothing."""
-        paths = self.directory.iterdir() if self.directory.exists() else ()
-        real = {path.name: path.read_bytes() for path in paths}
-        model = {name: bytes(file.data) for name, file in self.files.items()}
-        if real != model:
-            names = sorted(name for name in {*real, *model} if real.get(name) != model.get(name))
-            raise HarnessFault(f"{self.directory}: {', '.join(names)} differ from the disk's model")
+@dataclass
+class _GateCopy:
+    outbox: list[tuple[int, AnyMessage]] = field(default_factory=list)
+    """The (target, message) pairs that are ready to be sent."""
 
 
 class RemoteNode:
@@ -117,13 +68,11 @@ class RemoteNode:
     def __init__(self, process: LockstepProcess, incarnation: int) -> None:
         self.process = process
         self.trace = process.make_trace(process, incarnation)
-        # The simulator uses ``node.agent.applied_slot()``, ``node.log.wants_sync`` and ``node.gate.outbox``.
-        # This object provides all three, from the process's latest answer.
-        self.agent = self.log = self.gate = self
+        self.agent = _AgentCopy()
+        self.log = _LogCopy()
+        self.gate = _GateCopy()
         self.timers: dict[str, int] = {}
-        self.wants_sync = False
-        self._applied = 0
-        self.outbox: list[tuple[int, AnyMessage]] = []
+        """Deadlines by name. The simulator needs only the earliest, so that is the only entry."""
 
     def start(self, now_ns: int) -> None:
         self._request(Request("start", now_ns))
@@ -138,8 +87,8 @@ class RemoteNode:
         """Nothing to do: each request finishes its own batch."""
 
     def take_outbox(self) -> list[tuple[int, AnyMessage]]:
-        outbox = self.outbox
-        self.outbox = []
+        outbox = self.gate.outbox
+        self.gate.outbox = []
         return outbox
 
     def begin_sync(self) -> None:
@@ -155,27 +104,26 @@ class RemoteNode:
         self._request(Request("stop", now_ns))
 
     def deadline_ns(self) -> int | None:
-        return self.timers.get("next")
+        return self.timers.get("earliest")
 
     def applied_slot(self) -> int:
-        return self._applied
+        return self.agent.applied
 
     def _request(self, request: Request) -> None:
         """Send a request and apply its effects as they are reported.
 
-        A fault trigger may kill the agent partway through.
+        The process pauses at each event that a trigger waits for. If the fault kills it there, ``apply_effects`` raises
+        ``Died``.
         """
-        process = self.process
-        answer = process.ask(request)
-        while True:
+        answer = self.process.ask(request)
+        self.apply_effects(answer)
+        while not answer.done:
+            answer = self.process.ask(Request("go_on", _TIME_UNUSED))
             self.apply_effects(answer)
-            if answer.done:
-                break
-            answer = process.ask(Request("go_on", _TIME_UNUSED))
-        self.timers = {} if answer.deadline_ns is None else {"next": answer.deadline_ns}
-        self.wants_sync = answer.wants_sync
-        self._applied = answer.applied
-        self.outbox.extend(answer.outbox)
+        self.timers = {} if answer.deadline_ns is None else {"earliest": answer.deadline_ns}
+        self.log.wants_sync = answer.wants_sync
+        self.agent.applied = answer.applied
+        self.gate.outbox.extend(answer.outbox)
         if answer.error is not None:
             raise _rebuild_exception(*answer.error)
 
@@ -209,9 +157,11 @@ class LockstepProcess(SimulatedProcess):
         self.pid = 0
 
     def begin_incarnation(self) -> Any:
+        """Fork the process, and replace the base class's ``Node`` by a ``RemoteNode``."""
         super().begin_incarnation()
         self.lockstep_disk.compare()
         near, far = SeqQueue.pair()
+        # The child inherits the harness's ends of all queues, and must close them.
         others = [near, *(other.link for other in self.lockstep.lockstep_processes() if other.link is not None)]
         draw = Random(f"{self.seed}/agent/{self.id}/{self.incarnation}").random
         parent = os.getpid()

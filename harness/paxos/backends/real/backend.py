@@ -1,10 +1,13 @@
-"""The ``processes`` backend: it runs each agent (node) of the built-in Paxos as an operating-system process.
+"""The ``processes`` backend: it runs each node of the built-in Paxos as an operating-system process.
 
-* An agent counts as up, and can be faulted, only after it has sent its first report to the harness.
+The *launcher* forks all processes, and sends *notices* of their starts and exits. The *switchboard* carries their
+messages, the harness's *commands* to them, and their *reports*. ``node.py`` holds the state of each node. As everywhere
+in the backend interface, ``agents`` is a list of node numbers.
+
+* A node counts as up, and can be faulted, only after it has sent its first report to the harness.
 * Events that arrive while the backend waits for something else stay in ``events`` until they are handled.
-* Evidence of a fault's effect comes from exit codes, /proc,
-  and counters in the switchboard (message proxy) and file layer.
-* An agent that stopped by itself stays down until it is restarted, and its exit is noted in the run's record.
+* Evidence of a fault's effect comes from exit codes, /proc, and counters in the switchboard and the file layer.
+* A node that stopped by itself stays down until it is restarted, and its exit is noted in the run's record.
 """
 
 import math
@@ -21,22 +24,22 @@ import psutil
 
 from harness.backends.contract import Backend, BackendError, Note, WatchedEvent
 from harness.backends.link_proxy import ProxyConnection
-from harness.backends.real_time import NO_MEMORY, Member, RealTimeBackend, Step
+from harness.backends.real_time import NO_MEMORY, RealTimeBackend, Step
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.messages import Exited, Failed, Setup, Started
-from harness.paxos.backends.real.power import cut_power, flip_byte, wipe
+from harness.paxos.backends.real.node import ClockFault, ProcessNode
+from harness.paxos.backends.real.power import cut_power
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream
-from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
-from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
+from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.plan import Plan, encode_plan
 from nemesis.port import Evidence, MemberChange, NotSupported
 from nemesis.processes import Victim
 from nemesis.triggers import SIMULATOR_ONLY
 from paxos_impl.marker import FIRST_MARKER
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
-from paxos_impl.process.host import EXIT_MEANINGS, EXIT_RECORD, EXIT_STOPPED, EXIT_STORAGE, EXIT_VIOLATION
+from paxos_impl.process.host import EXIT_MEANINGS, EXIT_RECORD, EXIT_STOPPED, EXIT_VIOLATION
 from paxos_impl.process.panel import PANEL_BYTES, WATCH_BITS, Word
 
 START_S = 60.0
@@ -53,29 +56,22 @@ def client_processes(plan: Plan) -> int:
     return min(CLIENT_PROCESSES_MAX, math.ceil(plan.workload.clients / CLIENTS_PER_PROCESS))
 
 
-class _Member(Member):
-    """One agent. ``ready`` is set when its current incarnation sends its first report."""
-
-    def __init__(self, id_: int, name: str, role: str) -> None:
-        super().__init__(id_, name, role)
-        self.ready = False
-        self.conditions = Conditions()
-
-    @property
-    def up(self) -> bool:
-        return self.ready and self.alive
-
-
-class ProcessesBackend(RealTimeBackend[_Member]):
+class ProcessesBackend(RealTimeBackend[ProcessNode]):
     """Implements ``contract.Backend``.
 
-    ``plan`` is scaled to real time, and ``data`` is where the agents keep their logs.
+    ``plan`` is scaled to real time, and ``data`` is where the nodes keep their logs.
     """
 
     switch_log = "switchboard.log"
 
     def __init__(self, plan: Plan, directory: Path, data: Path, client_processes: int, note: Note) -> None:
-        super().__init__(directory, [_Member(spec.id, spec.name, spec.role) for spec in agent_specs(plan)], note)
+        specs = agent_specs(plan)
+        size = PANEL_BYTES * len(specs)
+        self._memory_fd = os.memfd_create("panels")
+        os.ftruncate(self._memory_fd, size)
+        memory = memoryview(mmap.mmap(self._memory_fd, size))
+        nodes = [ProcessNode(spec, panel_of(memory, spec.id), data / spec.name) for spec in specs]
+        super().__init__(directory, nodes, note)
         self.plan = plan
         self.data = data
         self.progress: dict[int, dict[str, Any]] = {}
@@ -84,19 +80,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self._operator_reports: dict[int, Evidence] = {}
         """The operator's latest report, keyed by fault index."""
         self._initial_voters = agents_playing(plan, "acceptor")
-        self._clocks: dict[int, dict[int, tuple[int, float]]] = {}
-        """Agent -> active clock fault -> its (jump in nanoseconds, rate)."""
-        self._damaged: set[int] = set()
-        """Agents whose disk was corrupted."""
         self._clients_alive: set[int] = set()
-        self._commands = 0
+        self._last_command = 0
         """The serial number of the last command to the clients. Their reports repeat it as ``order``."""
-        size = PANEL_BYTES * len(self._nodes)
-        self._memory_fd = os.memfd_create("panels")
-        os.ftruncate(self._memory_fd, size)
-        memory = memoryview(mmap.mmap(self._memory_fd, size))
-        self._panels = [panel_of(memory, member.id) for member in self._nodes]
-        """Each agent's shared memory, where it publishes its progress and reads its disk and clock faults."""
         self._launcher: Launcher | None = None
 
     @classmethod
@@ -119,10 +105,10 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     # -- lifecycle -----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start all processes, and wait for every agent's first report. Raises BackendError."""
-        for member in self._nodes:
-            (self.data / member.name).mkdir(parents=True, exist_ok=True)
-            (self.data / member.name / FIRST_MARKER).touch()
+        """Start all processes, and wait for every node's first report. Raises BackendError."""
+        for node in self._nodes:
+            node.folder.mkdir(parents=True, exist_ok=True)
+            (node.folder / FIRST_MARKER).touch()
         for folder in ("history", "decided", "trace", "logs"):
             (self.directory / folder).mkdir(exist_ok=True)
         setup = Setup(encode_plan(self.plan), str(self.directory), str(self.data), len(self.client_addresses))
@@ -131,7 +117,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self._proxy = ProxyConnection(switchboard_queue)
         for address in self.client_addresses:
             self._launcher.spawn("client", address, incarnation=1)
-        evidence = self.restart([member.id for member in self._nodes])
+        evidence = self.restart([node.id for node in self._nodes])
         failed = [name for name, seen in evidence.items() if "exit_code" in seen or "error" in seen]
         if failed:
             raise BackendError(
@@ -184,10 +170,10 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         if notice.role == "client":
             self._clients_alive.add(notice.address)
             return
-        member = self._nodes[notice.address]
-        if notice.incarnation == member.incarnation:
+        node = self._nodes[notice.address]
+        if notice.incarnation == node.incarnation:
             try:
-                member.victim = Victim(member.name, notice.pid)
+                node.victim = Victim(node.name, notice.pid)
             except psutil.NoSuchProcess:
                 return  # it died at once, and its exit notice follows
 
@@ -200,18 +186,18 @@ class ProcessesBackend(RealTimeBackend[_Member]):
                 description = _how_it_ended(notice.code, client_log(self.directory, notice.address))
                 raise BackendError(f"client process {notice.address} {description}")
             return
-        member = self._nodes[notice.address]
-        if notice.incarnation != member.incarnation:
+        node = self._nodes[notice.address]
+        if notice.incarnation != node.incarnation:
             return
-        member.alive = member.ready = False
-        member.victim = None
-        member.exit_code = notice.code
+        node.alive = node.ready = False
+        node.victim = None
+        node.exit_code = notice.code
         if notice.code == EXIT_RECORD:
-            path = log_path(self.plan, self.directory, member.id, member.incarnation)
-            raise BackendError(f"{member.name} {_how_it_ended(notice.code, path)}")
-        if not member.expected_to_die:
-            words = self._last_output(member)
-            self.note("exit", (member.name,), {"code": notice.code, "meaning": _meaning(notice.code), "said": words})
+            path = log_path(self.plan, self.directory, node.id, node.incarnation)
+            raise BackendError(f"{node.name} {_how_it_ended(notice.code, path)}")
+        if not node.expected_to_die:
+            output = self._last_output(node)
+            self.note("exit", (node.name,), {"code": notice.code, "meaning": _meaning(notice.code), "said": output})
 
     def _on_report(self, source: int, incarnation: int, content: list[Any]) -> None:
         name, *details = content
@@ -224,23 +210,23 @@ class ProcessesBackend(RealTimeBackend[_Member]):
             fault, outcome = details
             self._operator_reports[fault] = outcome
             return
-        member = self._nodes[source]
-        if incarnation != member.incarnation:
+        node = self._nodes[source]
+        if incarnation != node.incarnation:
             return
-        member.ready = True
+        node.ready = True
         if name == "event":
             kind, slot, number = details
             self.events.append(WatchedEvent(source, kind, slot, number))
 
-    def _last_output(self, member: _Member) -> str:
-        return _last_line(log_path(self.plan, self.directory, member.id, member.incarnation))
+    def _last_output(self, node: ProcessNode) -> str:
+        return _last_line(log_path(self.plan, self.directory, node.id, node.incarnation))
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
     def send_to_clients(self, word: str) -> None:
-        self._commands += 1
+        self._last_command += 1
         for address in self.client_addresses:
-            self._send_command(address, word, self._commands)
+            self._send_command(address, word, self._last_command)
         if word == "finish":
             self._wait(lambda: not self._clients_alive, DEATH_S)
 
@@ -254,23 +240,23 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     def client_totals(self) -> dict[str, int] | None:
         """Return the sums over the client processes; None until each has reported since the last command."""
         reports = [self.progress.get(address, {}) for address in self.client_addresses]
-        if any(report.get("order") != self._commands for report in reports):
+        if any(report.get("order") != self._last_command for report in reports):
             return None
         return {name: sum(report[name] for report in reports) for name in reports[0]}
 
-    # -- the agents' events and state ----------------------------------------------------------------------------------
+    # -- the nodes' events and state ----------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Make agents wait for ``release_hold`` at exactly these kinds of event.
+        """Make nodes wait for ``release_hold`` at exactly these kinds of event.
 
         ``would_forget`` is not available on this backend.
         """
         bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - SIMULATOR_ONLY)
-        for panel in self._panels:
-            panel.words[Word.WATCHED] = bits
+        for node in self._nodes:
+            node.panel.words[Word.WATCHED] = bits
 
     def release_hold(self, event: WatchedEvent) -> None:
-        self._panels[event.agent].words[Word.GO] = event.number
+        self._nodes[event.agent].panel.words[Word.GO] = event.number
 
     def applied(self) -> dict[str, int]:
         """Return each learner's applied slot (0 if it is down).
@@ -278,79 +264,78 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         Omits learners that cannot start on a corrupted disk.
         """
         return {
-            member.name: self._panels[member.id].words[Word.APPLIED] if member.up else 0
-            for member in self._nodes
-            if member.role in ("replica", "learner") and not self._is_lost(member)
+            node.name: node.panel.words[Word.APPLIED] if node.up else 0
+            for node in self._nodes
+            if node.role in ("replica", "learner") and not node.is_lost
         }
 
-    def _is_lost(self, member: _Member) -> bool:
-        return member.id in self._damaged and not member.alive and member.exit_code == EXIT_STORAGE
-
     def stop_agents(self) -> None:
-        for member in self._nodes:
-            if member.up:
-                member.expected_to_die = True
-                self._send_command(member.id, "stop")
-        self._wait(lambda: not any(member.up for member in self._nodes), DEATH_S, for_system=True)
+        for node in self._nodes:
+            if node.up:
+                node.expected_to_die = True
+                self._send_command(node.id, "stop")
+        self._wait(lambda: not any(node.up for node in self._nodes), DEATH_S, for_system=True)
 
     # -- process faults ------------------------------------------------------------------------------------------------
 
     def leader(self) -> int | None:
-        """The running agent that has led most recently."""
-        led_ns = {member.id: self._panels[member.id].words[Word.LED_NS] for member in self._nodes if member.up}
-        have_led = [agent for agent in led_ns if led_ns[agent]]
-        return max(have_led, key=lambda agent: (led_ns[agent], agent), default=None)
+        """The running node that has led most recently."""
+        led_ns = {node.id: node.panel.words[Word.LED_NS] for node in self._nodes if node.up}
+        have_led = [number for number in led_ns if led_ns[number]]
+        return max(have_led, key=lambda number: (led_ns[number], number), default=None)
 
     def restart(self, agents: list[int]) -> Evidence:
         assert self._launcher is not None
-        down = [self._nodes[agent] for agent in agents if not self._nodes[agent].alive]
+        down = [node for node in self._select(agents) if not node.alive]
         began = time.monotonic()
-        for member in down:
-            member.begin_incarnation()
-            words = self._panels[member.id].words
+        for node in down:
+            node.begin_incarnation()
+            words = node.panel.words
             words[Word.GO] = words[Word.REPORTS]  # release any event at which the last incarnation was held
-            self._launcher.spawn("agent", member.id, member.incarnation)
+            self._launcher.spawn("agent", node.id, node.incarnation)
         evidence: Evidence = {}
         waiting = list(down)
 
-        def settled() -> bool:
-            for member in list(waiting):
-                if member.up or not member.alive:
-                    waiting.remove(member)
-                    evidence[member.name] = self._how_it_started(member, began)
+        def record_outcomes() -> bool:
+            """Note each start or failure as it happens, for its duration. Returns whether all are known."""
+            for node in list(waiting):
+                if node.up or not node.alive:
+                    waiting.remove(node)
+                    evidence[node.name] = self._how_it_started(node, began)
             return not waiting
 
-        self._wait(settled, START_S, for_system=True)
-        for member in waiting:
-            evidence[member.name] = {"incarnation": member.incarnation, "error": f"not ready within {START_S:g} s"}
+        self._wait(record_outcomes, START_S, for_system=True)
+        for node in waiting:
+            evidence[node.name] = {"incarnation": node.incarnation, "error": f"not ready within {START_S:g} s"}
         return evidence
 
-    def _how_it_started(self, member: _Member, began: float) -> Evidence:
-        seen: Evidence = {"incarnation": member.incarnation, "ms": round((time.monotonic() - began) * 1000, 1)}
-        if not member.alive:
-            return {**seen, "exit_code": member.exit_code, "said": self._last_output(member)}
-        return {**seen, "pid": member.victim.process.pid if member.victim else None}
+    def _how_it_started(self, node: ProcessNode, began: float) -> Evidence:
+        seen: Evidence = {"incarnation": node.incarnation, "ms": round((time.monotonic() - began) * 1000, 1)}
+        if not node.alive:
+            return {**seen, "exit_code": node.exit_code, "said": self._last_output(node)}
+        return {**seen, "pid": node.victim.process.pid if node.victim else None}
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
         self.listen()
         killed = self.kill(agents)
         evidence: Evidence = {}
-        for agent in agents:
-            member = self._nodes[agent]
-            draw = stream(f"{seed}/{member.name}")
-            lost = cut_power(self.data / member.name, self._panels[agent], unsynced, draw)
-            evidence[member.name] = {**killed.get(member.name, {"state": "gone"}), **lost}
+        for node in self._select(agents):
+            draw = stream(f"{seed}/{node.name}")
+            lost = cut_power(node.folder, node.panel, unsynced, draw)
+            evidence[node.name] = {**killed.get(node.name, {"state": "gone"}), **lost}
         return evidence
 
-    # -- members ------------------------------------------------------------------------------------------------------
+    # -- membership ---------------------------------------------------------------------------------------------------
 
-    def _votes(self, member: _Member) -> bool:
-        """Whether the member is a voter, according to the agent that knows the most recent membership."""
-        if member.role != "replica":
+    def _votes(self, node: ProcessNode) -> bool:
+        """Whether the node is a voter, according to the one that knows the most recent membership."""
+        if node.role != "replica":
             return True
-        words = max((panel.words for panel in self._panels), key=lambda words: words[Word.MEMBERS_SINCE])
-        known = words[Word.MEMBERS]
-        return bool(known >> member.id & 1) if known else member.id in self._initial_voters
+        best_informed = max(self._nodes, key=lambda other: other.panel.words[Word.MEMBERS_SINCE])
+        voter_bits = best_informed.panel.words[Word.MEMBERS]
+        if not voter_bits:  # no node has published a membership yet
+            return node.id in self._initial_voters
+        return bool(voter_bits & (1 << node.id))
 
     def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
         return self._ask_operator("change_members", fault, [[change.add, change.remove] for change in changes])
@@ -361,7 +346,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     def _ask_operator(self, word: str, fault: int, *rest: Any) -> Evidence:
         """Send a command to the operator, which runs in the first client process, and wait for its report."""
         self._operator_reports.pop(fault, None)
-        self._send_command(self.client_addresses[0], word, self._commands, fault, *rest)
+        self._send_command(self.client_addresses[0], word, self._last_command, fault, *rest)
         if not self._wait(lambda: fault in self._operator_reports, OPERATOR_S):
             raise self._error(f"the operator has not answered within {OPERATOR_S:g} s")
         return self._operator_reports.pop(fault)
@@ -371,90 +356,31 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         if why := beyond_disks(DISK_OPERATIONS).get(kind):
             raise NotSupported(why)
-        steps = steps_as(kind, DiskSteps)
-        evidence: Evidence = {}
-        for agent in agents:
-            member = self._nodes[agent]
-            panel = self._panels[agent]
-            if isinstance(steps, DiskCondition):
-                member.conditions.add(fault, steps, params)
-                evidence[member.name] = {"armed": kind, "so_far": panel.words[getattr(Word, steps.counter.upper())]}
-                if steps.operation == "sync_error":
-                    panel.words[Word.FAIL_SYNCS] = panel.words[Word.SYNCS_FAILED] + 1
-                self._set_disk(agent)
-            elif steps.operation == "wipe":
-                evidence[member.name] = wipe(self.data / member.name, panel)
-            elif steps.operation == "corrupt":
-                self._damaged.add(agent)
-                draw = stream(f"{seed}/{member.name}")
-                newest = params["record"] == "newest"
-                evidence[member.name] = flip_byte(self.data / member.name, panel, draw, newest)
-        return evidence
+        return {node.name: node.disk_fault(fault, kind, params, seed) for node in self._select(agents)}
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        evidence: Evidence = {}
-        for agent in agents:
-            words = self._panels[agent].words
-            self._nodes[agent].conditions.remove(fault)
-            self._set_disk(agent)
-            evidence[self._nodes[agent].name] = {
-                "appends_refused": words[Word.APPENDS_REFUSED],
-                "syncs_failed": words[Word.SYNCS_FAILED],
-                "syncs_slowed": words[Word.SYNCS_SLOWED],
-            }
+        evidence: Evidence = {node.name: node.heal_disk(fault) for node in self._select(agents)}
         self.listen()
         return evidence
-
-    def _set_disk(self, agent: int) -> None:
-        words = self._panels[agent].words
-        conditions = self._nodes[agent].conditions
-        words[Word.DISK_FULL] = conditions.total("set_full") > 0
-        words[Word.SLOW_SYNC_NS] = conditions.total("slow_sync")
-        if not conditions.total("sync_error"):
-            words[Word.FAIL_SYNCS] = words[Word.SYNCS_FAILED]
 
     # -- clocks -------------------------------------------------------------------------------------------------------
 
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        jump_ns = int(params.get("offset_ns", 0))
-        rate = float(params.get("rate", 1.0))
-        evidence: Evidence = {}
-        for agent in agents:
-            self._clocks.setdefault(agent, {})[fault] = (jump_ns, rate)
-            evidence[self._nodes[agent].name] = self._set_clock(agent, jump_ns)
-        return evidence
+        change = ClockFault(jump_ns=int(params.get("offset_ns", 0)), rate=float(params.get("rate", 1.0)))
+        return {node.name: node.disturb_clock(fault, change) for node in self._select(agents)}
 
     def heal_clock(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        evidence: Evidence = {}
-        for agent in agents:
-            known = self._clocks.get(agent, {}).pop(fault, None)
-            if known is not None:
-                jump_ns, _ = known
-                evidence[self._nodes[agent].name] = self._set_clock(agent, -jump_ns)
-        return evidence
-
-    def _set_clock(self, agent: int, jump_ns: int) -> Evidence:
-        """Shift the clock, and set its rate to the product of the active drifts.
-
-        An ended drift leaves its offset behind.
-        """
-        rate = math.prod((one for _, one in self._clocks[agent].values()), start=1.0)
-        panel = self._panels[agent]
-        panel.set_clock(jump_ns=jump_ns, rate=rate)
-        return {"ahead_ms": round((panel.now_ns() - time.monotonic_ns()) / 1e6, 3), "rate": rate}
+        return {node.name: node.heal_clock(fault) for node in self._select(agents) if fault in node.clock_faults}
 
     # -- healing ------------------------------------------------------------------------------------------------------
 
     def _heal_devices(self, step: Step) -> None:
-        for agent in range(len(self._nodes)):
-            self._nodes[agent].conditions = Conditions()
-            self._set_disk(agent)
-            for fault in list(self._clocks.get(agent, {})):
-                self.heal_clock(fault, "clock", [agent])
+        for node in self._nodes:
+            node.heal_devices()
 
-    def _may_restart(self, member: _Member) -> bool:
-        """An agent that detected a safety violation stays down."""
-        return member.exit_code != EXIT_VIOLATION
+    def _may_restart(self, node: ProcessNode) -> bool:
+        """A node that detected a safety violation stays down."""
+        return node.exit_code != EXIT_VIOLATION
 
 
 def _meaning(code: int) -> str:
@@ -465,8 +391,8 @@ def _meaning(code: int) -> str:
 
 def _how_it_ended(code: int, path: Path) -> str:
     """Describe an exit, with the process's last output and its log file."""
-    words = _last_line(path)
-    return f"{_meaning(code)}: {words} ({path})" if words else _meaning(code)
+    output = _last_line(path)
+    return f"{_meaning(code)}: {output} ({path})" if output else _meaning(code)
 
 
 def _last_line(path: Path) -> str:

@@ -85,7 +85,7 @@ class SimulatedNemesis:
                 process.name,
                 process.spec.role,
                 process.up,
-                process.spec.role != "replica" or process.id in members,
+                votes=process.spec.role != "replica" or process.id in members,
             )
             for process in self.processes
         ]

@@ -50,8 +50,13 @@ class Stopped(BaseException):
 def _make_oracles(
     plan: Plan, names: Mapping[int, str], ledger: end_of_run.Ledger, *, as_recorded: bool = False
 ) -> OnlineOracles:
-    """Create the online checks for the plan. ``ledger`` handles chosen and applied values first."""
+    """Create the *oracles*, which check invariants at every event. ``ledger`` handles chosen and applied values first.
+
+    With ``as_recorded``, the checks that need the plan's limits and timing stay off, as for a record of real processes.
+    In a *collapsed* deployment every agent has all roles; only there can the membership change.
+    """
     voters = frozenset(agents_playing(plan, "acceptor"))
+    quorum = len(voters) // 2 + 1
     collapsed = plan.cluster.deployment == "collapsed"
     membership_options: dict[str, Any] = {
         "spares": agents_playing(plan, "learner") if collapsed else (),
@@ -59,10 +64,10 @@ def _make_oracles(
         "changes_members": changes_members(plan),
     }
     if as_recorded:
-        return OnlineOracles(voters, len(voters) // 2 + 1, names, ledger.first, **membership_options)
+        return OnlineOracles(voters, quorum, names, ledger.first, **membership_options)
     return OnlineOracles(
         voters,
-        len(voters) // 2 + 1,
+        quorum,
         names,
         ledger.first,
         window=plan.limits.window if collapsed else 0,
@@ -117,22 +122,26 @@ class Observer:
         self.ledger = end_of_run.Ledger(self._names, frozenset(agents_playing(plan, "learner")))
         self.oracles = _make_oracles(plan, self._names, self.ledger, as_recorded=as_recorded)
         self.trial_restarts = TrialRestarts(plan.seed, self.oracles.recall)
+        self.all_handlers = self._connect_handlers()
+        """Kind of event -> its handlers. The hottest caller loops over these; the others use ``handlers``."""
+        self.handlers = {kind: in_turn(handlers) for kind, handlers in self.all_handlers.items()}
+        """For each kind of event, one function that calls all handlers of that kind."""
+
+    def _connect_handlers(self) -> Mapping[str, Sequence[Handler]]:
+        """The leader and the membership are tracked even without checks, because faults pick targets by them."""
         listeners: dict[str, Handler] = {
             "leader": self._on_leader,
             "step_down": self._on_step_down,
             "members": self._on_members,
         }
-        self.all_handlers: Mapping[str, Sequence[Handler]] = {kind: (one,) for kind, one in listeners.items()}
-        """Kind of event -> its handlers. The hottest caller loops over these; the others use ``handlers``."""
-        if oracles:
-            self.oracles.add(self.ledger.handlers)
-            self.oracles.add(listeners)
-            if any(fault.trigger is not None and "would_forget" in fault.trigger for fault in plan.faults):
-                self.oracles.add(self.trial_restarts.handlers)
-            added = self.oracles.handlers
-            self.all_handlers = {kind: added[kind] for kind in added if not (as_recorded and kind in UNRECORDED)}
-        self.handlers = {kind: in_turn(handlers) for kind, handlers in self.all_handlers.items()}
-        """For each kind of event, one function that calls all handlers of that kind."""
+        if not self.checks:
+            return {kind: (listener,) for kind, listener in listeners.items()}
+        self.oracles.add(self.ledger.handlers)
+        self.oracles.add(listeners)
+        if any(fault.trigger is not None and "would_forget" in fault.trigger for fault in self._plan.faults):
+            self.oracles.add(self.trial_restarts.handlers)
+        hidden = UNRECORDED if self.as_recorded else frozenset[str]()
+        return {kind: handlers for kind, handlers in self.oracles.handlers.items() if kind not in hidden}
 
     def handler(self, kind: str) -> Handler:
         """Return a handler that passes this kind of event to the checks and the recording, but not to the digest."""

@@ -9,7 +9,8 @@ A sync or a pause can delay a message long after it was created (``SimulatedProc
 the agent's clock is wrong, the oracles get None instead of timing data, and skip their timing checks.
 
 A handler takes (agent, incarnation, time_ns, ballot, slot, value, extra); see ``oracles/oracle.py``. Sending X is the
-event ``told_X``, and receiving it ``heard_X``.
+event ``told_X``, and receiving it ``heard_X``. The content of ``extra`` depends on the kind, and is unpacked by the
+oracles' methods ``on_told_X`` and ``on_heard_X``. It is plain data, because it may be stored.
 """
 
 from collections.abc import Callable, Mapping, Sequence, Set
@@ -108,51 +109,52 @@ class SeenMessages:
         self._learners = frozenset(process.id for process in processes if process.spec.role == "learner")
         self._report_violation = found
         self._wanted = wanted
-        self._on_promise = observed("told_promise")
-        self._on_vote = observed("told_vote")
-        self._on_snapshot = observed("told_snapshot")
+        # The recorded kinds and the most frequent ones are called directly. All others go through ``_report``.
+        self._on_told_promise = observed("told_promise")
+        self._on_told_vote = observed("told_vote")
+        self._on_told_snapshot = observed("told_snapshot")
         self._on_heard_vote: Handler = handlers.get("heard_vote", ignore)
-        self._on_confirmation: Handler = handlers.get("told_confirmation", ignore)
+        self._on_told_confirmation: Handler = handlers.get("told_confirmation", ignore)
         self.on_send: dict[type, OnSend] = {}
         self._on_receive: dict[type, OnReceive] = {}
         if judges or records:
             self.on_send |= {
-                Promise: self._report_promise,
-                Accepted: self._report_vote,
-                Vote: self._report_vote if records else self._report_vote_once,
-                HeartbeatReply: self._report_snapshot,
+                Promise: self._sent_promise,
+                Accepted: self._sent_vote,
+                Vote: self._sent_vote if records else self._sent_vote_to_learner,
+                HeartbeatReply: self._sent_heartbeat_reply,
             }
         if judges:
             self.on_send |= {
-                Heartbeat: self._report_heartbeat,
-                Prepare: self._report_prepare,
-                PreVote: self._report_pre_vote,
-                PreVoteReply: self._report_grant,
-                Reply: self._report_answer,
-                LocalValue: self._report_local_value,
-                Learn: self._report_learn,
-                SnapshotPage: self._report_page,
-                CatchUp: self._report_catch_up,
-                FetchPage: self._report_fetch,
-                MembersReply: self._report_change,
+                Heartbeat: self._sent_heartbeat,
+                Prepare: self._sent_prepare,
+                PreVote: self._sent_pre_vote,
+                PreVoteReply: self._sent_pre_vote_reply,
+                Reply: self._sent_reply,
+                LocalValue: self._sent_local_value,
+                Learn: self._sent_learn,
+                SnapshotPage: self._sent_snapshot_page,
+                CatchUp: self._sent_catch_up,
+                FetchPage: self._sent_fetch_page,
+                MembersReply: self._sent_members_reply,
             }
             self._on_receive |= {
-                Accept: self._on_received_leader,
-                Heartbeat: self._on_received_leader,
+                Accept: self._received_from_leader,
+                Heartbeat: self._received_from_leader,
                 Learn: self._note_commit_source,
-                Request: self._on_received_request,
-                Promise: self._on_received_promise,
-                Accepted: self._on_received_vote,
-                Vote: self._on_received_vote,
-                CatchUp: self._on_received_catch_up,
-                Truncated: self._on_received_cut,
-                Applied: self._on_received_applied,
-                SnapshotPage: self._on_received_page,
-                ChangeMembers: self._on_received_change,
-                StateChecksum: self._on_received_checksum,
+                Request: self._received_request,
+                Promise: self._received_promise,
+                Accepted: self._received_vote,
+                Vote: self._received_vote,
+                CatchUp: self._received_catch_up,
+                Truncated: self._received_truncated,
+                Applied: self._received_applied,
+                SnapshotPage: self._received_snapshot_page,
+                ChangeMembers: self._received_change_members,
+                StateChecksum: self._received_checksum,
             }
             if "heard_snapshot" in handlers:
-                self._on_receive[HeartbeatReply] = self._on_received_snapshot
+                self._on_receive[HeartbeatReply] = self._received_heartbeat_reply
 
     def _report(
         self,
@@ -176,31 +178,34 @@ class SeenMessages:
 
     # -- messages that leave -------------------------------------------------------------------------------------------
 
-    def _report_promise(self, process: SimulatedProcess, target: int, message: Promise) -> None:
+    def _sent_promise(self, process: SimulatedProcess, target: int, message: Promise) -> None:
         if self._checks:
             self._check_page_size(process, target, message)
             self._report("told_floor", process, message.ballot, message.floor)
-        reported = [(vote.slot, vote.ballot, vote.chosen) for vote in message.votes]
-        extra = [message.last, reported] if message.since == NO_BALLOT else [message.last, reported, message.since]
+        votes = [(vote.slot, vote.ballot, vote.chosen) for vote in message.votes]
+        extra: list[Any] = [message.last, votes]  # the fields of ``oracles.events.ToldPromise``
+        if message.since != NO_BALLOT:
+            extra.append(message.since)
         now_ns = self.loop.now_ns
-        self._on_promise(process.id, process.incarnation, now_ns, message.ballot, message.start, None, extra)
+        self._on_told_promise(process.id, process.incarnation, now_ns, message.ballot, message.start, None, extra)
 
-    def _report_vote(self, process: SimulatedProcess, target: int, message: Accepted | Vote) -> None:
-        self._on_vote(process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, None)
+    def _sent_vote(self, process: SimulatedProcess, target: int, message: Accepted | Vote) -> None:
+        self._on_told_vote(process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, None)
 
-    def _report_vote_once(self, process: SimulatedProcess, target: int, message: Vote) -> None:
+    def _sent_vote_to_learner(self, process: SimulatedProcess, target: int, message: Vote) -> None:
         """Report a vote only once, even if it is sent to several learners."""
         if message is not process.last_sent:
             process.last_sent = message
-            self._report_vote(process, target, message)
+            self._sent_vote(process, target, message)
 
-    def _report_snapshot(self, process: SimulatedProcess, target: int, message: HeartbeatReply) -> None:
+    def _sent_heartbeat_reply(self, process: SimulatedProcess, target: int, message: HeartbeatReply) -> None:
+        """The reply names the sender's durable snapshot. If it repeats a heartbeat's number, it confirms the leader."""
         now_ns = self.loop.now_ns
-        self._on_snapshot(process.id, process.incarnation, now_ns, message.ballot, message.durable, None, None)
+        self._on_told_snapshot(process.id, process.incarnation, now_ns, message.ballot, message.durable, None, None)
         if message.beat != NO_BEAT:
-            self._on_confirmation(process.id, process.incarnation, now_ns, message.ballot, 0, message.beat, None)
+            self._on_told_confirmation(process.id, process.incarnation, now_ns, message.ballot, 0, message.beat, None)
 
-    def _report_heartbeat(self, process: SimulatedProcess, target: int, message: Heartbeat) -> None:
+    def _sent_heartbeat(self, process: SimulatedProcess, target: int, message: Heartbeat) -> None:
         if message is process.last_sent:
             return  # the same heartbeat, to another agent
         process.last_sent = message
@@ -218,47 +223,47 @@ class SeenMessages:
         They are the most frequent message, so they are off by default.
         """
         if "told_accept" in self._wanted:
-            self.on_send[Accept] = self._report_accept
+            self.on_send[Accept] = self._sent_accept
 
-    def _report_prepare(self, process: SimulatedProcess, target: int, message: Prepare) -> None:
+    def _sent_prepare(self, process: SimulatedProcess, target: int, message: Prepare) -> None:
         self._report("told_prepare", process, message.ballot, message.slot)
 
-    def _report_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
+    def _sent_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
         heard_ns = max(process.led_ns, process.held_until_ns) if self._is_on_time(process) else None
         self._report("told_pre_vote", process, message.ballot, extra=heard_ns)
 
-    def _report_grant(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
+    def _sent_pre_vote_reply(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
         if message.granted:
             led_by = process.led_by if self._is_on_time(process) else None
             self._report("told_grant", process, message.ballot, extra=led_by)
 
-    def _report_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
+    def _sent_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
         delayed = self.loop.now_ns <= process.held_until_ns  # paused in the middle of a step
         extra = (target, None if delayed else message.commit)
         self._report("told_accept", process, message.ballot, message.slot, extra=extra)
 
-    def _report_catch_up(self, process: SimulatedProcess, target: int, message: CatchUp) -> None:
+    def _sent_catch_up(self, process: SimulatedProcess, target: int, message: CatchUp) -> None:
         self._report("told_catch_up", process, slot=message.slot, extra=(target, process.commit_source_changes))
 
-    def _report_fetch(self, process: SimulatedProcess, target: int, message: FetchPage) -> None:
+    def _sent_fetch_page(self, process: SimulatedProcess, target: int, message: FetchPage) -> None:
         question = (target, message.page) if self._is_on_time(process) else None
         self._report("told_fetch", process, slot=message.slot, extra=question)
 
-    def _report_learn(self, process: SimulatedProcess, target: int, message: Learn) -> None:
+    def _sent_learn(self, process: SimulatedProcess, target: int, message: Learn) -> None:
         self._check_page_size(process, target, message)
         self._report("told_learn", process, slot=message.slot)
 
-    def _report_page(self, process: SimulatedProcess, target: int, message: SnapshotPage) -> None:
+    def _sent_snapshot_page(self, process: SimulatedProcess, target: int, message: SnapshotPage) -> None:
         self._check_page_size(process, target, message)
         self._report("told_page", process, slot=message.slot, extra=target)
 
-    def _report_answer(self, process: SimulatedProcess, target: int, message: Reply) -> None:
+    def _sent_reply(self, process: SimulatedProcess, target: int, message: Reply) -> None:
         self._report("told_answer", process, value=message.status, extra=(message.client, message.seq))
 
-    def _report_local_value(self, process: SimulatedProcess, target: int, message: LocalValue) -> None:
+    def _sent_local_value(self, process: SimulatedProcess, target: int, message: LocalValue) -> None:
         self._report("told_local_value", process, value="ok")
 
-    def _report_change(self, process: SimulatedProcess, target: int, message: MembersReply) -> None:
+    def _sent_members_reply(self, process: SimulatedProcess, target: int, message: MembersReply) -> None:
         self._report("told_change", process, value=message.status, extra=(message.client, message.seq))
 
     def _check_page_size(self, process: SimulatedProcess, target: int, message: PAGED) -> None:
@@ -287,12 +292,12 @@ class SeenMessages:
         source, incarnation = sender
         return incarnation == self.processes[source].incarnation
 
-    def _on_received_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
+    def _received_from_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
         source, _ = sender
         process.led_ns = self.loop.now_ns
         if source != process.commit_source:
             self._note_commit_source(process, sender, message)
-        if sender == self.processes[source].sender:
+        if sender == self.processes[source].sender:  # ``_is_current_incarnation``, without the call
             process.led_by = (message.ballot, process.led_ns)
 
     def _note_commit_source(
@@ -304,48 +309,48 @@ class SeenMessages:
             process.commit_source = source
             process.commit_source_changes += 1
 
-    def _on_received_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
+    def _received_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
         self._report("request", process, extra=(message.command.client, message.command.seq))
 
-    def _on_received_change(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
+    def _received_change_members(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
         self._report("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
 
-    def _on_received_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
+    def _received_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
         source, _ = sender
         reported = (source, message.checksum)
         self._report(
             "heard_checksum", process, slot=message.slot, value=self._is_current_incarnation(sender), extra=reported
         )
 
-    def _on_received_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
+    def _received_heartbeat_reply(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
         source, _ = sender
         if source in self._learners and self._is_current_incarnation(sender):
             self._report("heard_snapshot", process, slot=message.durable, extra=source)
 
-    def _on_received_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
+    def _received_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
         source, _ = sender
         next_slot = None if message.last or not message.votes else message.votes[-1].slot + 1
         since = None if message.since == NO_BALLOT else message.since
-        self._report("heard_promise", process, message.ballot, message.start, since, (source, next_slot))
+        self._report("heard_promise", process, message.ballot, message.start, value=since, extra=(source, next_slot))
 
-    def _on_received_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
+    def _received_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
         source, _ = sender
         self._on_heard_vote(
             process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, source
         )
 
-    def _on_received_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
+    def _received_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
         if self._is_current_incarnation(sender):
             source, _ = sender
             self._report("heard_catch_up", process, slot=message.slot, extra=(source, self._is_on_time(process)))
 
-    def _on_received_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
+    def _received_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
         self._report("heard_applied", process, slot=message.slot)
 
-    def _on_received_page(self, process: SimulatedProcess, sender: Sender, message: SnapshotPage) -> None:
+    def _received_snapshot_page(self, process: SimulatedProcess, sender: Sender, message: SnapshotPage) -> None:
         self._report("heard_page", process, slot=message.slot)
 
-    def _on_received_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
+    def _received_truncated(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
         if self._is_current_incarnation(sender):
             self._report("heard_cut", process, message.ballot, message.floor)
             self._report_accepts_if_wanted()

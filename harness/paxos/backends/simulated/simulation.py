@@ -9,7 +9,7 @@ the plan says so; (6) the learners converge.
 
 import contextlib
 import gc
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any, Unpack
 
 import msgspec
@@ -101,40 +101,48 @@ class Simulation:
         )
 
     def _run(self) -> None:
-        plan = self.plan
-        loop = self.loop
-        for process in self.processes:
-            self.cluster.start(process)
-        self._start_clients()
-        self.nemesis.schedule()
-        loop.run_until(plan.duration_ns)
-
-        self._heal()
-        loop.run_until(self.cluster.network.quiet_at_ns())
-        self.healed_ns = loop.now_ns
-        self.nemesis.record("end", FINAL, "heal", self._names(), {})
-
-        self.clients.slow_down(plan.workload.settle_rate)
-        loop.run_until(loop.now_ns + plan.settle_ns)
-
-        self.clients.stop()
-        self._await_answers(loop.now_ns + plan.timing.operation_timeout_ns + plan.timing.client_retry_ns)
-        self.clients.give_up(loop.now_ns)
-        self._await_catch_up()
+        self._run_load_with_faults()
+        self._heal_and_drain_network()
+        self._run_load_after_heal()
+        self._finish_operations()
         self._check_rejoined()
         self._check_memory()
 
-        self._heal_and_restart(self.nemesis.scheduler.heal_all)
+        self._heal_and_restart()  # the minority that the first heal may have left out
         furthest = max(self._applied().values(), default=0)
-        if plan.final_power_cut:
+        if self.plan.final_power_cut:
             self._final_power_cut()
 
-        self._await_convergence(furthest, loop.now_ns + plan.settle_ns)
+        self._await_convergence(furthest, self.loop.now_ns + self.plan.settle_ns)
         self._await_catch_up()
         self._check_convergence()
         self._stop()
         if self.observer.checks:
             self._check_end()
+
+    def _run_load_with_faults(self) -> None:
+        for process in self.processes:
+            self.cluster.start(process)
+        self._start_clients()
+        self.nemesis.schedule()
+        self.loop.run_until(self.plan.duration_ns)
+
+    def _heal_and_drain_network(self) -> None:
+        self._heal()
+        self.loop.run_until(self.cluster.network.quiet_at_ns())
+        self.healed_ns = self.loop.now_ns
+        self.nemesis.record("end", FINAL, "heal", self._names(), {})
+
+    def _run_load_after_heal(self) -> None:
+        self.clients.slow_down(self.plan.workload.settle_rate)
+        self.loop.run_until(self.loop.now_ns + self.plan.settle_ns)
+
+    def _finish_operations(self) -> None:
+        timing = self.plan.timing
+        self.clients.stop()
+        self._await_answers(self.loop.now_ns + timing.operation_timeout_ns + timing.client_retry_ns)
+        self.clients.give_up(self.loop.now_ns)
+        self._await_catch_up()
 
     def _start_clients(self) -> None:
         self.loop.at(RESTART_NS, self.cluster.load.start)
@@ -145,16 +153,18 @@ class Simulation:
         If ``plan.heal`` is "majority", heal only a majority of the voters and half of the other nodes.
         """
         broken = self.nemesis.scheduler.minority() if self.plan.heal == "majority" else frozenset[int]()
-        self._heal_and_restart(lambda: self.nemesis.scheduler.heal_all(broken), broken)
+        self._heal_and_restart(broken)
 
-    def _heal_and_restart(self, heal: Callable[[], None], broken: frozenset[int] = frozenset()) -> None:
-        heal()
+    def _heal_and_restart(self, broken: frozenset[int] = frozenset()) -> None:
+        """The agents in ``broken`` keep their faults."""
+        self.nemesis.scheduler.heal_all(broken)
         self.cluster.watched = self.nemesis.scheduler.watched_kinds
         for process in self.processes:
             if not process.up and process.id not in broken:
                 self.cluster.restart(process)
 
     def _final_power_cut(self) -> None:
+        """Test durability. The ledger first notes how far each agent has got, to compare with what it recovers."""
         self.situations = self.observer.oracles.situations.all_reached()
         self.observer.ledger.position = self.observer.oracles.positions()
         self.observer.ledger.mark_cut()
@@ -190,6 +200,7 @@ class Simulation:
             previous = reached if converged else set()
 
     def _applied(self) -> dict[str, int]:
+        """The last applied slot of each learner that is up, by name."""
         return {
             process.name: process.node.agent.applied_slot()
             for process in self.processes
@@ -272,8 +283,9 @@ class Simulation:
         """Whether too many voters have lost their disks for a quorum, so no progress can be expected."""
         lost = [agent for agent in self.observer.ledger.abstaining if self.processes[agent].disk_was_damaged]
         positions = self.observer.oracles.positions()
-        known = max((slot for agent, (_, slot) in positions.items() if agent not in lost), default=0)
-        return bool(self.observer.oracles.electorate.left_without_quorum(known + 1, lost))
+        surviving_slots = [slot for agent, (_incarnation, slot) in positions.items() if agent not in lost]
+        next_slot = max(surviving_slots, default=0) + 1  # the voters depend on the slot
+        return bool(self.observer.oracles.electorate.left_without_quorum(next_slot, lost))
 
     def _check_end(self) -> None:
         self.observer.ledger.position = self.observer.oracles.positions()
