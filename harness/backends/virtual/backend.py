@@ -34,6 +34,7 @@ from harness.backends.virtual.support import must_be_supported
 from harness.backends.virtual.traced_clients import TracedClients
 from harness.errors import UserError
 from harness.lines.own_code import OwnCode
+from harness.own_files import file_of
 from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.find import located
@@ -169,8 +170,7 @@ class VirtualBackend:
     def _clients_directory(self) -> str:
         """The clients' working directory. A replay from another directory keeps that of the original run."""
         used = system_used(self.plan)
-        stem, _, _ = used.name.partition(".py")  # such as "store.py:Store"
-        system_file = Path(f"{stem}.py")
+        system_file = file_of(used.name)
         is_found_here = located(system_file, used) == system_file.absolute()
         return str(Path.cwd() if is_found_here else used.directory)
 
