@@ -35,33 +35,43 @@ def check_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult 
 
     ``init``: the initial value of every key. ``guessed``: the user did not name the model.
     """
-    if len(stream.stored.parts[0].head) < HEAD_BYTES:
-        return None  # a short history
+    first_file = stream.stored.parts[0]
+    if len(first_file.head) < HEAD_BYTES:
+        return None  # the whole file fits in the sample for format detection, so the general path is fast enough
     try:
         return _check(stream, init, guessed)
     except (Unsupported, TypeError, ValueError, OverflowError):
         return None  # also if a process or time is not a 64-bit integer; the general path reports real errors
 
 
-def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey | None:
-    first, blocks = peek(stream.blocks())
-    keys_requested = stream.given.key_field == "value"
-    keys_detected = not keys_requested and stream.given.key_field is None and values_have_keys(first)
-    table = EventTable(keys_in_values=keys_requested or keys_detected, by_time=stream.task.clock == "time")
+def _read_events(stream: Stream) -> tuple[EventTable, list[str]]:
+    """All events as columns, and the notes that tell the user how the file was interpreted."""
+    first_events, blocks = peek(stream.blocks())
+    # Jepsen puts the key into the value, as [key, value]. The user can say so; otherwise the first events decide.
+    user_key_field = stream.given.key_field
+    keys_detected = user_key_field is None and values_have_keys(first_events)
+    table = EventTable(keys_in_values=user_key_field == "value" or keys_detected, by_time=stream.task.clock == "time")
     for block in blocks:
         if block.events:
             table.add(block.events)
-    operations = OperationTable(table, init)
-    columns = operations.zones_input()
-    counts = operations.counts()
-    if counts["failed"] and (stream.given.fails or stream.format.fails) != "did-not-happen":
-        return None  # a failed operation may have happened after all
-    if len(ambiguous(columns)):
-        return None  # a value was written twice, so a read does not identify its write
     notes = list(stream.task.notes)
     if keys_detected:
         notes.append(KEYS_IN_VALUES)
-    coverage = Coverage(int((columns.ret < NEVER).sum()), counts["operations"], "operations")
+    return table, notes
+
+
+def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey | None:
+    table, notes = _read_events(stream)
+    operations = OperationTable(table, init)
+    columns = operations.zones_input()
+    counts = operations.counts()
+    meaning_of_fail = stream.given.fails or stream.format.fails  # the option --fails, or the format's convention
+    if counts["failed"] and meaning_of_fail != "did-not-happen":
+        return None  # a failed operation may have happened after all
+    if len(ambiguous(columns)):
+        return None  # a value was written twice, so a read does not identify its write
+    answered = int((columns.ret < NEVER).sum())
+    coverage = Coverage(answered, counts["operations"], "operations")
     finding = check_columns(columns).finding
     if finding is not None:
         part = operations.history_of_key(finding.key)

@@ -25,7 +25,7 @@ from harness.histories.outcomes import Outcome, is_flag, none_if_blank
 from harness.histories.record_times import Interval, RecordTimes, Row
 from harness.histories.replies import Reply, ReplyParser
 from harness.histories.result_values import ResultValues
-from harness.histories.status_fields import RETURN_STATUS, Record
+from harness.histories.status_fields import STATUS_FUNCTIONS, Record
 from harness.histories.task import ReadTask
 from harness.histories.unknown_fields import WRITES, Success
 
@@ -166,7 +166,7 @@ class RecordReader:
         type_ = EVENT_TYPES.get(normalize_name(self.fields.get(row, "type")), "ok")
         stated: Outcome = "info" if ret is None else _OUTCOME_OF_TYPE.get(type_, "ok")
         reply = self.replies.parse(row, f, argument, line, stated)
-        answer = argument if f in RETURN_STATUS else self._answer(row, f, reply)
+        answer = argument if f in STATUS_FUNCTIONS else self._answer(row, f, reply)
         if ret is None:
             reply = reply._replace(type="info")
             ret = call
@@ -259,7 +259,7 @@ class RecordReader:
             return False
         if argument is None and f in WRITES:
             return False  # only the completion says what was written
-        return f in RETURN_STATUS or self.results.status_in(value, f) is not None
+        return f in STATUS_FUNCTIONS or self.results.status_in(value, f) is not None
 
 
 def _as_index(value: Any) -> int | None:

@@ -1,13 +1,22 @@
 """Determine the outcome and the result of an operation from a record of a custom format.
 
-A record can state its outcome in several places, and the most specific statement wins::
+A record can state its outcome in several places::
 
     its type                                  {"type": "fail"}
     its result (``result_values``)            {"result": "timeout"}, {"result": ["ok", 5]}
     other fields (``status_fields``)          {"status": 404}, {"error": "no leader"}
 
-``outcomes`` defines the six outcomes, and ``fields`` the roles of fields, such as "result" and "seen". This module
-reduces the outcome to Jepsen's ok, fail or info. ``f`` is the operation's function.
+If they disagree, the outcome that is lowest in this list wins (``BY_SPECIFICITY``), wherever it is stated::
+
+    ok          it succeeded; also the outcome of a place that says nothing
+    no          it did not succeed, and the record says no more
+    info        it may have taken effect
+    fail        it had no effect
+    missing     it found no such key
+    differed    a compare-and-set found another value
+
+This module reduces the outcome to Jepsen's ok, fail or info. ``fields`` defines the roles of fields, such as "result"
+and "seen". ``f`` is the operation's function. The ``STATUS_FUNCTIONS`` (writes, delete and cas) return no data.
 """
 
 from typing import Any, NamedTuple
@@ -17,7 +26,7 @@ from harness.histories.events import frozen
 from harness.histories.fields import Fields
 from harness.histories.outcomes import BY_SPECIFICITY, Outcome, is_flag, none_if_blank
 from harness.histories.result_values import ResultValues
-from harness.histories.status_fields import RETURN_STATUS, Record, StatusFields
+from harness.histories.status_fields import STATUS_FUNCTIONS, Record, StatusFields
 from harness.histories.task import ReadTask
 from harness.histories.unknown_fields import ask_for_role
 
@@ -41,35 +50,37 @@ class ReplyParser:
         self._statuses = StatusFields(fields, task)
 
     def parse(
-        self, row: Record, f: str, argument: Any, line: int, stated: Outcome = "ok", result_field: str = ""
+        self, row: Record, f: str, argument: Any, line: int, type_outcome: Outcome = "ok", result_field: str = ""
     ) -> Reply:
         """Interpret one record. Raises FormatError if its outcome is ambiguous.
 
-        ``stated``: the outcome according to the event's type.
+        ``type_outcome``: the outcome according to the event's type.
         ``result_field``: the field to read the result from, if not the default.
         """
         result_fields = self.fields.all("result")
         result_field = result_field or next((name for name in result_fields if row.get(name) is not None), "")
-        tag, result = self._results.split_tag(frozen(row.get(result_field)))
-        result_status = self._results.status_in_record(row, result, f)
-        statements: list[Outcome] = [stated, tag, result_status or "ok", *self._statuses.outcomes(row, f, line)]
-        outcome = max(statements, key=BY_SPECIFICITY.index)
+        tag_outcome, result = self._results.split_tag(frozen(row.get(result_field)))  # as in ["ok", 5]
+        result_outcome = self._results.status_in_record(row, result, f)  # as in "timeout"
+        result_is_data = result_outcome is None
+        field_outcomes = self._statuses.outcomes(row, f, line)
+        candidates: list[Outcome] = [type_outcome, tag_outcome, result_outcome or "ok", *field_outcomes]
+        outcome = max(candidates, key=BY_SPECIFICITY.index)
 
         seen = self.fields.get(row, "seen")
         seen = UNKNOWN if seen is None else frozen(seen)
         if outcome != "ok":
             return self._other_than_ok(outcome, f, seen)
-        if f not in RETURN_STATUS:
-            return Reply("ok", answer=None if result_status else result, seen=seen)
+        if f not in STATUS_FUNCTIONS:
+            return Reply("ok", answer=result if result_is_data else None, seen=seen)
 
-        if result_status is None:
-            self._expect_harmless_result(row, result_field, f, argument, result, line)
+        if result_is_data:
+            self._refuse_ambiguous_result(row, result_field, f, argument, result, line)
         if f == "cas":
             return Reply("ok", applied=self._swapped(row, argument, result, seen), seen=seen)
         is_new_length = f == "append" and type(result) is int and result != argument and result_field in result_fields
         return Reply("ok", seen=result if is_new_length else seen)
 
-    def _expect_harmless_result(self, row: Record, name: str, f: str, argument: Any, result: Any, line: int) -> None:
+    def _refuse_ambiguous_result(self, row: Record, name: str, f: str, argument: Any, result: Any, line: int) -> None:
         """A change seems to have succeeded. Raise FormatError if its result, in field ``name``, may say otherwise."""
         fields = self.fields
         is_empty_or_echo = none_if_blank(result) in (None, (), argument)

@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.histories.fields import Fields
 from harness.histories.outcomes import Outcome, is_flag, is_http_status, outcome_of
-from harness.histories.status_fields import RETURN_STATUS, Record
+from harness.histories.status_fields import STATUS_FUNCTIONS, Record
 from harness.histories.unknown_fields import MAX_STATUS_VALUES
 
 
@@ -26,9 +26,9 @@ class ResultValues:
 
     def status_in(self, result: Any, f: str) -> Outcome | None:
         """The outcome that a result such as ``true`` or ``"timeout"`` stands for. None if the result is data."""
-        if is_flag(result) and (f in RETURN_STATUS or f in ("acquire", "release")):
+        if is_flag(result) and (f in STATUS_FUNCTIONS or f in ("acquire", "release")):
             return self._status_of_flag(result, f)
-        if f in RETURN_STATUS and str(result) in self._user_names:
+        if f in STATUS_FUNCTIONS and str(result) in self._user_names:
             return outcome_of(result, self._user_names)
         if isinstance(result, str) and result not in self._written and not result.isdecimal():
             return self._status_of_word(result, f)
@@ -45,7 +45,7 @@ class ResultValues:
         if f == "cas" and word.lower() in ("false", "no"):
             return "differed"
         outcome = outcome_of(word, self._user_names)
-        if f == "read" or f in RETURN_STATUS:
+        if f == "read" or f in STATUS_FUNCTIONS:
             return outcome
         # Other functions may return words that nobody wrote, so only a clear failure counts.
         return outcome if outcome in ("fail", "info") else None

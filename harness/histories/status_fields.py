@@ -19,7 +19,7 @@ from harness.histories.task import ReadTask
 from harness.histories.unknown_fields import WRITES
 
 Record = Mapping[str, Any]
-RETURN_STATUS = WRITES | {"delete", "cas"}
+STATUS_FUNCTIONS = WRITES | {"delete", "cas"}
 """Functions that return a status and not a value."""
 _MEANING_OF_FALSE: dict[tuple[str, str], Outcome] = {
     ("applied", "cas"): "differed",
@@ -60,7 +60,7 @@ class StatusFields:
 
     def _holds_data(self, name: str, role: str, f: str) -> bool:
         """One field may hold a status for writes and the value for reads, so the function decides."""
-        returns_status = f == "cas" if role == "applied" else f in RETURN_STATUS
+        returns_status = f == "cas" if role == "applied" else f in STATUS_FUNCTIONS
         return not returns_status and self._has_data_role(name)
 
     def _has_data_role(self, name: str) -> bool:

@@ -31,18 +31,20 @@ def check_limits(machine: Machine) -> None:
     disk = machine.disk
     if disk is None or not machine.processes:
         return
-    size = machine.virtual.memory_mb << 20
     on_disk = disk.space.occupied()
-    if (
-        disk.mappings.copies
-        and on_disk > disk.space.size
-        and on_disk - disk.space.reclaimable(still_open=lambda: ()) > disk.space.size
-    ):
-        # The node has filled the disk through a mapping; Linux would send SIGBUS.
-        raise LimitExceeded(limit_message(machine.name, "disk", disk.space.size))
+
+    # A write call to a full disk gets ENOSPC. A write through a mapping cannot be refused; Linux would send SIGBUS.
+    has_mapped_files = bool(disk.mappings.copies)
+    if has_mapped_files and on_disk > disk.space.size:
+        # Removed files are kept in case a power cut restores them. Do not count them, even if they are still open.
+        removed = disk.space.reclaimable(still_open=lambda: ())
+        if on_disk - removed > disk.space.size:
+            raise LimitExceeded(limit_message(machine.name, "disk", disk.space.size))
+
+    memory_limit = machine.virtual.memory_mb << 20
     # Try the cheap `status` first. It overestimates, because it counts a shared page once for each process.
-    if all(_memory(machine, file, on_disk) > size for file in ("status", "smaps_rollup")):
-        raise LimitExceeded(limit_message(machine.name, "memory", size))
+    if all(_memory(machine, file, on_disk) > memory_limit for file in ("status", "smaps_rollup")):
+        raise LimitExceeded(limit_message(machine.name, "memory", memory_limit))
 
 
 def _memory(machine: Machine, file: str, on_disk: int) -> int:

@@ -3,6 +3,9 @@
 A node may stop deliberately, even with a panic, after an injected I/O error or on a damaged disk. It may exit with code
 0, or fail to start once while faults are active. `System.expected_errors` excuses other lines and exits.
 
+A process's exits are examined in this order. Those that are ``_excused`` are dropped. If it never came up again, that
+is a ``_failed_restart``. Otherwise its first exit that ``_is_crash`` is reported.
+
 Rules
 -----
 * crash/panic: no node prints a panic, a fatal runtime error,
@@ -59,7 +62,7 @@ def check(case: Case) -> CheckResult:
         # A negative time is before the load, when the cluster is still starting.
         exits = [ended for ended in run.exits if ended.node == node and ended.time_ns >= 0]
         unexplained = [ended for ended in exits if not _excused(case, ended, expected)]
-        violation = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
+        violation = _failed_restart(case, run, unexplained) or _first_crash(case, run, unexplained, reported)
         if violation:
             violations.append(violation)
         elif exits:
@@ -115,17 +118,22 @@ def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
     return not any(down_ns < call.call_ns < exit_ns for call in served)
 
 
+def _was_restarted_after(case: Case, ended: Exit) -> bool:
+    """The final heal counts as a restart, so this is true of every exit before it."""
+    exit_ns = _on_record_clock(case, ended.time_ns)
+    return any(exit_ns < outage.down_ns for outage in restarts(case, ended.node))
+
+
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
     """If the node's last starts all failed, report the first of these failures.
 
-    One of them must have come after the faults were healed.
+    One of them must have come after the final heal, since a node may be unable to start while faults are active.
     """
+    if case.healed_ns is None:
+        return None
     failed = list(takewhile(lambda ended: _exited_while_starting(case, run, ended), reversed(exits)))
     failed.reverse()
-    if not failed or case.healed_ns is None:
-        return None
-    last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0)
-    if _on_record_clock(case, failed[-1].time_ns) < last_down_ns:  # a later start succeeded
+    if not failed or _was_restarted_after(case, failed[-1]):
         return None
     first = failed[0]
     node = node_of(first.node)
@@ -137,20 +145,27 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
     return run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
 
 
-def _crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violation]) -> Violation | None:
-    """The first exit that is neither deliberate, nor a failed start, nor the end of a crash in ``reported``."""
+def _first_crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violation]) -> Violation | None:
     for ended in exits:
-        at_ns = _on_record_clock(case, ended.time_ns)
-        node = node_of(ended.node)
-        if any(node in report.agents and abs(at_ns - report.time_ns) < SAME_CRASH_NS for report in reported):
-            continue
-        signalled = ended.code is not None and (ended.code < 0 or ended.code in _MEMORY_ERRORS)
-        if ended.code in _DELIBERATE:
-            continue
-        if signalled or not _exited_while_starting(case, run, ended):  # a node may give up a start, but not crash
+        if not _is_already_reported(case, ended, reported) and _is_crash(case, run, ended):
             text = f"{ended.node} {_describe_exit(ended)} at {seconds(ended.time_ns)}{_reason(case, ended)}"
             return run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
     return None
+
+
+def _is_already_reported(case: Case, ended: Exit, reported: list[Violation]) -> bool:
+    """Whether the exit belongs to a panic, assertion or sanitizer report in the node's log."""
+    exit_ns = _on_record_clock(case, ended.time_ns)
+    node = node_of(ended.node)
+    return any(node in report.agents and abs(exit_ns - report.time_ns) < SAME_CRASH_NS for report in reported)
+
+
+def _is_crash(case: Case, run: Recording, ended: Exit) -> bool:
+    """A node may give up a start with an error code, but it may not die of a signal even then."""
+    if ended.code in _DELIBERATE:
+        return False
+    signalled = ended.code is not None and (ended.code < 0 or ended.code in _MEMORY_ERRORS)
+    return signalled or not _exited_while_starting(case, run, ended)
 
 
 def _describe_exit(ended: Exit) -> str:

@@ -10,6 +10,10 @@ snapshot isolation    also a transaction that contradicts itself, lost updates, 
 serializable          also every other cycle
 strict serializable   also cycles that involve real-time order
 ====================  =========================================================================================
+
+The cycles are in the graph of dependencies: B overwrote A's write (``ww``), read it (``wr``), or overwrote what A had
+read (``rw``). A history reveals only some of these edges. So a forbidden cycle refutes a level, but proving the level
+may take a search for the unknown order of the writes (``witness.py``).
 """
 
 from collections.abc import Sequence
@@ -107,63 +111,74 @@ def check_levels(
 
 
 def _add_cycles(graph: Graph, cyclic: Sequence[int], broken: dict[Level, Cycle | Anomaly]) -> None:
-    """Add the shortest violating cycle for each level that has no proof yet."""
-    for level, kinds in (
-        (Level.READ_COMMITTED, DATA),
-        (Level.SNAPSHOT_ISOLATION, SERIAL),
-        (Level.SERIALIZABLE, SERIAL),
-        (Level.STRICT_SERIALIZABLE, SESSION),
-        (Level.STRICT_SERIALIZABLE, STRICT),
+    """Add the shortest cycle that refutes the weakest level without a proof. Stronger levels will inherit it."""
+    for level, search, edge_kinds in (
+        (Level.READ_COMMITTED, shortest, DATA),  # ww and wr
+        (Level.SNAPSHOT_ISOLATION, shortest_nonadjacent, SERIAL),  # also rw, but never two in a row
+        (Level.SERIALIZABLE, shortest, SERIAL),  # any rw
+        (Level.STRICT_SERIALIZABLE, shortest, SESSION),  # also each client's own order, which needs no clock
+        (Level.STRICT_SERIALIZABLE, shortest, STRICT),  # also real-time order
     ):
         if level in broken:
             continue
-        search = shortest_nonadjacent if level is Level.SNAPSHOT_ISOLATION else shortest
-        if cycle := search(graph, kinds, cyclic):
-            broken[level] = cycle
-            if level is not Level.SNAPSHOT_ISOLATION:
-                return
+        cycle = search(graph, edge_kinds, cyclic)
+        if not cycle:
+            continue
+        broken[level] = cycle
+        if level is not Level.SNAPSHOT_ISOLATION:  # after that level, the same edges may have a shorter cycle
+            return
 
 
 def _decide(level: Level, known: Dependencies, steps: int) -> bool | Anomaly | None:
-    """Decide a level that no known dependency violates. None: undecided."""
+    """Decide a level that no known dependency violates: True if it holds, the anomaly if not, None if undecided."""
+    # A key gives no edges if its reads do not identify their writes, for example because a value was written twice.
+    graph_covers_all_keys = not known.unsuitable
     if level is Level.READ_COMMITTED:
-        return _reads_have_sources(known) if known.unsuitable else True
+        return True if graph_covers_all_keys else _reads_have_sources(known)
+
+    # In a ``complete`` graph, only the order of writes that nobody read is open, so any topological order is a serial
+    # one. Snapshot isolation allows some cycles, so there may be no such order, and each way to order those writes
+    # may close a forbidden cycle.
     snapshots = level is Level.SNAPSHOT_ISOLATION
     if known.complete and not snapshots:
         return True
+
     if not steps:
         return None
-    kinds = STRICT if level is Level.STRICT_SERIALIZABLE else SERIAL
-    outcome = order_writes(known, kinds, snapshots=snapshots, steps=steps)
-    return None if outcome is True and known.unsuitable else outcome
+    edge_kinds = STRICT if level is Level.STRICT_SERIALIZABLE else SERIAL
+    outcome = order_writes(known, edge_kinds, snapshots=snapshots, steps=steps)
+    if outcome is True and not graph_covers_all_keys:
+        return None  # the order that was found may be illegal for the other keys
+    return outcome
 
 
 def _reads_have_sources(known: Dependencies) -> bool | Anomaly | None:
-    """Read committed for registers with repeated values.
+    """Decide read committed for registers with repeated values. None if there are other keys.
 
-    Each transaction commits once everything it read is committed.
+    Commit each transaction as soon as every value that it read has a committed writer. A commit never hinders another,
+    so the transactions that remain cannot commit in any order.
     """
     keys = known.observed.keys.values()
     if any(key.is_list or key.ambiguous == MIXED or key.first is UNKNOWN for key in keys):
         return None
-    missing = [0] * len(known.observed.ops)
+    uncommitted_reads = [0] * len(known.observed.ops)
     readers: dict[tuple[Any, Any], list[int]] = {}
     writes: dict[int, list[tuple[Any, Any]]] = {}
     for key in keys:
         for reader, version in key.reads:
             if version != key.first:
-                missing[reader] += 1
+                uncommitted_reads[reader] += 1
                 readers.setdefault((key.name, version), []).append(reader)
         for writer, value in key.final.items():
             writes.setdefault(writer, []).append((key.name, value))
-    committed = [number for number, count in enumerate(missing) if not count]
+    committed = [number for number, count in enumerate(uncommitted_reads) if not count]
     for number in committed:  # the list grows during the loop
         for write in writes.get(number, ()):
             for reader in readers.pop(write, ()):
-                missing[reader] -= 1
-                if not missing[reader]:
+                uncommitted_reads[reader] -= 1
+                if not uncommitted_reads[reader]:
                     committed.append(reader)
-    stuck = tuple(number for number, count in enumerate(missing) if count)
+    stuck = tuple(number for number, count in enumerate(uncommitted_reads) if count)
     if not stuck:
         return True
     key_name, _ = next(iter(readers))

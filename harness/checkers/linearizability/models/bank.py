@@ -1,6 +1,6 @@
 """Bank accounts: transfers move money, and every read of all balances must show the same total."""
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import field, is_map, number, without_colon
@@ -17,6 +17,13 @@ def balances(result: Any) -> dict[str, Any] | None:
     if is_map(result):
         return {without_colon(account): number(balance) for account, balance in result}
     return {str(account): number(balance) for account, balance in enumerate(result)}
+
+
+def _initial_balances(init: Any) -> dict[str, Any]:
+    """Like ``balances``, but also accepts a dict. Histories hold a map as a tuple of pairs."""
+    if isinstance(init, dict):
+        init = tuple(init.items())
+    return balances(init) or {}
 
 
 def transfer(op: Op) -> tuple[str, str, Any]:
@@ -50,7 +57,7 @@ class Bank(InvariantModel):
         """``init``: the total, or the initial balances."""
         self.init = init
         if isinstance(init, (dict, tuple)):
-            self.init = sum((balances(tuple(init.items()) if isinstance(init, dict) else init) or {}).values())
+            self.init = sum(_initial_balances(init).values())
 
     def unreadable(self, op: Op) -> str:
         return _unreadable(op)
@@ -58,7 +65,7 @@ class Bank(InvariantModel):
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
         for op in history.ops:
             if op.f == "transfer":
-                transfer(op)
+                transfer(op)  # raises if it is malformed
         answers = ((op, balances(op.result)) for op in history.ops if op.f == "read")
         reads = [(op, held) for op, held in answers if held is not None]
         accounts = {account for _, by_account in reads for account in by_account}
@@ -87,6 +94,15 @@ class SolventBank(Bank):
     allows_negative = False
 
 
+class _Ledger(NamedTuple):
+    """The state of ``CurrentBank``."""
+
+    known: bool
+    """Whether ``init`` or a read has revealed the balances."""
+    amounts: frozenset[tuple[str, Any]]
+    """Each account with its balance or, while that is unknown, its net transfers. An absent account has 0."""
+
+
 class CurrentBank(Model):
     """Linearizable: each read shows every completed transfer. The initial balances are inferred from the reads."""
 
@@ -98,10 +114,9 @@ class CurrentBank(Model):
 
     def __init__(self, init: Any = None) -> None:
         if init is None or init is UNKNOWN:
-            self.init = (False, frozenset())  # (whether the balances have been read, the net transfers so far)
+            self.init = _Ledger(known=False, amounts=frozenset())
         else:
-            held = balances(tuple(init.items()) if isinstance(init, dict) else init) or {}
-            self.init = (True, frozenset(held.items()))
+            self.init = _Ledger(known=True, amounts=frozenset(_initial_balances(init).items()))
 
     def unreadable(self, op: Op) -> str:
         return _unreadable(op)
@@ -110,23 +125,23 @@ class CurrentBank(Model):
         return False  # the first read reveals the initial balances
 
     def describe(self, state: Any) -> str:
-        seen, held = state
-        text = ", ".join(f"{account}: {balance}" for account, balance in sorted(held))
-        return f"{{{text}}}" if seen else f"unknown initial balances, changed by: {{{text}}}"
+        known, amounts = state
+        text = ", ".join(f"{account}: {balance}" for account, balance in sorted(amounts))
+        return f"{{{text}}}" if known else f"unknown initial balances, changed by: {{{text}}}"
 
     def step(self, state: Any, op: Op) -> Any:
-        seen, items = state
-        held = dict(items)
+        known, amounts = state
+        held = dict(amounts)
         if op.f == "transfer":
             source, target, amount = transfer(op)
             held[source] = held.get(source, 0) - amount
             held[target] = held.get(target, 0) + amount
-            return seen, frozenset(held.items())
+            return _Ledger(known, frozenset(held.items()))
         read = balances(op.result)
         if read is None:
             return state
-        if not seen:
-            return True, frozenset(read.items())
-        if {account: held.get(account, 0) for account in {*held, *read}} == {**dict.fromkeys(held, 0), **read}:
+        if not known:
+            return _Ledger(known=True, amounts=frozenset(read.items()))
+        if all(held.get(account, 0) == read.get(account, 0) for account in {*held, *read}):
             return state
         return Illegal(f"cannot read {show_value(op.result)} where the accounts hold {self.describe(state)}")

@@ -3,13 +3,24 @@
 The agents run the same code as on real processes. This module contains no Paxos logic. An agent's ``process`` lasts for
 the whole run and holds its scheduling state. Its ``node`` is the protocol code of one incarnation, and is None while
 the agent is down. It has a ``processor`` only if the plan has ``costs``; otherwise its work takes no time.
+The processor is busy until its ``free_ns``.
 
 Whatever an agent does is a *step* (``_step``): it handles one event, and then its messages are sent, its sync begins
 and its timer is set. An event has to wait in three cases:
 
 * The agent is ``paused`` by a fault. The event is deferred until ``resume``.
-* It is ``blocked`` by a sync or by its busy processor. Messages and timers collect until ``_unblock``.
-* It is ``in_a_step``, where a trigger has started a fault. The event runs right after that step.
+* It is ``blocked``. Messages and timers collect until ``_unblock``.
+* A *trigger* (a fault that waits for an event) has interrupted its step. ``faults.py`` sets ``in_a_step`` meanwhile.
+  Steps must not nest, so a step that the fault causes runs right after the interrupted one.
+
+``blocked`` is one flag with two causes. The end of a sync waits for the processor, so it can clear both::
+
+    cause                         blocked by           unblocked by
+    a blocking sync               _begin_sync          _end_sync
+    a busy processor              _block_while_busy    _end_work, which leaves it to _end_sync if a sync is due
+
+A pause, a clock change or a long block makes a correct agent late. ``process.hold(time)`` tells the timing checks
+(``seen_messages.py``) to excuse it until then. It delays nothing.
 
 Events have four sources, each with a section below. The first method is the event loop's callback, which decides
 whether the agent can run. The second runs inside the step::
@@ -174,7 +185,7 @@ class SimulatedCluster:
 
     def _step(self, process: SimulatedProcess, event: Event, argument: Any) -> None:
         """Run one event of an agent and apply its effects. The agent may be killed in the middle, or stop by itself."""
-        if process.in_a_step:
+        if process.in_a_step:  # set by ``self.trigger``, which is the only way from one step into another
             self.loop.at(self.loop.now_ns, self._postponed_step, process, process.node, (event, argument))
             return
         self.steps += 1
@@ -194,7 +205,7 @@ class SimulatedCluster:
             if node.log.wants_sync:
                 self._begin_sync(process, node)
             if processor is not None:
-                self._stay_busy(process, processor)
+                self._block_while_busy(process, processor)
             # Usually no timer precedes the scheduled wake-up. Only on a true clock can the two be compared directly.
             wake_ns = process.wake_ns if process.clock_is_true else None
             for deadline_ns in node.timers.values():
@@ -358,10 +369,11 @@ class SimulatedCluster:
             return
         processor = process.processor
         if processor is not None:
-            processor.sync_waits = processor.free_ns > self.loop.now_ns
-            if processor.sync_waits:
+            if processor.free_ns > self.loop.now_ns:
+                processor.sync_waits = True  # keeps ``_end_work`` from starting new work before this sync is handled
                 self.loop.at(processor.free_ns, self._end_sync, process, incarnation)
                 return
+            processor.sync_waits = False
         self._step(process, self._handle_synced, process)
 
     def _handle_synced(self, process: SimulatedProcess, clock_ns: int) -> None:
@@ -377,7 +389,7 @@ class SimulatedCluster:
         if "synced" in self.watched:
             self.trigger(process, "synced", 0)
         node.end_sync(clock_ns)
-        if process.blocked:
+        if process.blocked:  # by this sync, or by the processor, for which ``_end_sync`` has waited
             self._unblock(process, clock_ns)
         if "would_forget" in self.watched and self.observer.trial_restarts.is_due(process):
             # Try the restart after the messages that waited for this sync are sent: what they promise must survive too.
@@ -393,7 +405,7 @@ class SimulatedCluster:
 
     # -- the busy processor
 
-    def _stay_busy(self, process: SimulatedProcess, processor: Processor) -> None:
+    def _block_while_busy(self, process: SimulatedProcess, processor: Processor) -> None:
         """Block the agent until its simulated processor has finished the current work."""
         if process.blocked or processor.free_ns <= self.loop.now_ns:
             return
@@ -402,22 +414,24 @@ class SimulatedCluster:
             process.hold(processor.free_ns)
         self.loop.at(processor.free_ns, self._end_work, process, process.incarnation, processor.free_ns)
 
-    def _end_work(self, process: SimulatedProcess, incarnation: int, at_ns: int) -> None:
-        """Unblock the agent, if its processor really is free at ``at_ns``."""
+    def _end_work(self, process: SimulatedProcess, incarnation: int, expected_free_ns: int) -> None:
+        """The processor was expected to be free by now. Unblock the agent, or arrange for that to happen later."""
         processor = process.processor
         assert processor is not None
         if process.incarnation != incarnation or process.node is None or not process.blocked:
             return
-        if processor.sync_waits:
-            return  # ``_end_sync`` goes first, and unblocks the agent
-        if processor.free_ns != at_ns:  # the agent got more work, for example after a clock jump
-            if not process.node.log.syncing:  # otherwise the agent continues when the sync ends
-                self._reschedule_end_of_work(process, processor, incarnation)
+        got_more_work = processor.free_ns != expected_free_ns  # for example after a clock jump
+        # A finished sync goes before new work, or a busy agent would never handle it. A running sync will wait for
+        # the additional work, which therefore needs no event of its own.
+        sync_will_unblock = processor.sync_waits or (got_more_work and process.node.log.syncing)
+        if sync_will_unblock:
             return
-        if process.paused:
+        if got_more_work:
+            self._reschedule_end_of_work(process, processor, incarnation)
+        elif process.paused:
             process.defer(lambda: self._reschedule_end_of_work(process, processor, incarnation))
-            return
-        self._step(process, self._unblock, process)
+        else:
+            self._step(process, self._unblock, process)
 
     def _reschedule_end_of_work(self, process: SimulatedProcess, processor: Processor, incarnation: int) -> None:
         """Continue an agent that was paused or still busy when its work would have ended."""
