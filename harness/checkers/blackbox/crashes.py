@@ -43,6 +43,9 @@ _REASON_NS = 1_000_000_000
 _ROUNDING_NS = 1_000_000
 """Log stamps may be rounded to milliseconds, so a line can seem this much later than the exit."""
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
+_CRASH_SIGNALS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL)
+_CRASHES_BEHIND_SHELL = tuple(128 + number for number in _CRASH_SIGNALS)
+"""A process that dies of signal N has the code -N. A shell that has started it exits with 128 + N."""
 
 
 def _on_record_clock(case: Case, since_load_ns: int) -> int:
@@ -164,7 +167,7 @@ def _is_crash(case: Case, run: Recording, ended: Exit) -> bool:
     """A node may give up a start with an error code, but it may not die of a signal even then."""
     if ended.code in _DELIBERATE:
         return False
-    signalled = ended.code is not None and (ended.code < 0 or ended.code in _MEMORY_ERRORS)
+    signalled = ended.code is not None and (ended.code < 0 or ended.code in _CRASHES_BEHIND_SHELL)
     return signalled or not _exited_while_starting(case, run, ended)
 
 

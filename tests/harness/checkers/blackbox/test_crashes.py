@@ -134,3 +134,11 @@ def test_disk_fault_excuses_only_a_node_that_hit_it(tmp_path, met, rules):
     run.rows[-1].evidence["met"] = {"n1": met, "n2": 1}
     run.log(2.5, "n1", "panic: oops")
     assert run.rules("crashes") == rules
+
+
+@pytest.mark.parametrize(("code", "crashed"), [(-6, True), (134, True), (135, True), (137, False), (255, False)])
+def test_fatal_signal_during_a_restart_is_a_crash_also_behind_a_shell(tmp_path, code, crashed):
+    run = Run(tmp_path)
+    run.fault("power", 5, 6, "n2")
+    run.note(6.2, "exit", "n2", code=code)
+    assert run.rules("crashes") == (["crash/unprovoked"] if crashed else [])
