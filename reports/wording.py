@@ -122,7 +122,7 @@ def _request_text(command: Command) -> str:
     what = shown(command.key, 24)
     if command.f == "cas":
         return f"cas {what}: {shown(command.expected, 24)} → {shown(command.value, 24)}"
-    return f"{command.f} {what}" + ("" if command.f == "read" else f" = {shown(command.value, 32)}")
+    return f"{shown(command.f, 16)} {what}" + ("" if command.f == "read" else f" = {shown(command.value, 32)}")
 
 
 def value_text(value: Sequence[Command] | None, limit: int = 2) -> str:

@@ -72,3 +72,9 @@ def test_value_of_a_slot_is_displayed_as_its_first_commands() -> None:
     assert value_text((Command(0, 0, 0, "cas", "k", "new", "old"),)) == "cas k: old → new (client 0, operation 0)"
     assert value_text((Command(7, 1, 0, "open", ""),)) == "open (client 7, operation 1)"
     assert value_text((Command(1001 << 32 | 7, 1, 0, "open", ""),)) == "open (client 7b, operation 1)"
+
+
+def test_function_of_a_command_is_escaped_and_truncated() -> None:
+    text = value_text((Command(0, 0, 0, "write\n" * 100, "k", "v"),))
+    assert text.isprintable()
+    assert len(text) < 100
