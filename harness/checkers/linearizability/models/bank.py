@@ -8,6 +8,10 @@ from harness.checkers.linearizability.models.invariant import InvariantModel, Ru
 from harness.checkers.linearizability.sequential import Illegal, Model
 
 FUNCTIONS = frozenset({"read", "transfer"})
+_RELATIVE_ROUNDING = 1e-12
+"""Floats may be off by this share of all the money: thousands of roundings, but less than a cent in a billion."""
+_ABSOLUTE_ROUNDING = 1e-9
+"""They may always be off by this much, since rounding errors remain when the balances return to zero."""
 
 
 def balances(result: Any) -> dict[str, Any] | None:
@@ -37,6 +41,18 @@ def transfer(op: Op) -> tuple[str, str, Any]:
     if source is None or target is None or amount is None:
         raise ValueError(f"operation {op.index}: a transfer needs from, to and amount, found {show_value(op.value)}")
     return without_colon(source), without_colon(target), number(amount)
+
+
+def _same_amount(found: Any, expected: Any, by_account: dict[str, Any]) -> bool:
+    """Whole numbers must be equal. Others may differ by the rounding errors of balances like ``by_account``."""
+    if found == expected:
+        return True
+    if not isinstance(found, (int, float)) or not isinstance(expected, (int, float)):
+        return False
+    if found % 1 == 0 and expected % 1 == 0:
+        return False
+    money = sum(abs(balance) for balance in by_account.values() if isinstance(balance, (int, float)))
+    return abs(found - expected) < max(_ABSOLUTE_ROUNDING, _RELATIVE_ROUNDING * money)
 
 
 def _unreadable(op: Op) -> str:
@@ -82,7 +98,7 @@ class Bank(InvariantModel):
             if total is None:
                 total = read_total
                 first_read = [op]
-            if read_total != total:
+            if not _same_amount(read_total, total, by_account):
                 why = f"the balances sum to {read_total}, but the total is {total}"
                 raise RuleViolation("total-changed", why, op, *first_read)
         return (f"the total is {total} in all {len(reads)} reads", {}) if reads else None
@@ -113,7 +129,9 @@ class CurrentBank(Model):
     allows_unknown_init = True
 
     def __init__(self, init: Any = None) -> None:
-        if init is None or init is UNKNOWN:
+        """``init``: the total, or the initial balances. 0 means that every account starts empty."""
+        self._total = init if isinstance(init, (int, float)) and init != 0 else None
+        if init is None or init is UNKNOWN or self._total is not None:
             self.init = _Ledger(known=False, amounts=frozenset())
         else:
             self.init = _Ledger(known=True, amounts=frozenset(_initial_balances(init).items()))
@@ -141,7 +159,15 @@ class CurrentBank(Model):
         if read is None:
             return state
         if not known:
-            return _Ledger(known=True, amounts=frozenset(read.items()))
-        if all(held.get(account, 0) == read.get(account, 0) for account in {*held, *read}):
+            return self._first_read(read)
+        if all(_same_amount(read.get(account, 0), held.get(account, 0), held) for account in {*held, *read}):
             return state
         return Illegal(f"cannot read {show_value(op.result)} where the accounts hold {self.describe(state)}")
+
+    def _first_read(self, read: dict[str, Any]) -> _Ledger | Illegal:
+        """Any balances are possible that have the right total."""
+        if self._total is not None:
+            read_total = sum(balance for balance in read.values() if isinstance(balance, (int, float)))
+            if not _same_amount(read_total, self._total, read):
+                return Illegal(f"the balances sum to {read_total}, but the total is {self._total}")
+        return _Ledger(known=True, amounts=frozenset(read.items()))

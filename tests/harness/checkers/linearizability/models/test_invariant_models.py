@@ -207,3 +207,26 @@ def test_element_missing_from_a_drain_is_legal_if_an_indeterminate_dequeue_could
     ops = [*one_by_one(("enqueue", 1, None)), Op(1, 1, "dequeue", None, None, UNKNOWN, 3, NEVER)]
     ops.append(Op(2, 2, "drain", None, None, (), 5, 6))
     assert judge("unordered-queue", ops) == (True, "")
+
+
+@pytest.mark.parametrize("model", ["bank", "current-bank"])
+@pytest.mark.parametrize(
+    ("before", "amount", "after", "legal"),
+    [
+        ([0.3, 0.0], 0.1, [0.2, 0.1], True),
+        ([0.3, 0.0], 0.1, [0.2, 0.09], False),
+        ([1e9, 0.0], 0.01, [1e9 - 0.01, 0.0], False),
+        ([1e15, 0.0], 1, [1e15 - 1, 0.0], False),
+        ([10**20, 0], 1, [10**20 - 1, 0], False),
+    ],
+)
+def test_bank_tolerates_rounding_but_no_loss(model, before, amount, after, legal):
+    ops = one_by_one(("read", None, before), ("transfer", [0, 1, amount], None), ("read", None, after))
+    assert check(History(ops), MODELS[model]()).legal is legal
+
+
+@pytest.mark.parametrize("model", ["bank", "current-bank"])
+@pytest.mark.parametrize(("read", "legal"), [([6, 14], True), ([-4, 4], False)])
+def test_numeric_init_of_a_bank_is_its_total(model, read, legal):
+    ops = one_by_one(("transfer", [0, 1, 4], None), ("read", None, read))
+    assert check(History(ops), MODELS[model](20)).legal is legal
