@@ -168,8 +168,9 @@ class KeyValue(Client):
     def cas(self, key: str, expected: str | None, new: str) -> bool:
         if expected is None:
             raise Refused("this client has not seen a value of the key yet")
+        values: dict[str, Any] = {"from": number(expected), "to": number(new)}
         try:
-            self._request("cas", key=number(key), **{"from": number(expected), "to": number(new)})
+            self._request("cas", key=number(key), **values)
         except Refused as refusal:
             if str(refusal).startswith((f"error {MISSING}:", f"error {PRECONDITION}:")):
                 return False

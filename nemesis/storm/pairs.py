@@ -42,7 +42,7 @@ def eventful_absence(script: Script) -> Opening:
 
 
 def _pairs(scene: Scene) -> dict[str, float]:
-    pairs = {}
+    pairs: dict[str, float] = {}
     if scene.has(ACTION):
         pairs |= {_FOLLOWER_WITH_ACTIONS: NORMAL, _LEADER_WITH_ACTIONS: MINOR}
     if scene.has("clock_jump"):

@@ -226,7 +226,7 @@ def kill_thread_of_process(thread: Thread, pid: int, tid: int, number: int, *_: 
 @handles("pidfd_send_signal")
 def kill_by_descriptor(thread: Thread, fd: int, number: int, *_: int) -> Result:
     describe(thread, signed(fd))  # raises EBADF unless it is open
-    _, is_pidfd, after_label = thread.proc_file(f"fdinfo/{signed(fd)}").partition(b"Pid:")
+    _before, is_pidfd, after_label = thread.proc_file(f"fdinfo/{signed(fd)}").partition(b"Pid:")
     if not is_pidfd:
         return -errno.EBADF
     pid = int(after_label.split()[0])  # -1 once the process is gone
