@@ -7,9 +7,17 @@ from pkgutil import resolve_name
 import msgspec
 
 from harness.backends.contract import Backend
+from nemesis.faults import KINDS
 from nemesis.plan import Plan
 
-NOT_SIMULATED = {"io_error": "the built-in Paxos's simulated disk has no such fault; use sync_error or disk_full"}
+ONLY_FOR_SYSTEMS = {
+    kind.name: "the built-in Paxos has no such fault; use --system"
+    for kind in KINDS.values()
+    if kind.device in ("clients", "lifecycle", "simulation")
+}
+NOT_SIMULATED = ONLY_FOR_SYSTEMS | {
+    "io_error": "the built-in Paxos's simulated disk has no such fault; use sync_error or disk_full"
+}
 
 
 class BackendEntry(msgspec.Struct, frozen=True):

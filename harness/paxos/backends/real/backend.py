@@ -23,6 +23,7 @@ from typing import Any, Self
 import psutil
 
 from harness.backends.contract import Backend, BackendError, Note, WatchedEvent
+from harness.backends.entry import ONLY_FOR_SYSTEMS
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, RealTimeBackend, Step
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
@@ -91,9 +92,8 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
 
     @staticmethod
     def unsupported_kinds() -> dict[str, str]:
-        return beyond_disks(DISK_OPERATIONS) | {
-            kind.name: NO_MEMORY for kind in KINDS.values() if kind.device == "memory"
-        }
+        of_memory = {kind.name: NO_MEMORY for kind in KINDS.values() if kind.device == "memory"}
+        return ONLY_FOR_SYSTEMS | beyond_disks(DISK_OPERATIONS) | of_memory
 
     def _root_pid(self) -> int | None:
         launcher = self._launcher
