@@ -44,6 +44,7 @@ CAUSED_BY = "Caused by: "
 _VARIABLE = re.compile(r"\w*\d\w*|\b(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b")
 _UUID = re.compile(r"(?i)\b[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\b")
 """Some of its groups may happen to have no digit."""
+_SHORT_HEX = re.compile(r"\b[a-f]{1,2}\b")
 _CUT_WORDS = re.compile(r"(?<=^.{100}).*…$")
 _WILDCARDS = re.compile(r"-?\*(?:\W*\*)*")
 _PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
@@ -150,7 +151,13 @@ def is_similar(one: Symptom, other: Symptom) -> bool:
     One bug can lose a write in one run, and serve a stale read in the next.
     """
     same_place = one.place == other.place or not one.place or not other.place
-    return one.kind == other.kind and one.message == other.message and same_place
+    same_message = _without_short_hex(one.message) == _without_short_hex(other.message)
+    return one.kind == other.kind and same_message and same_place
+
+
+def _without_short_hex(message: str) -> str:
+    """A small hexadecimal number may have no digit. It stays in the stored message, because it may be a word."""
+    return _WILDCARDS.sub("*", _SHORT_HEX.sub("*", message))
 
 
 def is_same(one: Symptom, other: Symptom) -> bool:

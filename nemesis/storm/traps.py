@@ -36,7 +36,7 @@ def _with_crash_in_recovery(episode: Episode, scene: Scene) -> Episode:
 
     Many episodes go without, because a restart can also repair what the episode has broken.
     """
-    if episode.during_verification or not scene.dice.chance(EVENLY):
+    if episode.during_verification or not scene.dice.chance(_share_with_crash(scene)):
         return episode
     knowledge = scene.knowledge
     sites = [site for site in knowledge.known.reached if site.startswith(FILE) and not risk_of(site)]
@@ -53,10 +53,20 @@ def _with_crash_in_recovery(episode: Episode, scene: Scene) -> Episode:
     return replace(episode, during_verification=tuple(script.faults))
 
 
+def _share_with_crash(scene: Scene) -> float:
+    """It falls with each finding that such a crash has led to. One bug can make many steps of a recovery fatal, and
+    would otherwise end a run for each of them in quick succession."""
+    knowledge = scene.knowledge
+    fatal = [cause for cause in knowledge.known.avoided if any(knowledge.trapped(site, kind) for kind, site in cause)]
+    return EVENLY / (1 + len(fatal))
+
+
 def _with_cuts_at_risks(episode: Episode, scene: Scene) -> Episode:
     """Cut the power if a node enters a rare risky disk state."""
     sites = _risks_of_faults(episode, scene)
     sites += [site for site in _rare_risks(scene) if _at_any_file(risk_of(site)) not in sites]
+    inherited = {fault.trigger for fault in episode.faults}  # an episode from the corpus keeps the traps that fired
+    sites = [site for site in sites if site not in inherited]
     if not sites:
         return episode
     script = Script(scene.having(Trait.PRECISE), CUT_AT_RISK)

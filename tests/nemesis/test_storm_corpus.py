@@ -203,3 +203,23 @@ def test_few_episodes_cover_the_simple_pairs_of_an_outage_and_another_event(scen
     leader, follower = "agent:@leader", "agent:@follower1"
     assert covered >= {(node, action, node) for node in (leader, follower) for action in ("backup", "compact")}
     assert covered >= {(leader, "back", leader), (leader, "ahead", follower)}
+
+
+def test_crashes_during_recovery_become_rarer_once_they_repeat_a_finding(scene):
+    def trapped():
+        return sum(bool(with_traps(KILLING, scene).during_verification) for _ in range(400))
+
+    scene.knowledge.add(Memory(reached={WRITE: 50, SYNC: 50}))
+    before = trapped()
+    for site in ("file:create epoch", "file:write epoch", "file:sync epoch"):
+        scene.knowledge.note_trapped(site, "power")
+        scene.knowledge.known.avoided.append((("power", site),))
+    assert 0 < trapped() < before / 2
+
+
+def test_episode_gets_no_trap_twice(scene):
+    episode = KILLING
+    for _ in range(10):
+        episode = with_traps(episode, scene)
+    triggers = [fault.trigger for fault in episode.faults]
+    assert len(triggers) == len(set(triggers)) > 1

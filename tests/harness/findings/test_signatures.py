@@ -173,3 +173,13 @@ def test_crashes_at_different_files_point_to_two_bugs(site, differs):
 @example("0a1b2c3d-bfdf-4abc-aaaa-0123456789ab")
 def test_any_uuid_is_masked_whole(uuid):
     assert masked(f"server {uuid} is gone") == "server * is gone"
+
+
+def test_hexadecimal_number_without_a_digit_makes_no_new_symptom(tmp_path):
+    def symptom(epoch):
+        return crash(tmp_path, f"panic: a stale epoch, {epoch}, in the log", "load")
+
+    assert is_same(symptom("9"), symptom("f"))
+    assert is_same(symptom("1a"), symptom("ab"))
+    assert not is_same(symptom("9"), symptom("bad"))
+    assert symptom("9").message.startswith("a stale epoch")
