@@ -34,7 +34,7 @@ torture: set-up ## test the built-in Paxos on real processes and in the simulato
 	$(BIN)/python -m harness.commands.make_summary $$run $$simulated
 
 test: set-up ## run the tests (limit: five minutes on two cores)
-	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)"
+	@$(BIN)/pytest -q -n $$(($(JOBS) + 1)) --dist worksteal -m "$(USUAL)"
 
 test-slow: set-up ## run the slow tests (whole clusters, and thousands of simulated runs)
 	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m slow

@@ -8,10 +8,13 @@ import os
 import shutil
 import signal
 import sys
+from collections import Counter
 from contextlib import suppress
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+SAMPLE_EVERY = 5  # a prime, so that the sample of a product has most values of each parameter
 
 settings.register_profile("explore", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 """New examples in every run: for `make nightly`, where something new may be found."""
@@ -40,6 +43,18 @@ def _import_share(root, worker, workers):
     for path in sorted(root.glob("tests/**/test_*.py"))[worker::workers]:
         with suppress(Exception, pytest.skip.Exception):  # collection reports it
             importlib.import_module(".".join(path.relative_to(root).with_suffix("").parts))
+
+
+@pytest.hookimpl(tryfirst=True)  # before -m selects the tests
+def pytest_collection_modifyitems(items):
+    """Leave some cases of each ``sampled`` test to `make test`, and the others to `make test-slow`."""
+    cases = Counter()
+    for item in items:
+        marks = {mark.name for mark in item.iter_markers()}
+        if "sampled" in marks and marks.isdisjoint(("slow", "nightly")):
+            if cases[item.function] % SAMPLE_EVERY:
+                item.add_marker(pytest.mark.slow)
+            cases[item.function] += 1
 
 
 def pytest_collection_finish():

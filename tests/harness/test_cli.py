@@ -382,6 +382,7 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     assert broken.returncode == 1 and shrunk.json["sentence"][:40] in broken.stdout
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("ends", "told"),
     [
@@ -477,6 +478,7 @@ def test_check_and_report_work_on_a_stored_run(call: Call, failed_run: Path) -> 
     assert Path(ended.json["report"]).exists()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("text", ["", "{}", "nothing"])
 def test_damaged_results_file_is_reported_and_check_rewrites_it(call: Call, failed_run: Path, text: str) -> None:
     (failed_run / "results.json").write_text(text)
@@ -827,6 +829,7 @@ def _has_busy_worker(parent: psutil.Process) -> bool:
     return False
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("command", [[], ["gate"], ["compare"], ["matrix"]])
 def test_help_imports_nothing_heavy(command: list[str]) -> None:
     script = (
@@ -884,6 +887,7 @@ def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path
     assert ("\x1b[" in told) == coloured
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "full", "code"),
     [

@@ -194,6 +194,7 @@ def campaign():
     return memory, models, [storm(model, seed, seconds=30, known=memory) for seed, model in enumerate(models)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("nodes", "names_leader"), [(1, False), (2, True), (3, True), (3, False), (5, True)])
 def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None:
     for seed in range(4):

@@ -47,6 +47,7 @@ def plans_of(strategy: str) -> list[Plan]:
     return [generate(strategy, seed) for seed in SEEDS]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", list(STRATEGIES))
 def test_plans_are_valid_and_differ_by_seed(name: str) -> None:
     plans = plans_of(name)
@@ -350,6 +351,7 @@ def test_same_round_candidates_campaign_together_and_one_is_delayed() -> None:
         assert pairs and late <= {f"agent:{names[-1]}" for names in pairs}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", list(STRATEGIES))
 def test_one_millisecond_duration_gives_a_valid_plan(name: str) -> None:
     for seed in SEEDS:

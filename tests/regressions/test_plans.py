@@ -96,6 +96,7 @@ MARKS = dict.fromkeys(SLOW, pytest.mark.slow)
 PLANS = sorted(Path(__file__).parent.glob("*.json"))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("path", [pytest.param(path, id=path.stem, marks=MARKS.get(path.stem, ())) for path in PLANS])
 def test_plan_that_once_failed_now_passes(path: Path) -> None:
     assert violations_of(load_plan(path)) == [], WHAT_WENT_WRONG[path.stem]

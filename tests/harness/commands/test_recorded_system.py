@@ -72,6 +72,7 @@ def _nothing_really_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", RUNS)
 @pytest.mark.parametrize("command", TABLE)
 def test_commands_on_a_stored_run_use_its_system_and_backend_or_exit_with_an_error(

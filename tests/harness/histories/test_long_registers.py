@@ -78,6 +78,7 @@ def both_ways(path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[CheckResult 
     return told if quick[0] is not None else None, usual
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("write", [as_json, as_edn])
 @pytest.mark.parametrize("seed", range(4))
 def test_fast_path_agrees_with_general_path(
@@ -112,6 +113,7 @@ def test_unusual_histories_fall_back_to_general_path(
     assert usual.verdict is Verdict.PASS
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("write", [as_json, as_edn])
 @pytest.mark.parametrize("seed", range(6))
 def test_fast_path_reports_violations_like_general_path(

@@ -121,6 +121,7 @@ def meaning(history: History) -> tuple[list[Any], list[tuple[int, int]]]:
     return told, [(a, b) for a, one in enumerate(ops) for b, two in enumerate(ops) if one.ret < two.call]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", [name for name in WRITERS if name != "lines.jsonl"])
 @quick
 @given(calls=histories())
@@ -131,6 +132,7 @@ def test_history_reads_the_same_in_every_format(tmp_path: Path, name: str, calls
     assert meaning(read_history(other)) == meaning(read_history(plain))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", WRITERS)
 @quick
 @given(calls=histories(), cut=st.integers(0, 2000), length=st.integers(0, 5), new=st.binary(max_size=5))

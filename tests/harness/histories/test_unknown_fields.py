@@ -54,6 +54,7 @@ def cas(expect: str, value: str, **reply: Any) -> Record:
     return {"op": "cas", "expect": expect, "value": value} | reply
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "reply",
     [
@@ -75,6 +76,7 @@ def test_unsuccessful_write_is_not_treated_as_acknowledged(save: Any, reply: Rec
     assert check_file(save(put("a"), put("b", **reply), get("b"), get("a"))).verdict is Verdict.FAIL
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "reply",
     [
@@ -92,6 +94,7 @@ def test_refused_cas_has_no_effect(save: Any, reply: Record) -> None:
     assert check_file(save(put("a"), cas("z", "b", **reply), get("b"))).verdict is Verdict.FAIL
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("records", "option", "verdict"),
     [

@@ -63,6 +63,7 @@ def test_partition_has_no_effect_on_nodes_that_exchange_no_messages(tmp_path: Pa
     assert (said["verdict"], said["available"], said["maelstrom"]["verdict"]) == ("PASS", True, "valid"), said
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("words", "code"),
     [

@@ -157,6 +157,7 @@ def test_run_does_not_wait_for_an_agent_that_refuses_its_corrupt_log(tmp_path: P
     assert settled.evidence["all_back"] is True, "r1 was waited for until the bound was over"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "fault",
     [

@@ -225,6 +225,7 @@ def test_message_over_the_frame_limit_is_still_sent(pair: tuple[SeqQueue, SeqQue
     assert decode_frame(far.get_nowait())[2] == [message]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("size", [30_000, 300_000])
 def test_buffered_frames_are_sent_while_receiving(small_pair: tuple[SeqQueue, SeqQueue], size: int) -> None:
     near, far = small_pair

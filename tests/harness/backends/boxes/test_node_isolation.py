@@ -34,6 +34,7 @@ def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(start: Start) -> N
     assert marks == ["/tmp"] and boot != before.split()[0]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("command", "kept"), [("sync", "data"), ("sync -f .", "data"), ("sync -f /dev/shm", "")])
 def test_sync_and_syncfs_reach_the_disk(start: Start, command: str, kept: str) -> None:
     run = start()

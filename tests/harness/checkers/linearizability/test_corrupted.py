@@ -103,6 +103,7 @@ def compare_ambiguous(seeds: range) -> None:
         assert check(History(ops), CasRegister(), engine="search").legal is brute_force(ops, CasRegister()), seed
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("width", [1, 3, search.WIDTH])
 def test_ambiguous_histories_agree_with_brute_force(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
     """A narrow search has to come back often, and must come to the same verdict."""

@@ -41,6 +41,7 @@ def _forget_faked_runs():
     violation_without_bug.cache_clear()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", EASY)
 def test_easy_bugs_are_found_in_few_runs(name: str) -> None:
     done = run_trial(Task(name, "portfolio", 0, 100))
@@ -48,6 +49,7 @@ def test_easy_bugs_are_found_in_few_runs(name: str) -> None:
     assert not done.clean_violations
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["AQ1", "PQ2", "EQ3", "SQ1"])
 def test_equivalent_mutants_survive(name: str) -> None:
     done = run_trial(Task(name, "fast_uniform", 0, 3))

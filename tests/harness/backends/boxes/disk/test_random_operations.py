@@ -151,6 +151,7 @@ class Expected:
         )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("unsynced", ["lost", "kept", "torn", "scattered"])
 @inside
 def test_power_cut_after_random_operations_leaves_a_legal_state(tmp_path: Path, unsynced: str) -> None:

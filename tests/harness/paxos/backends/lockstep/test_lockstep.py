@@ -112,6 +112,7 @@ OTHERS = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "fault", [*POWER, *AT_A_POINT, *DISK, *OTHERS], ids=lambda fault: f"{fault.kind}-{fault.target}"
 )
@@ -124,6 +125,7 @@ def test_lockstep_digest_matches_the_simulator_under_every_process_and_disk_faul
     assert there.violations == here.violations
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("fault", [*AT_A_POINT, *OTHERS], ids=lambda fault: f"{fault.kind}-{fault.trigger}")
 def test_lockstep_digest_matches_the_simulator_when_syncs_block(lockstep, fault: Fault) -> None:
     """Then a batch of several messages is one order."""
@@ -134,6 +136,7 @@ def test_lockstep_digest_matches_the_simulator_when_syncs_block(lockstep, fault:
     assert there.violations == here.violations == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(lockstep, seed: int) -> None:
     plan = of_portfolio(seed)
@@ -206,6 +209,7 @@ def test_unexpected_process_exit_is_a_harness_error(tmp_path: Path) -> None:
         world.run()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("ends", "rule", "told"),
     [

@@ -66,6 +66,7 @@ def mean_ns(plan: Plan) -> float:
     return sum(took) / len(took)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("price", [name for name in Costs.__struct_fields__ if name.endswith(("_ns", "_kb"))])
 def test_each_modelled_processing_cost_increases_client_latency(price: str) -> None:
     plan = msgspec.structs.replace(

@@ -34,6 +34,7 @@ def events(run: SimulatedRun, *kinds: str) -> list[tuple[str, str]]:
     return [(name, kind) for _, name, kind in sorted(rows) if kind in kinds]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("part", ["entry", "session"])
 @pytest.mark.parametrize("target", ["leader", "agent:r1"])
 def test_memory_corruption_is_detected_and_repaired(target: str, part: str) -> None:

@@ -55,6 +55,7 @@ def test_run_without_faults_serves_its_clients_and_passes(deployment: Deployment
     assert ended == {(row.process, row.seq) for row in calm.recording.history if row.type == "invoke"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "what", ["appended", "synced", "sent_accept", "sent_promise", "accepted", "promised", "leader"]
 )
