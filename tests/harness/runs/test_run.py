@@ -229,15 +229,15 @@ def test_triggered_fault_begins_exactly_at_the_agents_event(tmp_path: Path) -> N
 
 def test_generated_fault_without_effect_is_retried_and_stored_in_the_plan(tmp_path: Path) -> None:
     harmless = Fault("drop", target="all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 0.0})
-    late = Fault("kill", target="it", trigger="99th leader", duration_ns=300 * MS)
-    outcome = record_run(plan_of(harmless, late), tmp_path, adaptive=True)
+    late = Fault("kill", target="it", trigger="99th leader", duration_ns=PAST_A_FAILOVER_NS)
+    outcome = record_run(plan_of(harmless, late, seconds=2.5), tmp_path, adaptive=True)
     results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
     assert all(fault.landed for fault in results.faults)
     plan = load_plan(outcome.directory / "plan.json")
     assert plan.faults[0].params["probability"] == 0.5
     assert (plan.faults[1].trigger, plan.faults[1].target) == (None, "one")
-    assert plan.duration_ns > 1500 * MS
+    assert plan.duration_ns > 2500 * MS
     assert len(events(outcome, 0, "begin")) == 1, "readers leave out the try that did nothing"
     assert "by chance" in results.faults[0].evidence["begun_again"]
 
