@@ -178,6 +178,8 @@ _DISRUPTIVE = {Trait.PRECISE: NEVER}
 # Operator actions break most when their requests or replies are lost.
 _ON_LEADER = {**_DISRUPTIVE, Trait.MINORITY_DOWN: NEVER, Trait.OPERATOR: MORE}
 _SHIFTS_TIMING = {Trait.INTRICATE: LESS}
+# A slowed cluster commits too few writes for its periodic work to begin.
+_SLOWS_WRITES = {**_SHIFTS_TIMING, Trait.PERIODIC: LESS}
 BACKGROUNDS: dict[str, Background] = {
     "": Part(
         lambda script, opening: None,
@@ -199,6 +201,7 @@ BACKGROUNDS: dict[str, Background] = {
         affinity={
             Trait.INTRICATE: NEVER,
             Trait.NEW_QUORUM: FAR_MORE,
+            Trait.HALF_RECOVERED: MORE,
             Trait.INTERRUPTS: FAR_LESS * FAR_LESS,
             Trait.OPERATOR: MAJOR,
         },
@@ -228,8 +231,8 @@ BACKGROUNDS: dict[str, Background] = {
 }
 """These can cause elections or errors by themselves, so an episode gets one, and only rarely a second."""
 CONDITIONS: dict[str, Background] = {
-    "slow links": Part(slow_links, weight=LESS, needs=("delay",), min_nodes=PAIR, affinity=_SHIFTS_TIMING),
-    "slow disks": Part(slow_disks, weight=LESS, needs=("slow_sync",), affinity=_SHIFTS_TIMING),
+    "slow links": Part(slow_links, weight=LESS, needs=("delay",), min_nodes=PAIR, affinity=_SLOWS_WRITES),
+    "slow disks": Part(slow_disks, weight=LESS, needs=("slow_sync",), affinity=_SLOWS_WRITES),
     "wrong clock": Part(wrong_clock, weight=MINOR, needs=("clock_jump",), affinity=_SHIFTS_TIMING),
     "busy clients": Part(busy_clients, weight=FAR_LESS, needs=("surge",)),
     "operator at work": Part(operator_at_work, weight=LESS, needs=(ACTION,)),

@@ -17,12 +17,14 @@ from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
 from nemesis.storm.parts import Part, Trait, class_of
+from nemesis.storm.recovery_sweep import recovery_sweep
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Aim, Strike, strike_at
 from nemesis.storm.sweeps import Sweep, file_sweep, line_sweep
 from nemesis.storm.tuning import BRIEF, CENTRAL, MORE, NORMAL, OVERDUE_EPISODES, RARELY, SHARPNESS
+from nemesis.storm.unsynced_work import with_unsynced_work
 
 CHOSEN_KIND = "strike: "
 """The prefix of the keys in ``Memory.tried`` that count how often each fault kind was chosen for a strike."""
@@ -36,8 +38,7 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     stimuli = only or stimuli_for(scene)
     # Cheap stimuli are preferred. A sweep, if one is due, chooses the stimulus and the strike itself.
     weights = {name: weight / math.sqrt(knowledge.cost(name)) for name, weight in scene.weights(stimuli).items()}
-    predictable = [name for name in weights if Trait.INTRICATE not in stimuli[name].traits]
-    sweep = None if only else line_sweep(scene) or file_sweep(scene, predictable)
+    sweep = None if only else _due_sweep(scene, {name: stimuli[name] for name in weights})
     name = sweep.stimulus if sweep else knowledge.choose("free choice of stimulus", weights, scene.dice.draw)
     stimulus = stimuli[name]
     scene = replace(scene, stimulus=name).having(*stimulus.traits)
@@ -100,6 +101,12 @@ def _part_name(kind: str) -> str:
     return f"{kind} strike"
 
 
+def _due_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
+    predictable = [name for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits]
+    catching_up = [name for name, stimulus in stimuli.items() if Trait.RETRIED in stimulus.traits]
+    return line_sweep(scene) or file_sweep(scene, predictable) or recovery_sweep(scene, catching_up)
+
+
 def _system_traits(scene: Scene) -> list[Trait]:
     holds = {
         Trait.NO_SURGES: not scene.has("surge"),
@@ -151,7 +158,7 @@ def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> 
     )
     if follow_up:
         episode = with_follow_up(episode, scene, follow_up, hit)
-    return _with_probe(episode, scene)
+    return _with_probe(with_unsynced_work(episode, scene), scene)
 
 
 def _with_probe(episode: Episode, scene: Scene) -> Episode:

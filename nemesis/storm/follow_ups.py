@@ -154,6 +154,7 @@ FOLLOW_UPS: dict[str, FollowUp] = {
             Trait.CRASH: MORE,
             Trait.ERROR: MORE,
             Trait.DURABILITY: MORE,
+            Trait.HALF_RECOVERED: MORE,
             Trait.REPEATED: LESS,
             Trait.OUTAGE: LESS,
             Trait.STALL: LESS,

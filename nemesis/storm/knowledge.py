@@ -44,11 +44,14 @@ class Knowledge:
     def note(self, choice: str, times: int = 1) -> None:
         self.add(Memory(tried={choice: times}))
 
+    def times_chosen(self, decision: str, option: str) -> int:
+        return self.count(f"{decision}: {option}")
+
     def choose(self, decision: str, weights: Mapping[str, float], draw: Draw) -> str:
         """Pick the option chosen least often relative to its weight. Unlike a random choice, this starves no option."""
 
         def due(option: str) -> float:
-            return (self.count(f"{decision}: {option}") + tuning.CHOICE_OFFSET + draw()) / weights[option]
+            return (self.times_chosen(decision, option) + tuning.CHOICE_OFFSET + draw()) / weights[option]
 
         chosen = min((option for option, weight in weights.items() if weight), key=due)
         self.note(f"{decision}: {chosen}")

@@ -33,6 +33,8 @@ class LivePlan(ChainedScheduler):
         self.names = [view.name for view in backend.agents()]
         self.now_ns = 0
         """The time of the latest ``advance``, which is called at least every ``GRID_NS``."""
+        self.presumed_leader: int | None = None
+        """The node that has last logged its election, in a system that does not name its leader."""
         self._tick_ns = 0
 
     def next_time_ns(self) -> int | None:
@@ -52,8 +54,16 @@ class LivePlan(ChainedScheduler):
         return self.now_ns >= time_ns
 
     def next_start_ns(self) -> int:
-        """A round time in the near future."""
-        return (self.backend.now_ns() // MILLISECOND + 2) * MILLISECOND
+        """A round time in the near future.
+
+        If the system does not name its leader, the time determines which node is ``@leader``. This picks one at which
+        it is the ``presumed_leader``, so a replay needs no such guess.
+        """
+        start_ns = (self.backend.now_ns() // MILLISECOND + 2) * MILLISECOND
+        if self.presumed_leader is not None and self.backend.leader() is None:
+            while self.node_of(aliases.LEADER, start_ns) != self.presumed_leader:
+                start_ns += MILLISECOND
+        return start_ns
 
     def operations(self) -> int:
         """How many operations the clients have invoked."""

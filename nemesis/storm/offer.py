@@ -1,8 +1,13 @@
 """What the backend and the system offer to the search."""
 
+import re
+
 import msgspec
 
+from nemesis.triggers import SAID
 from nemesis.verification import REMOVES_NODE
+
+_ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
 
 
 class Offer(msgspec.Struct, frozen=True):
@@ -32,3 +37,7 @@ class Offer(msgspec.Struct, frozen=True):
     def removals(self) -> list[str]:
         """The actions that take a node out of the cluster and can be undone."""
         return [name for name in self.undoes.values() if REMOVES_NODE.search(name)]
+
+    def election_events(self) -> list[str]:
+        """The declared log events whose names suggest that they mark a new leader."""
+        return [SAID + name for name in self.log_events if _ELECTION.search(name) and name not in self.actions]

@@ -11,7 +11,7 @@ from nemesis.storm.episode import WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
-from nemesis.storm.tuning import BRIEF, FLASH, MAJOR, MEDIUM, MINOR, NORMAL, SHORT, USUALLY
+from nemesis.storm.tuning import BRIEF, CENTRAL, FLASH, MAJOR, MEDIUM, MINOR, NORMAL, SHORT, USUALLY
 
 _FOLLOWER_WITH_ACTIONS = "follower, actions"
 _LEADER_WITH_ACTIONS = "leader, actions"
@@ -79,25 +79,37 @@ def _step_clocks(script: Script, *, back: bool) -> None:
 
 
 def needed_disk_fails(script: Script) -> Opening:
-    """A disk fails while a minority is away, so every write needs it. Its node then restarts, and must supply those
-    writes to the minority without the help of the other nodes."""
+    """A disk fails, and its node takes writes that a minority misses. It then restarts, and must supply those writes to
+    the minority without the help of the other nodes.
+
+    If the minority leaves first, the failed writes themselves depend on that disk. If it leaves afterwards, the others
+    keep committing while the disk is slow, so that the failure hits a backlog of several pages.
+    """
     scene, dice, cluster = script.scene, script.dice, script.cluster
-    kinds = {kind: MAJOR if kind == "sync_error" else NORMAL for kind in ERRORS if scene.has(kind)}
+    kinds = {kind: CENTRAL if kind == "sync_error" else NORMAL for kind in ERRORS if scene.has(kind)}
     kind = scene.choose("error", kinds)  # a failed sync is the hardest to handle, because a retry succeeds
     node = scene.choose(f"disk of {kind}", {cluster.follower: MAJOR, LEADER: NORMAL})
-    lead_ns = 2 * tuning.LONGEST_SLOWDOWN_NS
-    error_ns = lead_ns + dice.time(BRIEF)
-    restart_ns = error_ns + dice.time(MEDIUM)
+    error_ns = dice.time(MEDIUM)
+    if scene.choose(f"minority at {kind}", {"leaves first": NORMAL, "leaves afterwards": NORMAL}) == "leaves first":
+        leaves_ns = -tuning.IN_FLIGHT_NS
+    else:
+        leaves_ns = error_ns + dice.moment_ns
+        _build_backlog(script, node, sync_ns=error_ns)
+    restart_ns = error_ns + dice.moment_ns + dice.time(MEDIUM)
 
-    script.take_away(group(cluster.minority), lead_ns + restart_ns, at_ns=-lead_ns)
-    if scene.choose(f"load of {kind}", {"batches": NORMAL, "single writes": NORMAL}) == "batches":
-        # The disk is slow first, so that the failed operation covers several pages.
-        script.add("slow_sync", node, 2 * lead_ns, at_ns=-lead_ns, params={"delay_ns": tuning.LONGEST_SLOWDOWN_NS})
-        script.pile_up(2 * lead_ns, at_ns=-lead_ns)
     script.add(kind, node, error_ns)
     script.light_writes(LEADER, restart_ns)
+    script.take_away(group(cluster.minority), restart_ns - leaves_ns, at_ns=leaves_ns)
 
-    script.crash(node, FLASH, at_ns=restart_ns)
+    # After a kill, the page cache would still have what the disk has lost.
+    script.add(scene.prefer("power", USUALLY, *CRASHES), node, FLASH, at_ns=restart_ns)
     helpers = [peer for peer in cluster.peers_of(node) if peer not in cluster.minority]
     script.take_away_until_served(group(helpers), SHORT, at_ns=restart_ns)
     return script.opening(subject=node)
+
+
+def _build_backlog(script: Script, node: str, sync_ns: int) -> None:
+    """Writes pile up during one slow sync. The next covers them all, and is half done when the stimulus begins."""
+    lead_ns = sync_ns + sync_ns // 2
+    script.add("slow_sync", node, lead_ns, at_ns=-lead_ns, params={"delay_ns": sync_ns})
+    script.pile_up(sync_ns, at_ns=-lead_ns)

@@ -3,7 +3,6 @@
 ``episode.py`` defines an episode and its parts, and ``parts.py`` their traits.
 """
 
-import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -17,9 +16,7 @@ from nemesis.storm.memory import LINES_KNOWN
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Part
 from nemesis.storm.tuning import HIGH_COST, MARGINAL, MINOR, NORMAL, SOMETIMES
-from nemesis.triggers import FAILOVER, SAID
-
-_ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
+from nemesis.triggers import FAILOVER
 
 
 class Cluster:
@@ -106,8 +103,7 @@ class Scene:
 
     def election_events(self) -> list[str]:
         """Log events that mark a new leader, as declared or else learned. They fire sooner than ``failover``."""
-        names = [name for name in self.offer.log_events if _ELECTION.search(name) and name not in self.offer.actions]
-        return [SAID + name for name in names] or self.knowledge.election_sites()
+        return self.offer.election_events() or self.knowledge.election_sites()
 
     def election(self) -> str | None:
         """A trigger for "there is a new leader", chosen at random; None if that cannot be observed."""

@@ -66,6 +66,8 @@ class StormScheduler(LivePlan):
         self._on_end = on_end
         self._planned_ns = plan.duration_ns
         self._follows_leader = True
+        self._leader_hints = frozenset(() if offer.names_leader else offer.election_events())
+        """The events that show which node leads, if the system cannot be asked."""
         self._knowledge = Knowledge(known)
         self._survey = Survey(backend, self._knowledge)
         self._kinds = _enabled_kinds(plan.storm, offer)
@@ -83,6 +85,10 @@ class StormScheduler(LivePlan):
         """Whether required episodes remain, for which the run may exceed its planned duration."""
         self._steps = self._generate() if self._extending else iter(())
         self._awaited: Callable[[], bool] = lambda: True
+
+    @property
+    def watched_kinds(self) -> frozenset[str]:
+        return frozenset() if self.healed else super().watched_kinds | self._leader_hints
 
     def advance(self, now_ns: int) -> None:
         super().advance(now_ns)
@@ -103,6 +109,8 @@ class StormScheduler(LivePlan):
         super().heal_all(broken)
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
+        if kind in self._leader_hints:
+            self.presumed_leader = agent
         armed = self._player.armed_strikes() if self._player else {}
         super().observe(agent, role, kind, slot, now_ns)
         if self._player and armed:

@@ -130,7 +130,7 @@ def leader_churn(script: Script) -> Opening:
         return opening
     kind = scene.prefer("partition", USUALLY)
     hop_ns = script.fix_message_delay()
-    script.take_away(LEADER, dice.patience_ns, kind, until=event)
+    script.take_away(LEADER, _churn_limit_ns(script), kind, until=event)
     if dice.chance(USUALLY):
         script.add_uncommitted(LEADER, early=dice.chance(SOMETIMES))
     triggers = [f"{ordinal(number + 1)} {event}" for number in range(leaders)]
@@ -151,16 +151,22 @@ def leader_churn(script: Script) -> Opening:
     return opening
 
 
+def _churn_limit_ns(script: Script) -> int:
+    """How long to wait for each election. Nodes that have just returned split the vote, and one miss ends the chain."""
+    return 2 * script.dice.patience_ns
+
+
 def _cut_off_new_leader(script: Script, kind: str | None, event: str, **when: Any) -> None:
     """Take the new leader away until the next election. It may keep a minority of allies, which then share its log."""
     dice, cluster = script.dice, script.cluster
+    limit_ns = _churn_limit_ns(script)
     allies = script.former_members()
     if dice.chance(EVENLY):
         allies = allies + sample(dice.draw, cluster.members, len(cluster.up_to_date) - 1)
     if allies and kind and event != FAILOVER:
-        script.take_away(f"others:{group(allies)}", dice.patience_ns, kind, ISOLATE, until=event, **when)
+        script.take_away(f"others:{group(allies)}", limit_ns, kind, ISOLATE, until=event, **when)
     else:
-        script.take_away(TRIGGER_NODE, dice.patience_ns, kind, until=event, **when)
+        script.take_away(TRIGGER_NODE, limit_ns, kind, until=event, **when)
 
 
 def congestion(script: Script) -> Opening:
@@ -240,14 +246,16 @@ def blackout(script: Script) -> Opening:
 
 
 def catch_up(script: Script) -> Opening:
-    """A follower returns after it has fallen behind."""
+    """A follower returns after it has fallen behind, usually by so little that the leader's log can repair it."""
     dice, node = script.dice, script.cluster.follower
     missed_ns = max(dice.time(LONG), dice.time(ANY_LENGTH))
     away_ns = missed_ns + _without_quorum_ns(script)
     script.take_away(node, away_ns)
-    if dice.chance(USUALLY):
+    if dice.chance(SOMETIMES):
         script.pile_up(min(missed_ns, dice.within(script.backlog_ns())))
-    return script.opening(subject=node, strike_ns=away_ns, grace_ns=dice.short_ns)
+    else:
+        script.light_writes(LEADER, min(missed_ns, dice.short_ns))
+    return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script))
 
 
 def state_transfer(script: Script) -> Opening:
@@ -258,7 +266,13 @@ def state_transfer(script: Script) -> Opening:
     away_ns = missed_ns + _without_quorum_ns(script)
     script.take_away(node, away_ns, scene.crash_kind() if script.dice.chance(USUALLY) else None)
     script.pile_up(missed_ns)
-    return script.opening(subject=node, strike_ns=away_ns, grace_ns=script.dice.short_ns + scene.knowledge.recovery_ns)
+    return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script))
+
+
+def _rejoin_ns(script: Script) -> int:
+    """How long a follower may take to begin catching up. If the quorum was lost meanwhile, an election comes first."""
+    election_ns = script.dice.patience_ns if Trait.LAGGING in script.scene.traits else 0
+    return election_ns + script.dice.short_ns + script.scene.knowledge.recovery_ns
 
 
 def _without_quorum_ns(script: Script) -> int:
@@ -273,15 +287,18 @@ def late_delivery(script: Script) -> Opening:
     silent_ns = dice.time(CONNECTION_TIMEOUT)
     at_ns = dice.time(SHORT)
     stuck_ns = min(silent_ns + dice.time(MEDIUM) + dice.within(dice.short_ns), LONGEST_NS)
+    first_arrival_ns = at_ns + stuck_ns
     if script.scene.kind("delay", "hold") == "hold":
         script.add("hold", node, stuck_ns, at_ns=at_ns)
+        last_arrival_ns = first_arrival_ns
     else:
         length_ns = int(silent_ns * dice.uniform(*tuning.DELAYED_SHARE))
         script.delay(LEADER, length_ns, by=stuck_ns, way="out", peer=node, at_ns=at_ns)
+        last_arrival_ns = first_arrival_ns + length_ns
     script.add("pause", node, silent_ns)
     script.pile_up(min(silent_ns, tuning.LONGEST_BACKLOG_NS))
-    strike_ns = at_ns + stuck_ns - dice.time(FLASH)
-    return Opening(subject=node, strike_ns=strike_ns, window_ns=dice.moment_ns, grace_ns=silent_ns // 2)
+    script.probe_all(at_ns=last_arrival_ns)  # before a later episode can repair the follower
+    return script.opening(subject=node, strike_ns=first_arrival_ns - dice.time(FLASH), window_ns=dice.moment_ns)
 
 
 def long_outage(script: Script) -> Opening:
@@ -338,7 +355,7 @@ STIMULI: dict[str, Stimulus] = {
         eventful_absence, weight=CENTRAL, needs=(ACTION, "clock_jump"), min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE
     ),
     "needed disk fails": Part(
-        needed_disk_fails, weight=MAJOR, needs=ERRORS, min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE
+        needed_disk_fails, weight=MAJOR, needs=ERRORS, min_nodes=SMALLEST_CLUSTER, traits=(Trait.FRAGILE, *_INTRICATE)
     ),
     "congestion": Part(congestion, weight=MAJOR, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE),
     "late replies": Part(late_replies, weight=MAJOR, needs=("delay",), min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE),

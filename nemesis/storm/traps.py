@@ -28,7 +28,10 @@ _RISKS_AFTER = {SYNC_OVER_INHERITED: ("kill", "terminate"), SYNC_AFTER_ERROR: ER
 
 
 def with_traps(episode: Episode, scene: Scene) -> Episode:
-    return _with_cuts_at_risks(_with_crash_in_recovery(episode, scene), scene)
+    episode = _with_crash_in_recovery(episode, scene)
+    if Trait.FRAGILE in episode.traits:
+        return episode
+    return _with_cuts_at_risks(episode, scene)
 
 
 def _with_crash_in_recovery(episode: Episode, scene: Scene) -> Episode:

@@ -583,3 +583,34 @@ def test_cluster_comes_to_rely_on_writes_that_a_node_took_during_a_disk_error(ca
         for steps in map(iter, episodes.values()):
             reached += all(step in steps for step in wanted)  # in this order
     assert reached
+
+
+class Announcing(Model):
+    """It cannot be asked for its leader, but declares the log line of a new one."""
+
+    def __init__(self):
+        super().__init__(names_leader=False)
+
+    def _tick(self, scheduler):
+        before = self.failovers()
+        super()._tick(scheduler)
+        if self.failovers() > before and "said:elected" in scheduler.watched_kinds:
+            self._reach(scheduler, self.leads, ["said:elected"])
+
+
+def test_episodes_take_the_node_that_last_logged_its_election_for_the_leader():
+    model = Announcing()
+    offer = Offer(("kill", "partition"), log_events=("elected",), failover_ns=45 * SECOND)
+    scheduler = StormScheduler(plan_of(seconds=30, storm=Storm()), model, model.record, offer)
+    stored = model.run(scheduler)
+
+    elected = {row[0]: row[4][0] for row in model.rows if row[1] == "leader"}
+    starts_ns = {fault.from_ns for fault in stored.faults if fault.from_ns > min(elected)}
+    assert len(starts_ns) > 10
+    for start_ns in starts_ns:
+        latest_ns = max(time_ns for time_ns in elected if time_ns < start_ns)
+        assert scheduler.names[scheduler.node_of("@leader", start_ns)] == elected[latest_ns]
+
+    again = Announcing()
+    again.run(ChainedScheduler(stored, again, again.record))
+    assert again.rows == model.rows

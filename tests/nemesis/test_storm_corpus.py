@@ -16,18 +16,20 @@ from nemesis.storm import corpus, tuning
 from nemesis.storm.avoidance import site_of
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
-from nemesis.storm.kinds import OUTAGES
+from nemesis.storm.kinds import CRASHES, OUTAGES
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import FRESH, LEADING, STEADY, SURGE, Discovery, Hits, Memory, Totals
+from nemesis.storm.memory import FRESH, LEADING, STEADY, SUBJECT, SURGE, Discovery, Hits, Memory, Totals
 from nemesis.storm.mutations import strike_at_discovery
 from nemesis.storm.offer import Offer
 from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.pairs import eventful_absence
+from nemesis.storm.recovery_sweep import RECOVERY_SWEEP
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
 from nemesis.storm.stimuli import STIMULI, state_transfer
 from nemesis.storm.traps import with_traps
+from nemesis.storm.unsynced_work import with_unsynced_work
 from reports.sites import reached
 
 KINDS = ("kill", "power", "partition", "surge")
@@ -223,3 +225,28 @@ def test_episode_gets_no_trap_twice(scene):
         episode = with_traps(episode, scene)
     triggers = [fault.trigger for fault in episode.faults]
     assert len(triggers) == len(set(triggers)) > 1
+
+
+def test_timed_crash_usually_falls_into_a_sync_of_recent_writes(scene):
+    scene = replace(scene, kinds={**scene.kinds, "slow_sync": 1.0})
+    crash = Fault("kill", "agent:@follower1", at_ns=SECOND)
+    plain = Episode((STEADY,), Opening(SECOND, SECOND), (crash,))
+    changed = [episode for _ in range(20) if (episode := with_unsynced_work(plain, scene)) != plain]
+    assert 10 < len(changed) < 20
+    for episode in changed:
+        _, slow, writes = episode.faults
+        assert slow.target in (crash.target, "all")
+        assert slow.at_ns <= writes.at_ns < crash.at_ns < slow.at_ns + slow.params["delay_ns"]
+    assert with_unsynced_work(KILLING, scene) == KILLING
+
+
+def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catching_up(scene):
+    steps = ("file:rename epoch.tmp -> epoch", "file:create segment")
+    scene.knowledge.add(Memory(sites={"catch-up": {step: {SUBJECT: Hits(1, 1)} for step in steps}}))
+    tested = set()
+    for episode in episodes(scene, 600):
+        if {RECOVERY_SWEEP, "rely on it", "lagging minority"} <= set(episode.parts):
+            (strike,) = filter(is_strike, episode.faults)  # a trap could undo what the strike has left
+            assert strike.kind in CRASHES
+            tested.add(strike.trigger)
+    assert tested == {f"agent @follower1 {step}" for step in steps}
