@@ -17,8 +17,9 @@ from harness.record.rows import RecordedRun
 from nemesis.plan import Plan
 
 NOTE = "ended_early"
-OFTEN, SELDOM = 1.05, 1.6
-"""A check is repeated when the run has grown by this factor.
+OFTEN = 1.05
+SELDOM = 1.25
+"""A check is repeated when the run has grown by one of these factors.
 
 Each reads the whole record, so this keeps the total linear.
 """
