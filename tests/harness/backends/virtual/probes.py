@@ -76,6 +76,18 @@ def spin():
     libc.pthread_spin_lock(lock)
 
 
+def compute_between_clock_readings(work):
+    """Print the readings at which the clock leaps, because the thread's time slice has ended."""
+    readings = [0] * 1500
+    os.sched_yield()
+    for index in range(len(readings)):
+        readings[index] = time.monotonic_ns()
+        if index == 500:
+            sum(range(int(work)))
+    step = readings[1] - readings[0]
+    print([index for index in range(1, len(readings)) if readings[index] - readings[index - 1] > step])
+
+
 def evaluate(expression):
     print(eval(expression))
 

@@ -2,6 +2,7 @@
 
 import ast
 import py_compile
+import time
 from pathlib import Path
 
 import pytest
@@ -222,6 +223,16 @@ def test_spin_lock_lets_its_holder_run_deterministically(new_cluster):
     for cluster in clusters:
         cluster.run(0, "spin")
     assert digest(clusters[0]) == digest(clusters[1])
+
+
+def test_examining_a_thread_for_a_spin_does_not_move_the_end_of_its_time_slice(cluster):
+    """Real time decides whether a thread is examined. A JVM that loads classes computes and reads the clock like this."""
+    began_s = time.process_time()
+    sum(range(5_000_000))
+    work_per_second = int(5_000_000 / (time.process_time() - began_s))
+    brief = cluster.run(0, "compute_between_clock_readings", "0")
+    examined = cluster.run(1, "compute_between_clock_readings", str(int(1.3 * work_per_second)))
+    assert examined == brief != ["[]"]
 
 
 def test_replay_divergence_after_a_busy_loop_names_the_spinning_thread(tmp_path):
