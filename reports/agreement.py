@@ -65,7 +65,7 @@ class Slots:
     mismatches: tuple[Mismatch, ...]
     mismatch_total: int
     name: str = "slot"
-    """What the columns are: slots, or the keys of a log pattern."""
+    """The meaning of the columns: slots, or the keys of a log pattern."""
 
 
 def slots(model: RunModel) -> Slots | None:

@@ -35,7 +35,7 @@ class Finding(msgspec.Struct):
     faults: int = 0
     """How many faults that plan has."""
     summary: str = ""
-    """What they do, in one sentence."""
+    """One sentence that describes the faults."""
     variations: int = 0
     """How many variations of that plan were run."""
     variations_failed: int = 0
@@ -54,7 +54,7 @@ class Finding(msgspec.Struct):
 
     @property
     def command(self) -> str:
-        """What to run next."""
+        """The command to run next."""
         if self.plan and not self.variations_failed:  # a retest could not confirm a fix yet
             return f"torture shrink {shlex.quote(self.plan)} --for 20m"
         if self.plan:

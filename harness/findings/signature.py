@@ -180,7 +180,7 @@ def _source_files(cause: Cause) -> set[str]:
 
 
 def _data_files(cause: Cause) -> set[str]:
-    """What the files at the crash sites are for.
+    """The purposes of the files at the crash sites.
 
     For example, it is "snap" for both `file:sync snap/*.tmp/meta` and `file:write snap.1`.
     """

@@ -64,7 +64,7 @@ class CheckOptions(NamedTuple):
 
 
 class Origin(NamedTuple):
-    """What the check must know about the file."""
+    """The properties of the file that the check depends on."""
 
     is_jepsen: bool
     only_completions: bool
@@ -74,7 +74,7 @@ class Origin(NamedTuple):
 
     @staticmethod
     def of(stream: Stream) -> Origin:
-        """What the stream has found out so far. Call it after reading."""
+        """The properties that the stream has detected so far. Call it after reading."""
         return Origin(stream.format.jepsen, stream.task.only_completions, stream.task.clients_unordered)
 
 

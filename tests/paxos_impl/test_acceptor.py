@@ -187,7 +187,10 @@ def test_promises_and_votes_survive_all_restarts(hand_cluster: Any, steps: list[
         elif step[0] == "sync":
             cluster.sync(2)
         else:
-            cluster.kill(2) if step[0] == "killed" else cluster.power_cut(2, mode=step[0])
+            if step[0] == "killed":
+                cluster.kill(2)
+            else:
+                cluster.power_cut(2, mode=step[0])
             cluster.start(2)
         for packet in cluster.lose(source=2):
             told = packet.message

@@ -38,7 +38,7 @@ _SLEEPING = b"S"
 
 
 class _Usage(NamedTuple):
-    """What the kernel reports about a thread."""
+    """A thread's state and resource use, from /proc."""
 
     state: bytes
     processor_s: float

@@ -17,7 +17,7 @@ STALL_NS = 200_000_000
 
 
 class Outage(NamedTuple):
-    """What the other nodes did while some were away."""
+    """The activity of the remaining nodes while some were unavailable."""
 
     duration_ns: int
     served_writes: bool

@@ -1,4 +1,4 @@
-"""What the steps of one shrink share (``tactics.py``)."""
+"""The state that the steps of one shrink share (``tactics.py``)."""
 
 import itertools
 from collections import Counter

@@ -13,7 +13,7 @@ class SimulatedClock:
         self._set_at_ns = 0
         """The true time at which the clock was last set."""
         self._set_to_ns = 0
-        """What it showed then."""
+        """The clock's reading at that time."""
 
     def read_ns(self, now_ns: int) -> int:
         if self.rate == 1.0:

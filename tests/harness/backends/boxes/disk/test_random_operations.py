@@ -55,7 +55,11 @@ class Actor:
     def tree(self) -> dict[str, object]:
         found: dict[str, object] = {}
         for path in sorted(self.top.rglob("*")):
-            content = str(path.readlink()) if path.is_symlink() else path.read_bytes() if path.is_file() else None
+            content = None
+            if path.is_symlink():
+                content = str(path.readlink())
+            elif path.is_file():
+                content = path.read_bytes()
             found[str(path.relative_to(self.top))] = content
         return found
 
