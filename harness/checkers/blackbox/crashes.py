@@ -130,13 +130,17 @@ def _was_restarted_after(case: Case, ended: Exit) -> bool:
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
     """If the node's last starts all failed, report the first of these failures.
 
-    One of them must have come after the final heal, since a node may be unable to start while faults are active.
+    One of them must have come after the final heal, since a node may be unable to start while faults are active. It
+    counts even if the final power cut then happens to remove the offending file.
     """
     if case.healed_ns is None:
         return None
     failed = list(takewhile(lambda ended: _exited_while_starting(case, run, ended), reversed(exits)))
     failed.reverse()
-    if not failed or _was_restarted_after(case, failed[-1]):
+    if not failed:
+        return None
+    failed_after_heal = _on_record_clock(case, failed[-1].time_ns) > case.healed_ns
+    if not failed_after_heal and _was_restarted_after(case, failed[-1]):
         return None
     first = failed[0]
     node = node_of(first.node)

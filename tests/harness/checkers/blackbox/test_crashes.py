@@ -127,6 +127,15 @@ def test_one_failed_start_is_tolerated_but_a_node_that_never_starts_again_is_a_v
         assert [event["fault"] for event in run.violation("crashes").events if event.get("suspect")] == [0]
 
 
+def test_failed_restart_counts_although_the_final_power_cut_repairs_the_node(tmp_path):
+    run = Run(tmp_path)
+    run.fault("kill", 5, 6, "n2")
+    for at in (6.1, 20.1):
+        run.note(at, "exit", "n2", code=1, said="log header is missing")
+    run.fault("power", 20.5, 20.6, "n1", "n2", "n3")
+    assert run.rules("crashes") == ["crash/cannot-restart"]
+
+
 @pytest.mark.parametrize(("met", "rules"), [(1, []), (0, ["crash/panic"])])
 def test_disk_fault_excuses_only_a_node_that_hit_it(tmp_path, met, rules):
     run = Run(tmp_path)
