@@ -11,7 +11,7 @@ def terminal_lines(warnings: LogWarnings) -> list[str]:
     listed = warnings.notable[:SHOWN]
     if not listed:
         return []
-    lines = ["warnings, logged only under faults (they do not change the verdict):"]
+    lines = ["warnings, logged under faults (they do not change the verdict):"]
     lines += [f"  {frequency(warning)}  {shown(warning.message, 220)}" for warning in listed]
     if more := len(warnings.under_faults) - len(listed):
         lines.append(f"  and {more:,} more in the report")

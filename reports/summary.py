@@ -113,7 +113,7 @@ def warning_blocks(warnings: LogWarnings) -> Iterator[str]:
     if not listed:
         return
     yield "### Warnings in the logs"
-    yield "The nodes logged these only under faults. They do not change the verdict."
+    yield "The nodes logged these under faults. They do not change the verdict."
     yield table(("times", "message"), [(frequency(warning), code(warning.message, 260)) for warning in listed])
     if more := len(warnings.under_faults) - len(listed):
         yield f"The report lists {more:,} more."

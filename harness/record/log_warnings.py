@@ -1,7 +1,11 @@
-"""Warnings: the exceptions and error messages that nodes logged only under faults. They never change a verdict."""
+"""Warnings: the exceptions and error messages that nodes logged under faults. They never change a verdict.
+
+A message that is also logged without faults is routine, and no warning, unless it shows a programming error.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import Literal, get_args
 
@@ -15,6 +19,12 @@ Kind = Literal["exception", "error", "network"]
 """
 MAX_WARNINGS = 200
 MAX_WITHOUT_FAULTS = 2000
+_PROGRAMMING_ERROR = re.compile(
+    r"(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception"  # Java
+    r"|\b(Attribute|Index|Name|Type|UnboundLocal)Error\b"  # Python
+    r"|\bruntime error: "  # Go
+)
+"""A race that faults provoke can also occur while a cluster starts. One such run must not hide it in a campaign."""
 
 
 class LogWarning(msgspec.Struct, frozen=True):
@@ -34,7 +44,7 @@ class LogWarnings(msgspec.Struct, frozen=True):
     """The warnings of one run, or of several runs after ``merge``."""
 
     under_faults: tuple[LogWarning, ...] = ()
-    """Ordered by kind, and within a kind the rarest first."""
+    """Ordered by kind. Within a kind, programming errors come first, and then the rarest."""
     without_faults: tuple[str, ...] = ()
     """The masked messages that were logged before the first fault. They are not warnings."""
     truncated: bool = False
@@ -42,7 +52,7 @@ class LogWarnings(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, logged: Iterable[LogWarning], without_faults: Iterable[str], truncated: bool = False) -> LogWarnings:
-        usual = set(without_faults)
+        usual = {message for message in without_faults if not _PROGRAMMING_ERROR.search(message)}
         warnings = sorted((warning for warning in logged if warning.message not in usual), key=_rank)
         truncated |= len(warnings) > MAX_WARNINGS or len(usual) > MAX_WITHOUT_FAULTS
         return cls(tuple(warnings[:MAX_WARNINGS]), tuple(sorted(usual)[:MAX_WITHOUT_FAULTS]), truncated)
@@ -66,5 +76,6 @@ class LogWarnings(msgspec.Struct, frozen=True):
         return [warning for warning in self.under_faults if warning.kind == "network"]
 
 
-def _rank(warning: LogWarning) -> tuple[int, int, str]:
-    return get_args(Kind).index(warning.kind), warning.count, warning.message
+def _rank(warning: LogWarning) -> tuple[int, bool, int, str]:
+    is_ordinary = not _PROGRAMMING_ERROR.search(warning.message)
+    return get_args(Kind).index(warning.kind), is_ordinary, warning.count, warning.message

@@ -172,7 +172,7 @@ class Results(msgspec.Struct, frozen=True):
     verifications: tuple[FaultResult, ...] = ()
     """The plan's `verify` steps. The evidence of each has its `outcome`: passed, failed or skipped."""
     warnings: LogWarnings = LogWarnings()
-    """The exceptions and error messages that nodes logged only under faults. They do not change the verdict."""
+    """The exceptions and error messages that nodes logged under faults. They do not change the verdict."""
 
     @property
     def violations(self) -> list[Violation]:

@@ -73,7 +73,7 @@ class CampaignResult(msgspec.Struct):
     absent: list[str] = []
     """The names of the known findings that did not occur."""
     log_warnings: LogWarnings = msgspec.field(default_factory=LogWarnings)
-    """The errors that nodes logged only under faults. They do not change the verdict."""
+    """The errors that nodes logged under faults. They do not change the verdict."""
 
     @property
     def verdict(self) -> Verdict:

@@ -107,6 +107,12 @@ def test_merging_adds_counts_and_drops_what_any_run_logged_without_faults():
     assert [(one.message, one.count, one.runs) for one in merged.under_faults] == [("gap", 7, 3)]
 
 
+def test_programming_error_comes_first_although_one_run_logged_it_before_any_fault():
+    bug = "java.lang.NullPointerException (in Learner.sync)"
+    merged = LogWarnings.of([logged("gap"), logged(bug, 9)], []).merge(LogWarnings.of([], [bug]))
+    assert [warning.message for warning in merged.under_faults] == [bug, "gap"]
+
+
 def test_too_many_messages_are_cut_off_with_a_remark():
     warnings = LogWarnings.of([logged(str(number)) for number in range(MAX_WARNINGS + 1)], [])
     assert len(warnings.under_faults) == MAX_WARNINGS
