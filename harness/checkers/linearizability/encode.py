@@ -117,6 +117,8 @@ class _Encoder(msgspec.Struct):
     def add_register(self, ops: list[Op]) -> None:
         cluster = self.cluster
         rows = self.rows
+        if any(op.result == () for op in ops) and (self.init in (UNKNOWN, ()) or () in _produced_values(ops)):
+            raise _Unsuitable("an empty list that was read may be a stored value, or mean that there is none")
         if self.init is not UNKNOWN:
             cluster(self.init, initial=True)
         for op in ops:

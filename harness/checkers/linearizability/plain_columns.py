@@ -28,6 +28,8 @@ def plain_columns(ops: Sequence[Op], init: Any) -> PlainColumns | None:
     """None if there are operations other than reads and writes. ``init``: every key's initial value."""
     if not ops or not {op.f for op in ops} <= PLAIN:
         return None
+    if init == () or any(op.value == () for op in ops):  # then a read of an empty list is ambiguous
+        return None
     checked = [op for op in ops if op.result is not UNKNOWN or op.f == "write"]  # a pending read proves nothing
     keys = list(dict.fromkeys([op.key for op in ops]))
     clusters: dict[tuple[Any, Any], int] = {(key, init): number for number, key in enumerate(keys)}

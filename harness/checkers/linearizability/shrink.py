@@ -221,7 +221,9 @@ def _observed_values(ops: list[Op], model: Model) -> set[Any] | None:
     observed: set[Any] = set()
     for op in ops:
         if op.f == "read":
-            observed.add(None if op.result == () else op.result)
+            observed.add(op.result)
+            if op.result == ():  # a key without a value reads like that too
+                observed.add(None)
         elif op.f == "cas":
             applied, found = (False, UNKNOWN) if op.result is UNKNOWN else op.result
             if applied:
