@@ -66,3 +66,11 @@ def test_learning_an_already_applied_slot_again_is_a_violation(trace: Trace) -> 
     assert trace.rules == []
     trace(0, "chosen", (1, 0), 1, X)
     assert trace.rules == ["decision/forgotten"]
+
+
+def test_outcomes_of_two_damaged_states_are_not_held_against_a_healthy_learner(trace):
+    for agent in (0, 1):
+        trace(agent, "state_rotted", None, 0)
+    for agent in (0, 1, 2):
+        trace(agent, "applied", None, 1, None, [agent, []])
+    assert "decision/outcomes" not in trace.rules
