@@ -2,6 +2,10 @@
 
 It changes only the future: it appends faults, ends them early, and extends the plan's duration. Replaying the
 finished plan therefore repeats the run on a deterministic backend.
+
+A fault starts either at ``at_ns``, or, if that is None, at a trigger. ``at_ns`` and ``from_ns`` count from the start of
+the run. A trigger is armed from ``from_ns + wait_ns`` to ``from_ns + within_ns``. The base classes keep two timetables:
+``_due`` says when faults begin and end, and ``_windows`` when aliases are bound, and triggers are armed and expire.
 """
 
 from collections.abc import Iterable, Sequence
@@ -56,8 +60,8 @@ class LivePlan(ChainedScheduler):
     def next_start_ns(self) -> int:
         """A round time in the near future.
 
-        If the system does not name its leader, the time determines which node is ``@leader``. This picks one at which
-        it is the ``presumed_leader``, so a replay needs no such guess.
+        If the system does not name its leader, ``@leader`` is a random node, and the time seeds that choice. This picks
+        a time at which it is the ``presumed_leader``, so a replay needs no such guess.
         """
         start_ns = (self.backend.now_ns() // MILLISECOND + 2) * MILLISECOND
         if self.presumed_leader is not None and self.backend.leader() is None:
@@ -117,7 +121,8 @@ class LivePlan(ChainedScheduler):
     def busy(self) -> set[int]:
         """The faults that are active, or whose start or trigger is scheduled."""
         starting = {due.fault for due in self._due if due.action == BEGIN}
-        return {*self._active, *starting, *(due.fault for due in self._windows if due.action != EXPIRE)}
+        not_yet_armed = {due.fault for due in self._windows if due.action != EXPIRE}
+        return {*self._active, *starting, *not_yet_armed}
 
     def open_ended(self) -> set[int]:
         """The active faults that have no fixed duration."""

@@ -106,7 +106,9 @@ def zones_violation(
 def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
     """Explain two groups of operations that each precede the other.
 
-    A group is a value with its appends or compare-and-sets.
+    A group is a value with its appends or compare-and-sets. The first edge leads from group A to group B, and the last
+    one back, as in "write x precedes write y" and "read y precedes read x". Each group is named by the value that was
+    read (``seen``), which may have been derived from the written one (``root``).
     """
     ends = [(_op_at(encoded, source), _op_at(encoded, target)) for source, target, _ in finding.edges]
     first_a, first_b = ends[0]
@@ -185,7 +187,7 @@ def _witness(value: Any, ops: Sequence[Op]) -> Op | None:
 
 
 def _size_of_result_with(op: Op, value: Any) -> int:
-    """The number of values in the operation's result if it contains this one; otherwise 0."""
+    """0 if the result lacks the value, 1 if it is that value, and more for a longer list or text that contains it."""
     if op.f == "cas":
         expected, _ = op.value
         applied, found = op.result

@@ -29,6 +29,7 @@ def draws_long_promise(seed: int) -> bool:
 
 def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/long promise")
+    # Small pages and a log that is never compacted make the promise long.
     plan = with_few_open_slots(framed(seed, "long_promise", frame), draw, frame, snapshots=(0,))
     limits = replace(plan.limits, page_bytes=choice(draw, (64, 256)), keep_slots=1000)
     cluster = replace(plan.cluster, proposers=2)
@@ -40,6 +41,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     quorum = bare_quorum(plan, draw, candidate, (leader,))
     gone = sorted({leader, *playing(plan.cluster, "acceptor")} - {*quorum})
     gone_ns = before_end(plan, timeouts(plan, draw, 1.0, 2.0))
+    # A few message delays (hops) after its first Prepare, the candidate ("it") goes deaf, or a needed voter restarts.
     prepare = f"first agent {candidate} prepare"
     after_ns = between(draw, 2, 8) * hop(plan)
     needed = choice(draw, [voter for voter in quorum if voter != candidate])
@@ -47,12 +49,14 @@ def generate(seed: int, frame: Frame) -> Plan:
         inject("drop", "it", prepare, 2 * timeout_ns(plan), after_ns=after_ns, probability=1.0, way="in"),
         inject(choice(draw, ("kill", "power")), f"agent:{needed}", prepare, after_ns=after_ns),
     )
+    # The candidate misses all that the leader decides, and returns just after the agents outside its quorum have died.
     faults: tuple[Fault, ...] = (
         campaign_first(plan, leader),
         inject("partition", f"agent:{candidate}", 0, gone_ns + 2 * hop(plan)),
         inject("kill", agents(gone), gone_ns, UNTIL_THE_END),
         choice(draw, interruptions),
     )
+    # The other variant replaces those faults. Choosing it any earlier would change the plan of every seed.
     if frame.limits is None and plan.cluster.deployment == "collapsed" and draw() < _COMPACTS:
         limits = replace(limits, page_bytes=64, window=16, keep_slots=0, snapshot_every=between(draw, 8, 14))
         trigger = f"first agent {needed} snapshot"
