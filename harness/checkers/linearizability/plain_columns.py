@@ -25,7 +25,7 @@ class PlainColumns(NamedTuple):
 
 
 def plain_columns(ops: Sequence[Op], init: Any) -> PlainColumns | None:
-    """None if there are operations other than reads and writes. ``init``: every key's initial value."""
+    """None unless all are reads and writes, and no empty list is stored. ``init``: every key's initial value."""
     if not ops or not {op.f for op in ops} <= PLAIN:
         return None
     if init == () or any(op.value == () for op in ops):  # then a read of an empty list is ambiguous
