@@ -90,6 +90,17 @@ def without_memory(case: Case) -> set[str]:
     return lost & hit_by(case, "wipe", "corrupt")
 
 
+def _with_unreadable_log(case: Case) -> set[str]:
+    """Agents whose last start failed because a fault had corrupted their log."""
+    last_incarnation = dict(sorted(case.decided))
+    refusing = {
+        name
+        for name, incarnation, row in _error_exits(case)
+        if incarnation == last_incarnation[name] and row.extra["type"] == "LogCorrupted"
+    }
+    return refusing & hit_by(case, "corrupt")
+
+
 def hit_by(case: Case, *kinds: str) -> set[str]:
     """The agents that a fault of one of these kinds has targeted."""
     return {name for event in case.faults if event.kind in kinds for name in event.targets}
@@ -98,7 +109,7 @@ def hit_by(case: Case, *kinds: str) -> set[str]:
 def lost_majority(case: Case) -> list[str]:
     """Return a message if so many voters lost their disks that no quorum is left. Chosen values may then be lost."""
     names = case.roster.names
-    abstaining = without_memory(case)
+    abstaining = without_memory(case) | _with_unreadable_log(case)
     known = max((slot for name, slot in final_positions(case).items() if name not in abstaining), default=0)
     abstaining_ids = [names.index(name) for name in abstaining]
     lost = [names[agent] for agent in electorate_of(case).left_without_quorum(known + 1, abstaining_ids)]

@@ -57,9 +57,16 @@ class Ledger:
         """(time, agent) whenever an agent finds that its state is damaged, or suspects so from checksums."""
         self.abstaining: set[int] = set()
         """Agents that do not vote because they lost their durable state."""
+        self.with_unreadable_log: set[int] = set()
+        """Agents whose last start failed because their log is corrupted."""
         self.first = {"chosen": self.on_chosen, "applied": self.on_applied}
         handlers = handlers_of(self, state_doubted=self.on_state_damaged)
         self.handlers = {kind: handler for kind, handler in handlers.items() if kind not in self.first}
+
+    @property
+    def without_disk(self) -> set[int]:
+        """Agents that cannot vote because their durable state is lost or unreadable."""
+        return self.abstaining | self.with_unreadable_log
 
     def mark_cut(self) -> None:
         """Save each learner's position and compaction point just before the final power cut."""
@@ -83,6 +90,7 @@ class Ledger:
         self.position[agent] = (inc, slot)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.with_unreadable_log.discard(agent)
         if agent in self.learners:
             self.position[agent] = (inc, int(extra["commit"]))
             self.floor[agent] = int(extra["commit"])
@@ -148,7 +156,7 @@ def _trace_rows(ledger: Ledger) -> dict[Learner, list[AgentEvent]]:
     rows: dict[int, list[AgentEvent]] = {agent: [] for agent in ledger.names}
     for time_ns, agent in ledger.leaders:
         rows[agent].append(AgentEvent(time_ns, "leader"))
-    for agent in ledger.abstaining:
+    for agent in ledger.without_disk:
         rows[agent].append(AgentEvent(_UNUSED_TIME, "memory_lost"))
     for time_ns, agent in ledger.damaged:
         rows[agent].append(AgentEvent(time_ns, "state_doubted"))

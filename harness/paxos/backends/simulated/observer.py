@@ -20,6 +20,7 @@ from harness.paxos.system import agent_specs, agents_playing
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation
 from nemesis.plan import CLOCK_DRIFT, Plan, changes_members
+from paxos_impl.log import LogCorrupted
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage
 
 UNRECORDED = frozenset({"sync_begun", "sync_ended", "power_lost", "disk_damaged"})
@@ -204,7 +205,9 @@ class Observer:
             rows.append(AgentEvent(at_ns, "message", None if ballot == NO_BALLOT else ballot, slot, None, extra))
 
     def record_end(self, process: SimulatedProcess, error: BaseException) -> None:
-        """Add the last row of an incarnation that stopped by itself."""
+        """Record that an incarnation stopped by itself."""
+        if isinstance(error, LogCorrupted):
+            self.ledger.with_unreadable_log.add(process.id)
         if self.recording is not None:
             row = AgentEvent(
                 self._loop.now_ns, "stopped", None, 0, None, {"type": type(error).__name__, "error": str(error)}

@@ -281,7 +281,7 @@ class Simulation:
 
     def _majority_is_lost(self) -> bool:
         """Whether too many voters have lost their disks for a quorum, so no progress can be expected."""
-        lost = [agent for agent in self.observer.ledger.abstaining if self.processes[agent].disk_was_damaged]
+        lost = [agent for agent in self.observer.ledger.without_disk if self.processes[agent].disk_was_damaged]
         positions = self.observer.oracles.positions()
         surviving_slots = [slot for agent, (_incarnation, slot) in positions.items() if agent not in lost]
         next_slot = max(surviving_slots, default=0) + 1  # the voters depend on the slot

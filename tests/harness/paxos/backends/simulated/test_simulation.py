@@ -10,6 +10,7 @@ import pytest
 from harness.paxos.backends.simulated.cluster import Options, SimulatedCluster
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
+from harness.paxos.simulated_run import write_simulated_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Costs, Deployment, Disk, Limits, Plan, Workload
 from nemesis.strategies import generate
@@ -141,6 +142,20 @@ def test_wiped_disk_can_fill_up_and_be_freed() -> None:
     lost = Fault("wipe", "agent:r1", at_ns=300 * MILLISECOND, duration_ns=10 * MILLISECOND)
     full = Fault("disk_full", "agent:r1", at_ns=500 * MILLISECOND, duration_ns=20 * MILLISECOND)
     assert run(lost, full).violations == []
+
+
+@pytest.mark.parametrize("deployment, names", [("collapsed", ("r0", "r1")), ("classic", ("a0", "a1"))])
+@pytest.mark.parametrize("second_kind", ["corrupt", "wipe"])
+def test_unreadable_log_counts_as_a_lost_disk(deployment, names, second_kind, tmp_path):
+    faults = [
+        Fault(kind, f"agent:{name}", at_ns=400 * MILLISECOND, duration_ns=10 * MILLISECOND)
+        for kind, name in zip(("corrupt", second_kind), names, strict=True)
+    ]
+    damaged = run(*faults, deployment=deployment, limits=Limits())  # no compaction: the logs hold old records
+    assert any(event.extra.get("type") == "LogCorrupted" for _, _, event in events(damaged, "stopped"))
+    assert damaged.violations == []
+    assert damaged.remark.startswith("the disks of a majority were lost")
+    assert write_simulated_run(damaged.plan, tmp_path).verdict == "INCONCLUSIVE"
 
 
 def test_no_liveness_violation_if_a_majority_lost_its_disks() -> None:
