@@ -167,11 +167,11 @@ class Decisions(BaseOracle):
             self.first_applied(agent, inc, time_ns, ballot, slot, value, outcome)
             return
         expected, other = first
-        if outcome == expected or agent in self.damaged:
+        if agent in self.damaged:
             return
         if other == DAMAGED:
             self.outcome[slot] = (outcome, agent)
-        else:
+        elif outcome != expected:
             what = f"{self.sink.name(agent)} and {self.sink.name(other)} apply slot {slot} with different outcomes"
             self.sink.add("decision/outcomes", what, time_ns, (other, agent), slot, outcomes=[expected, outcome])
 

@@ -74,3 +74,10 @@ def test_outcomes_of_two_damaged_states_are_not_held_against_a_healthy_learner(t
     for agent in (0, 1, 2):
         trace(agent, "applied", None, 1, None, [agent, []])
     assert "decision/outcomes" not in trace.rules
+
+
+def test_healthy_learners_must_agree_even_if_one_matches_a_damaged_state(trace):
+    trace(0, "state_rotted", None, 0)
+    for agent, checksum in enumerate((7, 7, 8)):
+        trace(agent, "applied", None, 1, None, [checksum, []])
+    assert "decision/outcomes" in trace.rules
