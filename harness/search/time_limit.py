@@ -28,23 +28,36 @@ def time_limit(seconds: float) -> Iterator[None]:
     """
     tick_s = min(LONGEST_TICK_S, seconds / 10)
     ticks = math.ceil(seconds / tick_s)
-    if threading.current_thread() is threading.main_thread():
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    limit = _limit_by_signal if is_main_thread else _limit_by_watcher
+    with limit(ticks, tick_s):
+        yield
 
-        def on_tick(signum: int, frame: FrameType | None) -> None:
-            nonlocal ticks
-            ticks -= 1
-            if ticks <= 0:
-                signal.setitimer(signal.ITIMER_REAL, 0)
-                raise Hang
 
-        previous = signal.signal(signal.SIGALRM, on_tick)
-        signal.setitimer(signal.ITIMER_REAL, tick_s, tick_s)
-        try:
-            yield
-        finally:
+@contextlib.contextmanager
+def _limit_by_signal(ticks: int, tick_s: float) -> Iterator[None]:
+    """A process has one timer. If it is in use, for example by pytest-timeout, it stands still during the block."""
+
+    def on_tick(signum: int, frame: FrameType | None) -> None:
+        nonlocal ticks
+        ticks -= 1
+        if ticks <= 0:
             signal.setitimer(signal.ITIMER_REAL, 0)
-            signal.signal(signal.SIGALRM, previous)
-        return
+            raise Hang
+
+    outer_timer = signal.setitimer(signal.ITIMER_REAL, 0)
+    outer_handler = signal.signal(signal.SIGALRM, on_tick)
+    signal.setitimer(signal.ITIMER_REAL, tick_s, tick_s)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, outer_handler)
+        signal.setitimer(signal.ITIMER_REAL, *outer_timer)
+
+
+@contextlib.contextmanager
+def _limit_by_watcher(ticks: int, tick_s: float) -> Iterator[None]:
     thread = ctypes.c_ulong(threading.get_ident())
     throw = ctypes.pythonapi.PyThreadState_SetAsyncExc
     ended = threading.Event()

@@ -20,6 +20,13 @@ def test_endless_loop_is_stopped() -> None:
             pass
 
 
+def test_outer_limit_still_applies_after_an_inner_one():
+    with pytest.raises(Hang), time_limit(0.05):
+        with time_limit(50.0):
+            pass
+        time.sleep(20)
+
+
 def test_timer_is_disarmed_after_the_block() -> None:
     before = signal.getsignal(signal.SIGALRM)
     with time_limit(50.0):
