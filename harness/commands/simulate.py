@@ -37,7 +37,8 @@ from harness.errors import UserError
 @click.option(
     "--hang",
     type=Duration(),
-    help="Built-in Paxos: fail a run that takes longer than this in real time.  [default: 60s]",
+    help="Built-in Paxos: fail a run that takes longer than this in real time (in lockstep, 20 times this).  "
+    "[default: 60s]",
 )
 @click.option(
     "--lockstep",

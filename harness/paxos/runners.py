@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 REAL_ELECTION_NS = 200 * MILLISECOND
 """The lowest election timeout for processes in real time."""
+LOCKSTEP_ALLOWANCE = 20
+"""Multiplies the time limit of a run in lockstep, which is about ten times slower than the simulator."""
 
 
 class SimulatorRunner:
@@ -41,12 +43,7 @@ class SimulatorRunner:
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
         from harness.paxos.backends.simulated.simulation import simulate
 
-        try:
-            with time_limit(limit_s):
-                return _attempt_of(simulate(plan))
-        except Hang:
-            sentence = f"the schedule did not end within {limit_s:g} s of real time"
-            return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
+        return _attempt_within(limit_s, simulate, plan)
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
         """Use a worker if the plan once hung or killed one, or has a user's planted bug and no recorded result."""
@@ -84,10 +81,9 @@ class LockstepRunner(SimulatorRunner):
     """Runs real processes under the simulator's control. The digests are equal, so the simulator records kept runs."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
-        """``limit_s`` is not applied. It suits the simulator's speed, and would report a long run here as a hang."""
         from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
-        return _attempt_of(run_in_lockstep(plan))
+        return _attempt_within(LOCKSTEP_ALLOWANCE * limit_s, run_in_lockstep, plan)
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
         return None
@@ -116,6 +112,15 @@ RUNNERS: dict[str, Callable[[str], Runner]] = {
 def _has_users_bug(plan: Plan) -> bool:
     """A user's planted bug is named FILE.py:ID."""
     return plan.mutant is not None and ":" in plan.mutant.id
+
+
+def _attempt_within(limit_s: float, run: Callable[[Plan], SimulatedRun], plan: Plan) -> Attempt:
+    try:
+        with time_limit(limit_s):
+            return _attempt_of(run(plan))
+    except Hang:
+        sentence = f"the schedule did not end within {limit_s:g} s of real time"
+        return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
 
 
 def _attempt_of(run: SimulatedRun) -> Attempt:

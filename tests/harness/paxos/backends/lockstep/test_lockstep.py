@@ -23,12 +23,14 @@ from harness.backends.python_command import ROOT
 from harness.errors import HarnessFault
 from harness.paxos.backends.lockstep.simulation import LockstepProcess, LockstepSimulation, run_in_lockstep
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
+from harness.paxos.runners import LockstepRunner
 from harness.search import own_process
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Workload, encode_plan
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from paxos_impl.mutants.registry import find, hash_of
+from paxos_impl.node import Node
 
 MS = MILLISECOND
 
@@ -269,3 +271,11 @@ def test_killing_the_harness_leaves_no_agent_behind(tmp_path: Path) -> None:
         harness.wait()
     _gone, alive = psutil.wait_procs(agents, timeout=30)
     assert [one for one in alive if one.status() != psutil.STATUS_ZOMBIE] == []
+
+
+def test_agent_that_never_answers_is_reported_as_a_hang(monkeypatch):
+    monkeypatch.setattr(Node, "take_outbox", lambda node: time.sleep(600))
+    children = set(psutil.Process().children())
+    attempt = LockstepRunner("lockstep").attempt(plan_of(), None, limit_s=0.05)
+    assert attempt.rule == "harness/hang"
+    assert set(psutil.Process().children()) <= children
