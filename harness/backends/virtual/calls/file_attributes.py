@@ -87,11 +87,14 @@ def set_times_in_seconds(thread: Thread, address: int, times: int, *_: int) -> R
 
 
 def _note_modified(thread: Thread, path: bytes, wall_ns: int, follow: bool = True) -> None:
+    """Execute the call, and note the new time if it succeeds."""
     machine = thread.machine
     try:
         status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116
     except OSError:
         return  # the kernel will fail the call
+    if thread.execute_call() != 0:
+        return
     machine.modified_ns[status.st_dev, status.st_ino] = wall_ns
     if machine.disk is None or status.st_dev != machine.disk.device:
         return

@@ -560,6 +560,14 @@ def like_linux_files():
     assert error_of(os.rmdir, "c") == errno.ENOTEMPTY
 
 
+def like_linux_failed_utimensat_changes_no_time():
+    fd = os.open("file", os.O_CREAT | os.O_WRONLY)
+    os.utime("file", (5, 7))
+    too_many_nanoseconds = 2 * 10**9
+    assert libc.futimens(fd, struct.pack("4q", 8, too_many_nanoseconds, 9, 0)) == -1
+    assert os.stat("file").st_mtime == 7
+
+
 def like_linux_pwritev_rejects_the_offset_that_pwritev2_accepts():
     fd = os.open("file", os.O_CREAT | os.O_WRONLY)
     data = ctypes.create_string_buffer(b"x")
