@@ -96,7 +96,9 @@ def calibrate_virtual(
 ) -> Calibration:
     """Runs each plan ``pool_salts`` (at least 2 × SALTS) times, and SALTS times with each planted slowdown."""
     pool = range(FIRST_POOL_SALT, FIRST_POOL_SALT + pool_salts)
-    measurements = [(1.0, pool), *((factor, pool[:SALTS]) for _, factor in REAL_SLOWDOWNS)]
+    # Runs with the same salt are correlated, which would make a slowdown easier to detect than it is.
+    other_salts = range(pool.stop, pool.stop + SALTS)
+    measurements = [(1.0, pool), *((factor, other_salts) for _, factor in REAL_SLOWDOWNS)]
     all_figures = []
     for timeout_factor, salts in measurements:
         scaled = [with_election_timeout(plan, timeout_factor) for plan in plans]
