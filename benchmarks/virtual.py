@@ -98,7 +98,7 @@ def _timed(system: str, seconds: int, store: Path) -> tuple[float, int]:
 
 def _campaign_s(jobs: int, store: Path) -> float:
     began = time.perf_counter()
-    harness.simulate("raft_kv", runs=12, seed=0, jobs=jobs, store=store)
+    harness.simulate("raft_kv", runs=12, duration=f"{SECONDS}s", seed=0, jobs=jobs, store=store)
     return time.perf_counter() - began
 
 
