@@ -66,7 +66,7 @@ def _override(loader: Any, node: Any) -> Replacement:
         return Replacement(loader.construct_mapping(node, deep=True))
     if isinstance(node, yaml.SequenceNode):
         return Replacement(loader.construct_sequence(node, deep=True))
-    return Replacement(node.value)
+    return Replacement(node.value)  # Compose keeps a tagged scalar as it is written, even ``010`` and ``null``
 
 
 def _plain_scalar(text: str) -> str:

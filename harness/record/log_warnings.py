@@ -19,8 +19,9 @@ Kind = Literal["exception", "error", "network"]
 """
 MAX_WARNINGS = 200
 MAX_WITHOUT_FAULTS = 2000
+JAVA_BUGS = "(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception|StackOverflowError"
 _PROGRAMMING_ERROR = re.compile(
-    r"(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception"  # Java
+    rf"{JAVA_BUGS}"
     r"|\b(Attribute|Index|Name|Type|UnboundLocal)Error\b"  # Python
     r"|\bruntime error: "  # Go
 )

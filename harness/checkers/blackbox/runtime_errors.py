@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from harness.checkers.blackbox import python_tracebacks
 from harness.record.log_lines import LogFile, LogLine
+from harness.record.log_warnings import JAVA_BUGS
 
 PANIC = "panic"
 ASSERTION = "assertion"
@@ -26,7 +27,6 @@ class Report(NamedTuple):
     """The line that reports the bug, and its continuation if it has one."""
 
 
-_JAVA_BUGS = "(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception|StackOverflowError"
 SIGNATURES = (
     Signature(SANITIZER, "Sanitizer", r"(ERROR|WARNING): \w+Sanitizer: (?!ABRT)"),
     Signature(SANITIZER, "runtime error: ", r"^\S+:\d+:\d+: runtime error: "),  # UBSan
@@ -45,7 +45,7 @@ SIGNATURES = (
     Signature(PANIC, "Segmentation fault", r"(^|: line \d+: +\d+ )Segmentation fault( |$)"),
     # Go, JVM
     Signature(PANIC, "fatal error", r"^fatal error: |^# A fatal error has been detected by the Java Runtime"),
-    Signature(PANIC, "Exception in thread", rf'^Exception in thread ".*" \S*({_JAVA_BUGS})'),
+    Signature(PANIC, "Exception in thread", rf'^Exception in thread ".*" \S*({JAVA_BUGS})'),
     Signature(PANIC, "Fatal Python error", r"^Fatal Python error: "),
     Signature(PANIC, "terminate called", r"^terminate called "),  # C++
     Signature(PANIC, "Unhandled exception.", r"^Unhandled exception\. "),  # .NET

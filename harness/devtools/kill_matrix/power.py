@@ -179,7 +179,7 @@ def table(result: PowerResult) -> str:
         "Jepsen-style nemesis never killed).\n\n"
         f"{measured} of {planted} planted bugs and pairs were measured, with at least {trials} per bug and strategy. "
         f"The budget was {result.budget:,} schedules for the portfolio and {result.rival_budget:,} for the other "
-        f"strategy. Omitted because the portfolio did not find them within its budget: {left_out}.\n\n"
+        f"strategy. Omitted, as not found by the portfolio or not tried with both strategies: {left_out}.\n\n"
     ) + markdown_table(("id", "events to a kill, portfolio", "Jepsen-style", "ratio"), rows)
 
 

@@ -94,7 +94,7 @@ services:
   a2: {environment: !override [D=4], healthcheck: {test: [CMD, new]}, depends_on: {a1: {condition: service_healthy}}}
   a3: {user: !reset null, volumes: !override [/other], command: null, environment: [A]}
   gone: !reset null
-  b: {environment: {A: !reset null}}
+  b: {environment: {A: !reset null, B: !override 010}}
 """,
     },
 }
