@@ -61,7 +61,7 @@ gate: set-up ## fail if the built-in Paxos performs worse than its baseline (abo
 baseline: set-up ## record a new baseline for `make gate` (about a minute); commit the result
 	@$(BIN)/torture gate --write-baseline --jobs $(JOBS)
 
-bench: set-up ## measure speed side by side with other systems (about 45 minutes)
+bench: set-up ## measure speed side by side with other systems (about an hour)
 	@$(BIN)/python -c 'import paxos, pysyncobj' 2>/dev/null || \
 		$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[bench]' || \
 		echo "some systems to compare with could not be installed; continuing without them"

@@ -87,7 +87,8 @@ def _costs(quick: bool, say: Callable[[str], None]) -> Table:
         growth = f"{long_s / short_s:.1f} times the time; tracer {tracer_mb} MB"
         rows.append(("ten times the duration (raft_kv)", growth))
         rows.append(("two jobs against one (raft_kv)", f"{one_job_s / two_jobs_s:.2f} times the runs"))
-    return Table("costs", ("what", "measured"), tuple(rows))
+    note = "With two jobs the search learns in another order and runs other plans, so that ratio is approximate."
+    return Table("costs", ("what", "measured"), tuple(rows), () if quick else (note,))
 
 
 def _timed(system: str, seconds: int, store: Path) -> tuple[float, int]:
