@@ -18,7 +18,6 @@ INTRODUCTION = """\
 
 Each row names a system, its settings and a workload.
 The [default search](../search.md) chooses the faults and their times.
-A result that names a release was measured with that release, on [another machine](../measured.md).
 This page is generated from `harness/devtools/known_bugs/rows.toml` and `docs/real-bugs.jsonl`; do not edit it.
 To measure:
 
@@ -124,14 +123,9 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         _system(row, state),
         row.seen,
         settings,
-        time + _release_note(trials),
+        time,
         f"{len(finds)} of {len(trials)}" if trials else "",
     )
-
-
-def _release_note(trials: Sequence[Trial]) -> str:
-    releases = sorted({trial.release for trial in trials if trial.release})
-    return "".join(f", release `{release}`" for release in releases)
 
 
 def _control_cells(row: Row, state: State) -> tuple[object, ...]:
@@ -139,7 +133,7 @@ def _control_cells(row: Row, state: State) -> tuple[object, ...]:
     runs = sum(trial.runs for trial in trials)
     minutes = round(sum(trial.load_s for trial in trials) / 60)
     alarms = sum(trial.verdict == "FAIL" for trial in trials)
-    figures = (runs, minutes, f"{alarms}{_release_note(trials)}") if trials else (NOT_MEASURED, "", "")
+    figures = (runs, minutes, alarms) if trials else (NOT_MEASURED, "", "")
     return f"[{row.id}](#{row.id})", _system(row, state), row.promised, *figures
 
 

@@ -36,8 +36,6 @@ class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
     search: int = 1
     defaults_missed_s: float | None = None
     """For a row with ``try_defaults``: the processor time spent without finding it, before its options were used."""
-    release: str = ""
-    """The release that ran the trial, if its search differs from today's. The page names it."""
 
 
 class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
