@@ -55,10 +55,10 @@ docs: set-up ## regenerate the reference pages and tables in docs/
 real-bugs: set-up ## reproduce a few known bugs of real systems that are installed (about two minutes)
 	@$(BIN)/torture matrix --systems --gate
 
-gate: set-up ## fail if the built-in Paxos performs worse than its baseline (about a minute)
+gate: set-up ## fail if the built-in Paxos performs worse than its baseline (a few minutes)
 	@$(BIN)/torture gate --jobs $(JOBS)
 
-baseline: set-up ## record a new baseline for `make gate` (about a minute); commit the result
+baseline: set-up ## record a new baseline for `make gate` (a few minutes); commit the result
 	@$(BIN)/torture gate --write-baseline --jobs $(JOBS)
 
 bench: set-up ## measure speed side by side with other systems (about an hour)
