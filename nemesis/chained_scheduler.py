@@ -25,7 +25,7 @@ from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import UNPLANNED, Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.timetable import Timetable
-from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, Triggers, event_of
+from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, Triggers, event_of, parse_trigger
 from nemesis.verification import Verification
 
 GRID_NS = 50 * MILLISECOND
@@ -136,11 +136,16 @@ class ChainedScheduler(Scheduler):
             self._leader = agent
         for event_kind in kinds:
             for index in self._end_triggers.observe(agent, role, event_kind, slot):
-                if event_kind == FAILOVER and agent in self._active[index].targets:
-                    self._end_triggers.add(index, FAILOVER)  # the fault's own target took over, so wait for the next
+                if event_kind == FAILOVER and self._awaits_other_leader(index, agent):
+                    self._end_triggers.add(index, FAILOVER)
                 else:
                     self._end_soon(index, now_ns)
             super().observe(agent, role, event_kind, slot, now_ns)
+
+    def _awaits_other_leader(self, index: int, leader: int) -> bool:
+        """A fault's own target does not end it by taking over, unless ``until`` names that node."""
+        active = self._active[index]
+        return leader in active.targets and not parse_trigger(str(active.fault.until)).agent
 
     def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
         self._is_healing = True

@@ -106,6 +106,7 @@ def _system_traits(scene: Scene) -> list[Trait]:
         Trait.NO_SURGES: not scene.has("surge"),
         Trait.NO_FAILOVER: not scene.offer.failover_ns,
         Trait.FAILOVER_UNSEEN: not scene.knowledge.failover_ns,
+        Trait.ELECTIONS_VISIBLE: bool(scene.election_events()) or scene.fails_over,
     }
     return [trait for trait in holds if holds[trait]]
 

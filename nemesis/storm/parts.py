@@ -64,6 +64,7 @@ class Trait(StrEnum):
     NO_SURGES = "no surges"
     NO_FAILOVER = "no failover"
     FAILOVER_UNSEEN = "failover unseen"
+    ELECTIONS_VISIBLE = "elections visible"
 
 
 def class_of(kind: str) -> Trait:

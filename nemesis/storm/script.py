@@ -114,6 +114,10 @@ class Script:
         else:
             self.take_away_until_served(target, linger_ns + self.dice.failover_ns, kind, **when)
 
+    def election_limit_ns(self) -> int:
+        """How long to wait for each of several elections. Returning nodes split the vote, and a miss ends the chain."""
+        return 2 * self.dice.patience_ns
+
     def take_away_until_served(self, target: str, linger: Length, kind: str | None = None, **when: Any) -> None:
         """Make the target unavailable until the other nodes have served writes for ``linger``."""
         linger_ns = self._nanoseconds(linger)

@@ -12,6 +12,7 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
+from nemesis.storm.comeback import comeback
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE
@@ -127,7 +128,7 @@ def leader_churn(script: Script) -> Opening:
         return opening
     kind = scene.prefer("partition", USUALLY)
     hop_ns = script.fix_message_delay()
-    script.take_away(LEADER, _churn_limit_ns(script), kind, until=event)
+    script.take_away(LEADER, script.election_limit_ns(), kind, until=event)
     if dice.chance(USUALLY):
         script.add_uncommitted(LEADER, early=dice.chance(SOMETIMES))
     triggers = [f"{ordinal(number + 1)} {event}" for number in range(leaders)]
@@ -148,15 +149,10 @@ def leader_churn(script: Script) -> Opening:
     return opening
 
 
-def _churn_limit_ns(script: Script) -> int:
-    """How long to wait for each election. Nodes that have just returned split the vote, and one miss ends the chain."""
-    return 2 * script.dice.patience_ns
-
-
 def _cut_off_new_leader(script: Script, kind: str | None, event: str, **when: Any) -> None:
     """Take the new leader away until the next election. It may keep a minority of allies, which then share its log."""
     dice, cluster = script.dice, script.cluster
-    limit_ns = _churn_limit_ns(script)
+    limit_ns = script.election_limit_ns()
     allies = script.former_members()
     if dice.chance(EVENLY):
         allies = allies + sample(dice.draw, cluster.members, len(cluster.up_to_date) - 1)
@@ -306,6 +302,14 @@ STIMULI: dict[str, Stimulus] = {
     ELECTION: Part(election, weight=CENTRAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES,)),
     "leader churn": Part(
         leader_churn, weight=DOMINANT, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES, *_INTRICATE)
+    ),
+    "comeback": Part(
+        comeback,
+        weight=CENTRAL,
+        needs=("partition",),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.PRECISE, *_INTRICATE),
+        requires=Trait.ELECTIONS_VISIBLE,
     ),
     "eventful absence": Part(
         eventful_absence, weight=MAJOR, needs=(ACTION, "clock_jump"), min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE

@@ -58,6 +58,7 @@ LONG = Span(1, 5)
 DOWNTIME = Span(0.02, 0.9)
 HOP = Span(0.02, 0.04, of_failover=True)
 SLOW_HOP = Span(0.03, 0.15, of_failover=True)
+HEAD_START = Span(0.25, 0.5, of_failover=True)
 WITHIN_FAILOVER = Span(0.4, 1, of_failover=True)
 AROUND_FAILOVER = Span(0.6, 2, of_failover=True)
 BEYOND_FAILOVER = Span(1.15, 1.7, of_failover=True)
@@ -117,6 +118,7 @@ LINES_PER_NODE = 4
 LINES_PER_EPISODE = 12  # if no crash follows the stalls
 SUCCESSIVE_LEADERS = (2, 4)
 PROTOCOL_HOPS = (1, 7)  # message delays that a new leader gets before it is cut off
+REPAIR_HOPS = (4, 10)  # message delays that a new leader gets to overwrite the log of its predecessor
 REQUEST_HOPS = (0.5, 3)  # message delays that an operator action gets
 FILE_SWEEP_SHARE = (0.22, 0.25)  # of the episodes; never zero, as the outcome also depends on the next election
 FILE_SWEEP_PER_SITE = 0.16

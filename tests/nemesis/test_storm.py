@@ -281,6 +281,55 @@ def test_overtaken_messages_are_released_at_a_site_of_their_receiver_but_not_wit
     assert released_at_site > 2
 
 
+class Timers(Model):
+    """A restart ends a node's leadership. The node that has gone longest without a restart, pause or win is elected."""
+
+    def __init__(self, nodes):
+        super().__init__(nodes)
+        self.by_timer = list(range(nodes))
+        self.has_leader = True
+
+    def kill(self, agents, *how):
+        self.by_timer.sort(key=lambda node: node in agents)
+        self.has_leader &= self.leads not in agents
+        return super().kill(agents)
+
+    def pause(self, agents):
+        self.by_timer.sort(key=lambda node: node in agents)
+        return super().pause(agents)
+
+    def _tick(self, scheduler):
+        if self.has_leader and self._healthy(self.leads):
+            super()._tick(scheduler)
+        elif self.now >= self.healthy_ns + self.failover_ns and any(map(self._healthy, self.by_timer)):
+            self.leads = next(filter(self._healthy, self.by_timer))
+            self.by_timer.sort(key=lambda node: node == self.leads)
+            self.has_leader = True
+            self.healthy_ns = self.now
+            self.rows.append((self.now, "leader", -1, "", (f"n{self.leads + 1}",), {}))
+            scheduler.observe(self.leads, "replica", "leader", 0, self.now)
+
+
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quorum(nodes, monkeypatch):
+    monkeypatch.setitem(STIMULI, "comeback", replace(STIMULI["comeback"], weight=100))
+    memory = Memory()
+    models = [Timers(nodes) for _ in range(2)]
+    kinds = ("partition", "pause", "kill", "delay", "surge", "withhold")
+    plans = [storm(model, seed, offered=kinds, seconds=30, known=memory) for seed, model in enumerate(models)]
+    episodes = list(withheld((memory, models, plans), "comeback"))
+    comebacks = 0
+    for _, rows, begin, end in episodes:
+        leaders = [row[4] for row in rows if row[1] == "leader" and begin[0] < row[0] <= end[0]]
+        if len(leaders) == 2 and leaders[-1] == begin[4]:
+            cut = [row for row in rows if row[3] == "partition" and row[0] <= end[0]][-1]
+            assert cut[1] == "begin"
+            assert begin[4][0] in cut[4]
+            assert len(cut[4]) == nodes // 2
+            comebacks += 1
+    assert comebacks > len(episodes) / 2 > 3
+
+
 def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaign):
     assert any(fault.until == "log:won at" for fault in campaign[2][-1].faults)
 
