@@ -3,5 +3,5 @@
 A campaign with one planted bug gives one number, which varies severalfold. So the server stays correct instead, and
 reports where each of 24 bugs would have made it act differently (``witness``). ``oracle`` decides which of those
 moments would have done harm, and ``rates`` compares two such campaigns. ``findings`` times real findings, to check that
-those rates predict them.
+those rates predict them. ``ablations`` switches single mechanisms off, to show what each is worth.
 """

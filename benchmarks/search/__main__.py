@@ -1,13 +1,18 @@
 """``python -m benchmarks.search``: compare two searches by their triggers, or time real findings."""
 
+import os
+import subprocess
+import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import click
 
 from benchmarks.children import ROOT
 from benchmarks.search import tables
+from benchmarks.search.ablations import ABLATIONS, copy_without
 from benchmarks.search.campaigns import read_runs, run_campaign, tree_of
 from benchmarks.search.findings import planted, row_and_control, time_to_finding
 from benchmarks.search.rates import mean_ratio
@@ -15,6 +20,7 @@ from benchmarks.search.rates import mean_ratio
 CAMPAIGN_S = 300
 SEEDS_APART = 1000
 DIRECTORY = click.Path(exists=True, file_okay=False, path_type=Path)
+MECHANISM = click.Choice(list(ABLATIONS))
 
 
 @click.group(help=__doc__)
@@ -27,11 +33,14 @@ def main() -> None:
 @click.option("--after", default=str(ROOT), help="The same for the other side.")
 @click.option("--before-options", default="", help="Further options of `torture simulate`, such as '--rate 50'.")
 @click.option("--after-options", default="", help="The same for the other side.")
+@click.option("--without", multiple=True, type=MECHANISM, help="Switch this mechanism off on the side --after.")
 @click.option("--minutes", default=10.0, show_default=True, help="Each side runs on one core for this long.")
 @click.option("--seed", default=10_000, show_default=True)
 @click.option("--at-least", type=float, help="Fail if the ratio of the rarest third is clearly below this.")
 @click.option("--out", type=click.Path(path_type=Path), help="Keep the campaigns in this new directory.")
-def compare(minutes: float, seed: int, at_least: float | None, out: Path | None, **sides: str) -> None:
+def compare(
+    without: tuple[str, ...], minutes: float, seed: int, at_least: float | None, out: Path | None, **sides: str
+) -> None:
     """Run two searches side by side on the correct server, and compare how often they trigger each bug."""
     if out and out.exists():
         raise click.UsageError(f"--out {out} exists already")
@@ -39,6 +48,8 @@ def compare(minutes: float, seed: int, at_least: float | None, out: Path | None,
     with tempfile.TemporaryDirectory() as scratch:
         directory = (out or Path(scratch, "campaigns")).resolve()
         trees = {side: tree_of(sides[side], Path(scratch, side)) for side in ("before", "after")}
+        if without:
+            trees["after"] = copy_without(trees["after"], without, Path(scratch, "without"))
 
         def run_side(side: str, first_seed: int) -> None:
             for number in range(campaigns):
@@ -75,30 +86,43 @@ def show(first: Path, second: Path | None) -> None:
 @click.option("--limit", default=300, show_default=True, help="Processor seconds for each search.")
 @click.option("--trials", default=1, show_default=True, help="Searches for each bug, with different seeds.")
 @click.option("--first-trial", default=1, show_default=True, help="Trial N starts at the seed N000.")
-def findings(
-    bugs: tuple[str, ...], system: str | None, control: str | None, limit: int, trials: int, first_trial: int
-) -> None:
+@click.option("--without", multiple=True, type=MECHANISM, help="Switch this mechanism of the search off.")
+def findings(bugs: tuple[str, ...], without: tuple[str, ...], **options: Any) -> None:
     """Switch each bug on, and search until it is found. Fails if most trials miss a bug.
 
     BUGS are planted bugs of the example Raft server, or rows of docs/reference/real-bugs.md.
     """
+    system, control = options["system"], options["control"]
     if bool(system) != bool(control) or not (bugs or system):
         raise click.UsageError("name a bug, or give both --system and --control")
+    if without:
+        sys.exit(_findings_without(without, bugs, options))
     subjects = {bug: row_and_control(bug) for bug in bugs}
-    if system and control:
+    if system:
         subjects[system] = (planted(system), planted(control))
+    numbers = range(options["first_trial"], options["first_trial"] + options["trials"])
     missed = []
     for name, (row, control_row) in subjects.items():
         found = 0
-        for number in range(first_trial, first_trial + trials):
-            trial = time_to_finding(row, control_row, number, limit)
+        for number in numbers:
+            trial = time_to_finding(row, control_row, number, options["limit"])
             found += bool(trial.rule)
             outcome = f"{trial.rule} after" if trial.rule else "not found in"
             click.echo(f"{name}, trial {number}: {outcome} {trial.cpu_s:.0f} s and {trial.runs} runs")
-        if 2 * found <= trials:
+        if 2 * found <= len(numbers):
             missed.append(name)
     if missed:
         raise click.ClickException(f"most trials missed {', '.join(missed)}")
+
+
+def _findings_without(mechanisms: tuple[str, ...], bugs: tuple[str, ...], options: dict[str, Any]) -> int:
+    """Run ``findings`` from a copy of this tree that lacks the mechanisms. Returns its exit code."""
+    words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items() if value is not None]
+    with tempfile.TemporaryDirectory() as scratch:
+        tree = copy_without(ROOT, mechanisms, Path(scratch))
+        # -P keeps the working directory, which may be this tree, from hiding the copy.
+        command = [sys.executable, "-P", "-m", "benchmarks.search", "findings", *words, *bugs]
+        return subprocess.run(command, env=os.environ | {"PYTHONPATH": str(tree)}, check=False).returncode
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Searches with a bug switched on, until it is found. A failure that also occurs without the bug does not count."""
+"""Searches with a bug switched on, until it is found. A failure counts only if its plan passes without the bug."""
 
 import tempfile
 from pathlib import Path
@@ -51,7 +51,12 @@ def time_to_finding(row: Row, control: Row | None, trial: int, limit_s: int) -> 
             if control is None:
                 return True
             plan = replace(load_plan(run / "plan.json"), system=plan_for(control.asked(0)).system)
-            return execute(plan, store, backend="virtual", report=False).results.verdict != "FAIL"
+            results = execute(plan, store, backend="virtual", report=False).results
+            if results.verdict != "PASS":
+                click.echo(
+                    f"A failure does not count. Without the bug: {results.verdict}: {results.sentence}", err=True
+                )
+            return results.verdict == "PASS"
 
         result, _ = search(replace(row, search_s=limit_s), trial, installed_version(row), store, counts=needs_bug)
         return result

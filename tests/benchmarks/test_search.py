@@ -1,19 +1,27 @@
 """The benchmark of the search: its oracle, its statistics, and that the search cannot see what it counts."""
 
 import json
+import os
 import random
+import re
+import subprocess
+import sys
 import tomllib
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
 
 from benchmarks.children import ROOT
+from benchmarks.search import findings
 from benchmarks.search.__main__ import main
+from benchmarks.search.ablations import ABLATIONS, copy_without
 from benchmarks.search.campaigns import Episode, Run, read_runs, run_campaign
 from benchmarks.search.oracle import BLIND, BUGS, CLASSIC, Record, sightings
 from benchmarks.search.rates import Tally, mean_ratio, ratio
 from benchmarks.search.tables import RAREST, by_part
 from harness.examples import raft_kv
+from nemesis.plan import Plan
 
 
 def seen(node, kind, **fields):
@@ -113,6 +121,34 @@ def test_campaign_on_the_witness_counts_triggers_but_learns_no_site_from_them(tm
     memory = json.loads((tmp_path / "1" / "store" / "campaign" / "latest" / "sites.json").read_text())
     first_words = {site.removeprefix("log:").split()[0] for site in memory["reached"] if site.startswith("log:")}
     assert {"applied", "became"} <= first_words <= {"applied", "became", "started", "installed", "fatal:"}
+
+
+@pytest.mark.parametrize("mechanism", ABLATIONS)
+def test_ablation_replaces_only_names_that_exist(mechanism):
+    """After a renaming, it would otherwise change nothing, and the mechanism would seem useless."""
+    for name, code in ABLATIONS[mechanism].items():
+        source = (ROOT / "nemesis" / name).read_text()
+        replaced = re.findall(r"def \w+\(|[A-Z_]{2,}", code)
+        assert replaced
+        assert [word for word in replaced if word not in source] == []
+
+
+def test_ablated_copy_is_what_a_process_imports(tmp_path):
+    tree = copy_without(ROOT, ABLATIONS, tmp_path)
+    code = "from nemesis.storm.scheduler import ONLY_ON_REQUEST as off, compose; print(*sorted(off))"
+    environment = os.environ | {"PYTHONPATH": str(tree)}
+    output = subprocess.check_output([sys.executable, "-P", "-c", code], cwd=ROOT, env=environment, text=True)
+    assert {"surge", "withhold"} < set(output.split())
+
+
+@pytest.mark.parametrize("verdict", ["PASS", "FAIL", "INCONCLUSIVE", "ERROR"])
+def test_failure_counts_only_if_its_plan_passes_without_the_bug(monkeypatch, tmp_path, verdict):
+    without_bug = SimpleNamespace(results=SimpleNamespace(verdict=verdict, sentence=""))
+    monkeypatch.setattr(findings, "execute", lambda *arguments, **options: without_bug)
+    monkeypatch.setattr(findings, "load_plan", lambda path: Plan())
+    monkeypatch.setattr(findings, "search", lambda *arguments, counts: (counts(tmp_path), tmp_path))
+    is_counted = findings.time_to_finding(*findings.row_and_control("commit-old-term"), trial=1, limit_s=1)
+    assert is_counted == (verdict == "PASS")
 
 
 def test_unknown_revision_and_unknown_bug_are_refused():

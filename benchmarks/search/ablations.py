@@ -1,0 +1,37 @@
+"""Switches mechanisms of the search off in a copy of the source, so that the product needs no option for that."""
+
+import shutil
+from collections.abc import Iterable
+from pathlib import Path
+
+import click
+
+SOURCE = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tests/blind_bugs")
+
+ABLATIONS = {
+    "file-sweep": {"storm/sweeps.py": "def file_sweep(scene, stimuli): return None"},
+    "line-sweep": {"storm/sweeps.py": "def line_sweep(scene): return None"},
+    "risk-cuts": {"storm/risk_cuts.py": "def with_cuts_at_risks(episode, scene): return episode"},
+    "unsynced-work": {"storm/unsynced_work.py": "def with_unsynced_work(episode, scene): return episode"},
+    "pairs": {"storm/stimuli.py": "del STIMULI['eventful absence'], STIMULI['needed disk fails']"},
+    "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},
+    "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
+    "surges": {
+        "storm/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
+        "strategies/storm.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
+    },
+}
+"""Mechanism -> a file in ``nemesis`` -> the code to append to it."""
+
+
+def copy_without(tree: Path, mechanisms: Iterable[str], copy: Path) -> Path:
+    """Copy the source in ``tree`` to the new directory ``copy``, and switch the mechanisms off there."""
+    for folder in SOURCE:
+        shutil.copytree(tree / folder, copy / folder, ignore=shutil.ignore_patterns("__pycache__"))
+    for mechanism in mechanisms:
+        for name, code in ABLATIONS[mechanism].items():
+            path = copy / "nemesis" / name
+            if not path.exists():
+                raise click.UsageError(f"--without {mechanism}: that revision has no nemesis/{name}")
+            path.write_text(f"{path.read_text()}\n{code}\n")
+    return copy
