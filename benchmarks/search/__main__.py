@@ -122,7 +122,8 @@ def _findings_without(mechanisms: tuple[str, ...], bugs: tuple[str, ...], option
         tree = copy_without(ROOT, mechanisms, Path(scratch))
         # -P keeps the working directory, which may be this tree, from hiding the copy.
         command = [sys.executable, "-P", "-m", "benchmarks.search", "findings", *words, *bugs]
-        return subprocess.run(command, env=os.environ | {"PYTHONPATH": str(tree)}, check=False).returncode
+        path = os.pathsep.join(filter(None, [str(tree), os.environ.get("PYTHONPATH")]))
+        return subprocess.run(command, env=os.environ | {"PYTHONPATH": path}, check=False).returncode
 
 
 if __name__ == "__main__":
