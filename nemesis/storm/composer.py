@@ -17,7 +17,6 @@ from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episo
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
 from nemesis.storm.parts import Part, Trait, class_of
-from nemesis.storm.risk_cuts import with_cuts_at_risks
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.stimuli import Stimulus, stimuli_for
@@ -153,8 +152,7 @@ def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> 
     )
     if follow_up:
         episode = with_follow_up(episode, scene, follow_up, hit)
-    episode = with_cuts_at_risks(with_unsynced_work(episode, scene), scene)
-    return _with_probe(episode, scene)
+    return _with_probe(with_unsynced_work(episode, scene), scene)
 
 
 def _first_follow_up_trait(scene: Scene, kind: str) -> Trait | None:

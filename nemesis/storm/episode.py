@@ -19,7 +19,7 @@ FOLLOW_UP = "follow-up"
 LOAD = "load"
 
 LATE_STRIKE = "late-strike"
-"""Begins the name of a strike that stays armed during the verification, which is when nodes finish their recovery."""
+"""A strike that stays armed during the verification, which is when nodes finish their recovery."""
 STRUCK = FAULT + STRIKE
 """The event that the strike has begun, for use as a trigger."""
 RELEASED = STRUCK + ENDED
@@ -98,7 +98,7 @@ class Episode(msgspec.Struct, frozen=True):
 
 
 def is_strike(fault: Fault) -> bool:
-    return fault.name.startswith((STRIKE, LATE_STRIKE))
+    return fault.name in (STRIKE, LATE_STRIKE)
 
 
 def peer_aliases(members: int) -> list[str]:

@@ -41,8 +41,6 @@ class Trait(StrEnum):
     """This may be the only crash at a file site, so it must expose lost data."""
     HALF_RECOVERED = "half recovered"
     """The strike hits a follower that is catching up, whose claims must be tested before the leader repairs it."""
-    FRAGILE = "fragile"
-    """It builds up a state on a disk, which an extra power cut would undo or let the peers repair."""
     FOLLOWED = "followed"
     """More faults follow the strike, which must therefore hit one node and end soon."""
     CHECKS_FIRST = "checks first"

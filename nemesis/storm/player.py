@@ -19,7 +19,6 @@ from nemesis.storm.live_plan import LivePlan
 from nemesis.storm.memory import LEADING, STALL_AND_CRASH, SUBJECT, SUCCESSOR, Memory, aftermath
 from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.parts import Trait
-from nemesis.storm.risk_cuts import CUT_AT_RISK
 from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
 from nemesis.storm.survey import NO_CONTEXT, Survey
@@ -133,8 +132,8 @@ class Player:
         if self.faults.are_busy():
             self._idle_since_ns = max(self._idle_since_ns, live.now_ns)
             return False
-        # Power cuts at risky states (``risk_cuts.py``) and extra load are optional, so they do not prolong the episode.
-        awaits_trigger = any(fault.name not in (CUT_AT_RISK, LOAD) for fault in self.faults.armed().values())
+        # Extra load is optional, so it does not prolong the episode.
+        awaits_trigger = any(fault.name != LOAD for fault in self.faults.armed().values())
         is_surveying = not self._was_struck and self._episode.context
         grace_ns = self._episode.opening.grace_ns if awaits_trigger or is_surveying else 0
         return live.now_ns >= self._idle_since_ns + grace_ns

@@ -9,7 +9,6 @@ from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.storm.episode import LATE_STRIKE
 from nemesis.storm.live_plan import SOON_NS, LivePlan
-from nemesis.triggers import FAULT, event_of
 
 INTERRUPTIBLE_VERIFICATIONS = 2
 """More than one, because the recovery from one late strike may lead to the site of another."""
@@ -57,7 +56,7 @@ class ScheduledFaults:
         *Late strikes* are faults that aim at the recovery itself, so they stay armed. One that fires cancels the
         verification, which is then repeated. The last round disarms them, so that it cannot be cancelled.
         """
-        late = {index for index, fault in self.armed().items() if _is_late(fault)}
+        late = {index for index, fault in self.armed().items() if fault.name == LATE_STRIKE}
         self._needs_verification = bool(self.indexes)
         for _ in range(INTERRUPTIBLE_VERIFICATIONS):
             yield from self._verify_if_needed(spared=late)
@@ -77,8 +76,3 @@ class ScheduledFaults:
         """End any open-ended fault that a trigger has just started. Returns whether no fault is active or due."""
         self._live.cut_off(self._live.open_ended())
         return not self._live.busy()
-
-
-def _is_late(fault: Fault) -> bool:
-    """Whether the fault is a late strike, or follows one up."""
-    return fault.name.startswith(LATE_STRIKE) or event_of(fault.trigger).startswith(FAULT + LATE_STRIKE)

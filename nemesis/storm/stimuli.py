@@ -315,7 +315,7 @@ STIMULI: dict[str, Stimulus] = {
         eventful_absence, weight=MAJOR, needs=(ACTION, "clock_jump"), min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE
     ),
     "needed disk fails": Part(
-        needed_disk_fails, weight=MAJOR, needs=ERRORS, min_nodes=SMALLEST_CLUSTER, traits=(Trait.FRAGILE, *_INTRICATE)
+        needed_disk_fails, weight=MAJOR, needs=ERRORS, min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE
     ),
     "congestion": Part(congestion, weight=NORMAL, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE),
     "split": Part(split, weight=MINOR, needs=("partition",), min_nodes=PAIR, traits=_INTRICATE),

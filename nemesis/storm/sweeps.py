@@ -64,7 +64,7 @@ def file_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     kind = knowledge.choose(f"crash at {site}", kinds_at(scene, site), draw)
     traits = [Trait.PRECISE, Trait.DURABILITY]
     if Trait.RETRIED in stimuli[stimulus].traits and SUBJECT in knowledge.sites_in(stimulus)[site]:
-        traits += [Trait.HALF_RECOVERED, Trait.FRAGILE]
+        traits.append(Trait.HALF_RECOVERED)
     strike: Strike = Part(partial(at_given_site, site), needs=(kind,), traits=tuple(traits))
     return Sweep("file sweep", stimulus, strike)
 

@@ -11,7 +11,6 @@ from harness.record.search_files import SITES, write_json
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import SECOND
-from nemesis.sites import SiteWatcher
 from nemesis.storm import tuning
 from nemesis.storm.avoidance import site_of
 from nemesis.storm.dice import Dice
@@ -23,7 +22,6 @@ from nemesis.storm.offer import Offer
 from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.pairs import eventful_absence
 from nemesis.storm.parts import Trait
-from nemesis.storm.risk_cuts import with_cuts_at_risks
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
@@ -112,14 +110,6 @@ def test_report_lists_risky_disk_states_and_the_yield_of_parts(scene, tmp_path):
     assert STEADY in [part.name for part in summary.parts]
 
 
-def test_kill_is_followed_by_a_power_cut_at_a_risky_state_that_was_never_seen(scene):
-    watcher = SiteWatcher()
-    traps = [fault for _ in range(5) for fault in with_cuts_at_risks(KILLING, scene).faults if fault.kind == "power"]
-    watcher.watch(fault.trigger for fault in traps)
-    assert watcher.file_operation(0, "sync-over-inherited", "never seen", "log")
-    assert not watcher.file_operation(0, "sync-after-error", "log")
-
-
 def test_action_that_moves_much_data_becomes_rare(scene):
     kinds = (*KINDS, "action")
     scene = replace(scene, offer=Offer(kinds, actions=("import", "compact")), kinds=dict.fromkeys(kinds, 1.0))
@@ -173,7 +163,7 @@ def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catc
     tested = set()
     for episode in episodes(scene, 600):
         if Trait.HALF_RECOVERED in episode.traits and {"rely on it", "lagging minority"} <= set(episode.parts):
-            (strike,) = filter(is_strike, episode.faults)  # a further cut could undo what the strike has left
+            (strike,) = filter(is_strike, episode.faults)
             assert strike.kind in CRASHES
             tested.add(strike.trigger)
     assert tested == {f"agent @follower1 {step}" for step in steps}
