@@ -14,6 +14,7 @@ ABLATIONS = {
     "unsynced-work": {"storm/unsynced_work.py": "def with_unsynced_work(episode, scene): return episode"},
     "pairs": {"storm/stimuli.py": "del STIMULI['eventful absence'], STIMULI['needed disk fails']"},
     "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},
+    "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
     "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
     "surges": {
         "storm/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",

@@ -188,6 +188,7 @@ FOLLOW_UPS: dict[str, FollowUp] = {
             Trait.DURABILITY: MORE,
             Trait.RETRIED: LESS,
             Trait.HALF_RECOVERED: FAR_MORE,
+            Trait.AT_REST: MORE,
             Trait.OLD_MESSAGES: MORE,
             Trait.REPEATED: LESS,
             Trait.OUTAGE: LESS,

@@ -65,11 +65,10 @@ def quiet_period(script: Script) -> Opening:
 
 
 def surge(script: Script) -> Opening:
-    """Writes pile up until the nodes compact, rotate or flush their files, or until the strike. Some surges have a
-    single writer, so that such work begins while no other write is in flight."""
+    """Writes pile up until the nodes compact, rotate or flush their files, or until the strike."""
     if Trait.UNSTRUCK in script.scene.traits:
         script.pile_up(tuning.FULL_SURGE_NS, until=STRUCK)
-    elif script.dice.chance(EVENLY):
+    elif Trait.AT_REST in script.scene.traits:
         script.surge(LEADER, tuning.FULL_SURGE_NS, until=STRUCK, params=tuning.ONE_WRITER)
     else:
         script.pile_up(min(2 * script.backlog_ns(), tuning.FULL_SURGE_NS), until=STRUCK)
@@ -296,9 +295,9 @@ def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
 _WAITING = (Trait.FAULTLESS, Trait.PERIODIC)
 _INTRICATE = (Trait.INTRICATE, Trait.MINORITY_DOWN)
 STIMULI: dict[str, Stimulus] = {
-    STEADY: Part(steady_load, weight=CENTRAL, traits=(Trait.FAULTLESS,)),
+    STEADY: Part(steady_load, weight=DOMINANT, traits=(Trait.FAULTLESS,)),
     QUIET: Part(quiet_period, weight=MINOR, traits=_WAITING, affinity={Trait.NO_SURGES: MORE}),
-    SURGE: Part(surge, weight=MAJOR, needs=("surge",), traits=_WAITING),
+    SURGE: Part(surge, weight=CENTRAL, needs=("surge",), traits=(Trait.FILLS_LOG, *_WAITING)),
     ELECTION: Part(election, weight=CENTRAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES,)),
     "leader churn": Part(
         leader_churn, weight=DOMINANT, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES, *_INTRICATE)

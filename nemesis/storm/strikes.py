@@ -13,7 +13,7 @@ from nemesis.disk_risks import risk_of
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, FILE
 from nemesis.storm import aiming, tuning
-from nemesis.storm.episode import STRUCK, TRIGGER_NODE, Aim, Hit
+from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL, WITHHOLD
 from nemesis.storm.memory import SUBJECT
 from nemesis.storm.old_messages import after_an_election, overtaken
@@ -175,6 +175,25 @@ def _length_ns(scene: Scene, kind: str, *, brief: bool) -> int:
     return dice.time(SHORT if brief and kind in OUTAGES else ANY_LENGTH)
 
 
+def at_rest(script: Script, aim: Aim) -> Hit:
+    """Stop the clients when the leader begins its periodic work, and strike once the followers have done theirs.
+
+    The nodes then have a new snapshot or file, and nothing after it. The next write would end that state.
+    """
+    scene, dice = script.scene, script.dice
+    work = scene.knowledge.periodic_work()
+    if work is None:
+        return at_any_site(script, aim)
+    site, _ = work
+    trigger = f"agent {LEADER} {site}"
+    rest_ns = dice.time(MEDIUM)
+    script.add("client_partition", "all", rest_ns + dice.failover_ns, on=trigger, name=BACKGROUND)
+    target = dice.pick((LEADER, script.cluster.follower))
+    length_ns = _length_ns(scene, aim.kind, brief=Trait.FOLLOWED in scene.traits)
+    script.take_away(target, length_ns, aim.kind, ISOLATE, on=trigger, after_ns=rest_ns)
+    return Hit(aim.kind)
+
+
 def at_first_sign(script: Script, aim: Aim) -> Hit:
     """Strike when the stimulus first shows in any node's log, or a few messages later, so that it cannot finish.
 
@@ -267,13 +286,20 @@ STRIKES: dict[str, Strike] = {
         affinity={Trait.FAULTLESS: FAR_LESS, Trait.INTRICATE: FAR_MORE, Trait.OPERATOR: CENTRAL, Trait.DEPOSES: MORE},
     ),
     "at a site": Part(at_any_site),
+    "at rest": Part(
+        at_rest,
+        weight=CENTRAL,
+        needs=("partition", *CRASHES),
+        traits=(Trait.PRECISE, Trait.DURABILITY, Trait.AT_REST),
+        requires=Trait.FILLS_LOG,
+    ),
     "overtaken messages": Part(
         overtaken,
         weight=LESS,
         needs=(WITHHOLD,),
         min_nodes=PAIR,
         traits=(Trait.PRECISE,),
-        affinity={Trait.INTRICATE: NEVER, Trait.PERIODIC: NEVER, Trait.RETRIED: FAR_MORE, Trait.FAULTLESS: MORE},
+        affinity={Trait.INTRICATE: NEVER, Trait.PERIODIC: NEVER, Trait.RETRIED: FAR_MORE, Trait.FAULTLESS: FAR_MORE},
     ),
     "messages after an election": Part(
         after_an_election,

@@ -245,6 +245,19 @@ def test_rare_rename_keeps_being_tested_with_both_power_cuts_and_kills(campaign)
     assert min(late.count("power"), late.count("kill")) > 3
 
 
+def test_clients_are_kept_away_from_a_snapshot_of_the_leader_until_the_strike(campaign):
+    struck_at_rest = 0
+    for model, plan in zip(*campaign[1:], strict=True):
+        rows = [row for row in model.rows if row[1] in ("begin", "end") and "at rest" in plan.faults[row[2]].scenario]
+        for position, (_, edge, index, *_) in enumerate(rows):
+            if edge == "begin" and plan.faults[index].name == "strike":
+                *_, clients = (row for row in rows[:position] if row[3] == "client_partition")
+                assert clients[1] == "begin"
+                assert clients[5]["trigger"].endswith("file:rename new -> snap-*")
+                struck_at_rest += 1
+    assert struck_at_rest > 2
+
+
 def withheld(campaign, part):
     """For each episode with this strike: its run's rows, and the rows that begin and end the strike."""
     for model, plan in zip(*campaign[1:], strict=True):
