@@ -16,6 +16,7 @@ from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
+from nemesis.storm.memory import EFFECTIVE
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
@@ -156,8 +157,11 @@ def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> 
 
 
 def _first_follow_up_trait(scene: Scene, kind: str) -> Trait | None:
-    """A disk error may leave a node hung, which any restart cures. So the first of each kind is checked at once."""
-    is_first_error = kind in ERRORS and scene.knowledge.count(CHOSEN_KIND + kind) == 1
+    """A disk error may leave a node hung, which any restart cures. So the first of each kind is checked at once.
+
+    A strike that no operation has run into does not count.
+    """
+    is_first_error = kind in ERRORS and not scene.knowledge.count(EFFECTIVE + kind)
     return Trait.CHECKS_FIRST if is_first_error else None
 
 

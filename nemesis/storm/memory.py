@@ -42,6 +42,8 @@ LINES_KNOWN = "lines known"
 """The key that is added to ``Memory.tried`` once source lines have been observed."""
 PLAYED = "stimulus: "
 """The prefix of the keys in ``Memory.tried`` that count the episodes of each stimulus."""
+EFFECTIVE = "effective strike: "
+"""The prefix of the keys in ``Memory.tried`` that count the strikes of each fault kind that took effect."""
 FRESH = "fresh episodes"
 """The key in ``Memory.parts`` of the totals of all episodes."""
 

@@ -24,11 +24,11 @@ from nemesis.scheduler import Record
 from nemesis.storm import tuning
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
-from nemesis.storm.episode import STIMULUS, Episode
+from nemesis.storm.episode import STIMULUS, STRIKE, Episode
 from nemesis.storm.kinds import ACTION, CRASHES, ONLY_ON_REQUEST, OUTAGES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import ELECTION, LEADING, Memory
+from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.player import OUTAGE_NS, Player
@@ -129,6 +129,8 @@ class StormScheduler(LivePlan):
             return
         if took_effect(active.fault.kind, active.names, active.evidence):
             self._took_effect.add(active.fault.kind)
+            if active.fault.name == STRIKE:
+                self._knowledge.note(EFFECTIVE + active.fault.kind)
         if active.fault.kind == ACTION:
             self._operator.note(str(active.params["name"]), active.evidence.get("outcomes", {}))
 

@@ -17,7 +17,7 @@ from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
 from nemesis.storm.kinds import CRASHES, ERRORS, OUTAGES
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import LEADING, STEADY, SUBJECT, SURGE, Discovery, Hits, Memory
+from nemesis.storm.memory import EFFECTIVE, LEADING, STEADY, SUBJECT, SURGE, Discovery, Hits, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.pairs import eventful_absence
@@ -180,13 +180,14 @@ def test_state_transfer_usually_stops_its_writes_once_the_leader_has_compacted(s
 
 
 @pytest.mark.parametrize("kind", ERRORS)
-def test_disk_error_is_verified_before_any_crash_the_first_time_and_often_afterwards(scene, kind):
+def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind):
     def crashes_before_verification(episode):
         return any(fault.kind in CRASHES and fault.trigger for fault in episode.faults + episode.during_recovery)
 
     scene = replace(scene, kinds={**scene.kinds, kind: 1.0})
+    assert {crashes_before_verification(episode) for episode in episodes(scene) if episode.hit.kind == kind} == {False}
+    scene.knowledge.note(EFFECTIVE + kind)
     cured = [crashes_before_verification(episode) for episode in episodes(scene, 400) if episode.hit.kind == kind]
-    assert not cured[0]
     assert 0 < sum(cured) < len(cured) / 2
 
 
