@@ -11,7 +11,6 @@ SOURCE = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tests/bl
 ABLATIONS = {
     "file-sweep": {"storm/sweeps.py": "def file_sweep(scene, stimuli): return None"},
     "line-sweep": {"storm/sweeps.py": "def line_sweep(scene): return None"},
-    "unsynced-work": {"storm/unsynced_work.py": "def with_unsynced_work(episode, scene): return episode"},
     "pairs": {"storm/stimuli.py": "del STIMULI['eventful absence'], STIMULI['needed disk fails']"},
     "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},

@@ -24,7 +24,6 @@ from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
 from nemesis.storm.sweeps import Sweep, file_sweep, line_sweep
 from nemesis.storm.tuning import BRIEF, CENTRAL, FAR_MORE, MORE, NORMAL, OVERDUE_EPISODES, RARELY, SHARPNESS
-from nemesis.storm.unsynced_work import with_unsynced_work
 
 CHOSEN_KIND = "strike: "
 """The prefix of the keys in ``Memory.tried`` that count how often each fault kind was chosen for a strike."""
@@ -153,7 +152,7 @@ def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> 
     )
     if follow_up:
         episode = with_follow_up(episode, scene, follow_up, hit)
-    return _with_probe(with_unsynced_work(episode, scene), scene)
+    return _with_probe(episode, scene)
 
 
 def _first_follow_up_trait(scene: Scene, kind: str) -> Trait | None:

@@ -26,7 +26,6 @@ from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
 from nemesis.storm.stimuli import STIMULI, state_transfer
-from nemesis.storm.unsynced_work import with_unsynced_work
 from nemesis.triggers import event_of, parse_trigger
 from reports.sites import reached
 
@@ -140,19 +139,6 @@ def test_few_episodes_cover_the_simple_pairs_of_an_outage_and_another_event(scen
     leader, follower = "agent:@leader", "agent:@follower1"
     assert covered >= {(node, action, node) for node in (leader, follower) for action in ("backup", "compact")}
     assert covered >= {(leader, "back", leader), (leader, "ahead", follower)}
-
-
-def test_timed_crash_usually_falls_into_a_sync_of_recent_writes(scene):
-    scene = replace(scene, kinds={**scene.kinds, "slow_sync": 1.0})
-    crash = Fault("kill", "agent:@follower1", at_ns=SECOND)
-    plain = Episode((STEADY,), Opening(SECOND, SECOND), (crash,))
-    changed = [episode for _ in range(20) if (episode := with_unsynced_work(plain, scene)) != plain]
-    assert 10 < len(changed) < 20
-    for episode in changed:
-        _, slow, writes = episode.faults
-        assert slow.target in (crash.target, "all")
-        assert slow.at_ns <= writes.at_ns < crash.at_ns < slow.at_ns + slow.params["delay_ns"]
-    assert with_unsynced_work(KILLING, scene) == KILLING
 
 
 def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catching_up(scene):
