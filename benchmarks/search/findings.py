@@ -52,6 +52,8 @@ def time_to_finding(row: Row, control: Row | None, trial: int, limit_s: int) -> 
                 return True
             plan = replace(load_plan(run / "plan.json"), system=plan_for(control.asked(0)).system)
             results = execute(plan, store, backend="virtual", report=False).results
+            if results.interrupted:
+                raise KeyboardInterrupt
             if results.verdict != "PASS":
                 click.echo(
                     f"A failure does not count. Without the bug: {results.verdict}: {results.sentence}", err=True

@@ -143,7 +143,7 @@ def test_ablated_copy_is_what_a_process_imports(tmp_path):
 
 @pytest.mark.parametrize("verdict", ["PASS", "FAIL", "INCONCLUSIVE", "ERROR"])
 def test_failure_counts_only_if_its_plan_passes_without_the_bug(monkeypatch, tmp_path, verdict):
-    without_bug = SimpleNamespace(results=SimpleNamespace(verdict=verdict, sentence=""))
+    without_bug = SimpleNamespace(results=SimpleNamespace(verdict=verdict, sentence="", interrupted=False))
     monkeypatch.setattr(findings, "execute", lambda *arguments, **options: without_bug)
     monkeypatch.setattr(findings, "load_plan", lambda path: Plan())
     monkeypatch.setattr(findings, "search", lambda *arguments, counts: (counts(tmp_path), tmp_path))
