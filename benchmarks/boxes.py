@@ -29,7 +29,6 @@ from benchmarks.peers.etcd import ANSWER_S, KEY_FIELD, PUT, VALUE_FIELD
 from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
 from harness.backends.boxes.backend import BoxesBackend
 from harness.backends.probe.abilities import why_no_boxes
-from harness.ipc.seq_queue import SeqQueue
 from harness.systems.etcd import Etcd
 from harness.systems.etcd_gateway import CLIENTS
 from harness.systems.system import Cluster, Node
@@ -37,6 +36,7 @@ from nemesis.faults.messages import CLIENTS as CLIENTS_END
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan
 from nemesis.port import LinkRule
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 RATE = 1000
 """Puts per second while the harness's processor time is measured."""

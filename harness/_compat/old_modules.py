@@ -101,6 +101,8 @@ MODULES: dict[str, str] = {
     "harness.histories.unfolded": "harness.histories.flatten",
     "harness.hypothesis_machine": "harness.paxos.hypothesis_machine",
     "harness.interrupt": "harness.workers.interrupt",
+    "harness.ipc.frames": "paxos_impl.ipc.frames",
+    "harness.ipc.seq_queue": "paxos_impl.ipc.seq_queue",
     "harness.judgement": "harness.runs.checking",
     "harness.kill_matrix_page": "harness.devtools.kill_matrix.page",
     "harness.known_bugs": "harness.devtools.known_bugs",

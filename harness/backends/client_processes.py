@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from harness.backends.contract import BackendError
 from harness.clients.context import Context
-from harness.ipc.seq_queue import SeqQueue
 from harness.systems.find import folder_of
 from harness.systems.hooks import has_hook
 from harness.systems.incarnation import PROXIES
@@ -23,6 +22,7 @@ from harness.systems.programs import search_path
 from harness.systems.state import restore
 from harness.systems.system import Cluster, System
 from nemesis.port import AgentView, Evidence
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 FINISH_S = 5.0
 """How long the load process may take to write its history and exit."""

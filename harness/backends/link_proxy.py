@@ -16,10 +16,10 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames
-from harness.ipc.seq_queue import SeqQueue
 from nemesis.links import Links
 from nemesis.port import Evidence, LinkRule
+from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 SWITCHBOARD_ADDRESS = 0xFFFF_FFFE
 """The proxy's own address in frames (``ipc/frames.py``)."""

@@ -8,13 +8,13 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from harness.clients.external import ClientPrograms
-from harness.ipc.seq_queue import SeqQueue
 from harness.systems.hooks import has_hook
 from harness.systems.resolve import system_of, system_used
 from harness.systems.state import restore
 from harness.systems.system import System
 from harness.workloads.catalogue import find_workload
 from nemesis.plan import Plan, decode_plan
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 
 class Context(NamedTuple):

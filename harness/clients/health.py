@@ -8,9 +8,9 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.ipc.seq_queue import SeqQueue
 from harness.masking import cut
 from harness.systems.system import Node
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 POLL_S = 0.5
 HEALTHY = "healthy"

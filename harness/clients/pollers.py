@@ -14,12 +14,12 @@ import msgspec
 
 from harness.clients.caller import describe_exception
 from harness.clients.follower_errors import declines
-from harness.ipc.seq_queue import SeqQueue
 from harness.masking import cut
 from harness.systems.awaiting import awaited
 from harness.systems.find import describe_error, file_of
 from harness.systems.hooks import SETUP, SETUP_IS_WRONG
 from harness.systems.system import Cluster, Node, System
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 POLL_S = 0.1
 LEADER_S = 0.25

@@ -23,7 +23,6 @@ from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, Setup
 from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
-from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
@@ -31,6 +30,7 @@ from harness.systems.state import StateWatcher
 from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 REPORT_NS = 100_000_000
 IDLE_S = 5.0

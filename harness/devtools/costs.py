@@ -25,11 +25,11 @@ import numpy as np
 from harness.backends.probe.abilities import require_linux
 from harness.errors import HarnessFault
 from harness.ipc.children import die_with_parent
-from harness.ipc.frames import encode_frames
-from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real.agent_process import run_agent
 from harness.record.rows import CLIENT_SERIAL_BITS, AgentEvent, read_rows
 from nemesis.plan import Cluster, Costs, Limits, Plan
+from paxos_impl.ipc.frames import encode_frames
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NOT_LEADER, AnyMessage, Command, LocalRead, Reply, Request
 from paxos_impl.process.mailbox import decode_frame, is_control
 from paxos_impl.process.panel import PANEL_BYTES

@@ -1,1 +1,1 @@
-"""Starts the processes of a run and carries their messages. This package depends on nothing else in the project."""
+"""Starts the processes of a run. This package depends on nothing else in the project."""

@@ -17,7 +17,6 @@ from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, Descriptor, Setup
 from harness.backends.virtual.nodes import inherited_environment
-from harness.ipc.seq_queue import SeqQueue
 from harness.plugins.registry import plugin_for
 from harness.record import assertions
 from harness.record.rows import RowWriter
@@ -27,6 +26,7 @@ from harness.systems.programs import search_path
 from harness.systems.resolve import system_used
 from harness.temporary import TemporaryDirectory, keep_temporary_directories_in
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host")
 """Modules that are imported before tracing begins."""

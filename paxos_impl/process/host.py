@@ -21,8 +21,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.ipc.frames import decode_control
 from paxos_impl.agent import Agent, Config, ProtocolViolation
+from paxos_impl.ipc.frames import decode_control
 from paxos_impl.learner import Learner
 from paxos_impl.log import StorageFault
 from paxos_impl.messages import (

@@ -15,8 +15,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.ipc.frames import CONTROL_ADDRESS, COUNTS, TARGETS_AT, encode_frames
-from harness.ipc.seq_queue import LONGEST_BYTES, SeqQueue
+from paxos_impl.ipc.frames import CONTROL_ADDRESS, COUNTS, TARGETS_AT, encode_frames
+from paxos_impl.ipc.seq_queue import LONGEST_BYTES, SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Request
 
 WAITING_BYTES_MAX = 64 << 20
@@ -24,7 +24,7 @@ WAITING_BYTES_MAX = 64 << 20
 
 
 _ADDRESS_BYTES = 4
-"""A frame begins with the address of its source; ``harness/ipc/frames.py`` has the layout."""
+"""A frame begins with the address of its source; ``paxos_impl/ipc/frames.py`` has the layout."""
 _FROM_CONTROL = CONTROL_ADDRESS.to_bytes(_ADDRESS_BYTES, "little")
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(list[AnyMessage]).decode

@@ -47,7 +47,7 @@ LAYERS = (
     {"harness.credentials"},
     {"harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
     {"nemesis", "paxos_impl"},
-    {"harness.ipc"},
+    {"harness.ipc", "paxos_impl.ipc"},
     {"harness.plugins"},
 )
 """From the top down. Packages in one layer do not import each other."""
@@ -97,6 +97,8 @@ def package_of(module: str) -> str:
         "harness.devtools.documents"
     ):  # above the rest of its package, because it describes the commands
         return "harness.devtools.documents"
+    if module.startswith("paxos_impl.ipc"):  # below the rest of its package, because every backend uses the queues
+        return "paxos_impl.ipc"
     names = module.split(".")
     return ".".join(names[: 2 if names[0] == "harness" else 1])
 
@@ -246,4 +248,5 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
     assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
+    loaded.discard("paxos_impl")  # the parent of the queues' package
     assert [module for module in loaded if package_of(module) in PAXOS] == []

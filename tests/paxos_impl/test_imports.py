@@ -10,8 +10,8 @@ import pytest
 import paxos_impl
 
 PACKAGE = Path(paxos_impl.__file__).parent
-HOSTED = PACKAGE / "process"
-"""Hosts agents in operating-system processes: the one part that may do what the others must not."""
+HOSTED = {"process", "ipc"}
+"""The packages that run agents in operating-system processes. They may do what the others must not."""
 FORBIDDEN = {
     "asyncio", "builtins.open", "concurrent", "ctypes", "datetime", "io", "mmap", "multiprocessing", "os", "pathlib",
     "queue", "random", "secrets", "select", "selectors", "shutil", "signal", "socket", "subprocess", "tempfile",
@@ -21,7 +21,7 @@ OUTSIDERS = {"harness", "nemesis", "reports"}
 TOOLING = {"mutants/registry.py": {"pathlib"}}
 """Modules no agent imports, and what they may use to find and load files."""
 
-MODULES = sorted(path for path in PACKAGE.rglob("*.py") if HOSTED not in path.parents)
+MODULES = sorted(path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in HOSTED)
 
 
 def imported(tree: ast.AST) -> set[str]:

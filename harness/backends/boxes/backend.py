@@ -53,7 +53,6 @@ from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import HarnessFault, UserError
 from harness.images.signals import signal_name
-from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.find import folder_of
@@ -70,6 +69,7 @@ from nemesis.plan import Plan, encode_plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.processes import Victim
 from nemesis.sites import LOG, Sighting
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
 NO_VIRTUAL_TIME = "this fault needs virtual time, which this machine lacks; leave it out, or see torture doctor"

@@ -45,12 +45,12 @@ from harness.backends.output import NodeOutput, open_streams
 from harness.backends.restored_files import restore_files
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, print_to
-from harness.ipc.seq_queue import SeqQueue
 from harness.ipc.syscalls import pidfd_open
 from harness.masking import Mask
 from harness.record import assertions
 from harness.systems import node_exec
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 CLIENTS = "clients"
 OUTPUT_BYTES = 1 << 20

@@ -17,9 +17,9 @@ from typing import Any
 
 from harness.backends.isolation.network import CLIENTS_ADDRESS, MTU_BYTES
 from harness.backends.link_proxy import LinkProxy, answer_frames
-from harness.ipc.frames import decode_control
-from harness.ipc.seq_queue import SeqQueue
 from nemesis.faults.messages import CLIENTS
+from paxos_impl.ipc.frames import decode_control
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 PACKETS_AT_ONCE = 64
 _ADDRESSES = struct.Struct("!12xII")

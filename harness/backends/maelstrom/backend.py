@@ -29,7 +29,6 @@ from harness.backends.python_command import python
 from harness.backends.real_time import Member, RealTimeBackend
 from harness.backends.restored_files import RESTORATION
 from harness.ipc.children import wait_or_kill
-from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of
 from harness.maelstrom.setting import read_setting
 from harness.systems.maelstrom import CLIENTS
@@ -40,6 +39,7 @@ from nemesis.faults import KINDS, Parameter
 from nemesis.plan import Plan, encode_plan, members
 from nemesis.port import Evidence, NotSupported
 from nemesis.processes import Tree
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 ANSWER_S = 30.0
 DEATH_S = 10.0

@@ -46,8 +46,6 @@ from harness.backends.maelstrom.program import FINAL_READS, PeerMessage, Program
 from harness.backends.restored_files import Restoration, restore_files
 from harness.clients.processes import run_load
 from harness.ipc.children import print_to
-from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
-from harness.ipc.seq_queue import SeqQueue
 from harness.ipc.syscalls import pidfd_open
 from harness.maelstrom import messages
 from harness.maelstrom.messages import HOST, SERVICES, Envelope, encode, read_envelope, read_head
@@ -60,6 +58,8 @@ from harness.systems.system import Cluster
 from nemesis.faults.messages import NOBODY_TALKS
 from nemesis.links import UNTOUCHED
 from nemesis.plan import decode_plan
+from paxos_impl.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 INIT_ID = 1
 TOPOLOGY_ID = 2

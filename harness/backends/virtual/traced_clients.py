@@ -18,9 +18,9 @@ from harness.backends.virtual.nodes import FOR_CLIENTS, inherited_environment, p
 from harness.backends.virtual.tracer.client_starter import RUN_DIRECTORY
 from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
-from harness.ipc.seq_queue import SeqQueue
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
 from nemesis.plan import SECOND, Plan, Virtual, encode_plan
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteSimulation

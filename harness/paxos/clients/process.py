@@ -16,8 +16,6 @@ from typing import Any
 
 import msgspec
 
-from harness.ipc.frames import decode_control
-from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.clients.open_loop import OpenLoop
 from harness.paxos.clients.operator import Operators
 from harness.paxos.system import make_client_config, make_parts
@@ -26,6 +24,8 @@ from harness.record.rows import Operation, RowWriter
 from nemesis.draws import stream
 from nemesis.plan import Plan, Workload
 from nemesis.port import MemberChange
+from paxos_impl.ipc.frames import decode_control
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
 from paxos_impl.process.host import EXIT_RECORD, EXIT_STOPPED, print_to_log
 from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control

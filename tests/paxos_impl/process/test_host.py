@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.ipc.frames import CONTROL_ADDRESS, HEAD, encode_frames
-from harness.ipc.seq_queue import SeqQueue
 from paxos_impl.agent import Config
+from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, encode_frames
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,
     LAST_ADDRESS,

@@ -15,8 +15,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames, targets_of
-from harness.ipc.seq_queue import LONGEST_BYTES, MAX_FRAME_BYTES, PIECE, SeqQueue
+from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames, targets_of
+from paxos_impl.ipc.seq_queue import LONGEST_BYTES, MAX_FRAME_BYTES, PIECE, SeqQueue
 from paxos_impl.messages import Accept, AnyMessage, Command, Heartbeat, Prepare
 from paxos_impl.process import mailbox as mailboxes
 from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
@@ -62,7 +62,7 @@ def test_oversized_and_empty_frames_are_refused(pair: tuple[SeqQueue, SeqQueue])
 @pytest.fixture(params=[4 << 20, 212_992, 106_496, 4608])
 def small_pair(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[SeqQueue, SeqQueue]]:
     """As on machines whose kernel allows larger and smaller sockets."""
-    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", request.param // 2)
+    monkeypatch.setattr("paxos_impl.ipc.seq_queue.SOCKET_BUFFER_BYTES", request.param // 2)
     near, far = SeqQueue.pair()
     yield near, far
     near.close()
@@ -92,7 +92,7 @@ def test_fragment_is_never_returned_as_a_whole_item(small_pair: tuple[SeqQueue, 
 def test_partial_item_is_dropped_when_its_sender_gives_up_or_dies(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
+    monkeypatch.setattr("paxos_impl.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
     near, far = SeqQueue.pair()
     with pytest.raises(queue.Full):
         near.put(b"a" * 3_000_000, timeout=0.01)
@@ -143,7 +143,7 @@ def test_queue_can_be_passed_to_a_child_process(pair: tuple[SeqQueue, SeqQueue],
 @pytest.mark.parametrize("longest", [3000, 300_000])
 def test_kills_under_load_cause_no_torn_frame_or_deadlock(longest: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each child sends numbered frames with a checksum as fast as it can, and is killed."""
-    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
+    monkeypatch.setattr("paxos_impl.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
     for round_ in range(12):
         near, far = SeqQueue.pair()
         pid = os.fork()

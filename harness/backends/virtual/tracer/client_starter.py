@@ -26,9 +26,9 @@ from harness.backends.virtual.runtimes import cpython
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.node_exec import submit
 from harness.backends.virtual.tracer.tracee_setup import become_tracee
-from harness.ipc.seq_queue import SeqQueue
 from harness.ipc.syscalls import close_range, memfd_create
 from harness.systems import node_exec
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 # A client's descriptors have the same numbers in every run.
 _QUEUE_FD = 3

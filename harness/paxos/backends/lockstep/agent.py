@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from harness.ipc.children import die_with_parent
-from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends import rot
 from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_request, encode
 from paxos_impl.agent import Config
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
 

@@ -20,7 +20,6 @@ from typing import Any
 from harness.backends.memory import memory_directory
 from harness.backends.probe.abilities import require_linux
 from harness.errors import HarnessFault, UserError
-from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.lockstep.agent import run_in_child
 from harness.paxos.backends.lockstep.disk import LockstepDisk
 from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_answer, encode
@@ -32,6 +31,7 @@ from harness.paxos.system import AgentSpec
 from nemesis.plan import Plan
 from nemesis.port import Evidence
 from paxos_impl.agent import Config, ProtocolViolation, Trace
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts

@@ -3,11 +3,11 @@
 import gc
 from pathlib import Path
 
-from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real.recorder import AgentRecorder
 from harness.paxos.system import agent_specs, make_config, make_parts
 from nemesis.draws import stream
 from nemesis.plan import Plan
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.process.host import Host
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.panel import PANEL_BYTES, Panel

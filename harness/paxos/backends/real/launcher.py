@@ -18,13 +18,13 @@ from harness.backends.launcher import LauncherHandle, receive_request, send_noti
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, die_with_parent, print_to
-from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real import messages
 from harness.paxos.backends.real.agent_process import client_log, log_path, run_agent
 from harness.paxos.backends.real.messages import Exited, Failed, Notice, Setup, Spawn, Started
 from harness.paxos.backends.real.switchboard import Switchboard
 from harness.paxos.clients.process import run_client
 from nemesis.plan import decode_plan
+from paxos_impl.ipc.seq_queue import SeqQueue
 
 DEATH_S = 30.0
 """How long the launcher may take to exit."""

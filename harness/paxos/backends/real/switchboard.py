@@ -20,10 +20,10 @@ from collections import deque
 from typing import Any
 
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS, LinkProxy, answer_frames
-from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, targets_of
-from harness.ipc.seq_queue import SeqQueue
 from nemesis.faults.messages import CLIENTS
 from nemesis.links import UNTOUCHED
+from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, targets_of
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 
 FRAMES_AT_ONCE = 64

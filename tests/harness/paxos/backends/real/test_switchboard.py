@@ -14,11 +14,11 @@ import msgspec
 import pytest
 
 from harness.backends.link_proxy import ProxyConnection
-from harness.ipc.frames import CONTROL_ADDRESS, decode_control
-from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real.switchboard import QUEUE_FRAMES_MAX, Switchboard
 from nemesis.faults import KINDS, Parameter
 from nemesis.port import LinkRule
+from paxos_impl.ipc.frames import CONTROL_ADDRESS, decode_control
+from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import Command, Prepare, Reply, Request
 from paxos_impl.process.mailbox import Mailbox, decode_frame
 from tests.processes import wait_until
@@ -94,7 +94,7 @@ def test_frames_reach_their_destination_in_order(net: Net) -> None:
 
 def test_long_frames_pass_small_sockets_whole_and_in_order(monkeypatch: pytest.MonkeyPatch) -> None:
     """As where the kernel gives a socket no more than its default."""
-    monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
+    monkeypatch.setattr("paxos_impl.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
     net = Net()
     try:
         a, b = net.join(0), net.join(1)

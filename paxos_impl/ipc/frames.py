@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from harness.ipc.seq_queue import MAX_FRAME_BYTES
+from paxos_impl.ipc.seq_queue import MAX_FRAME_BYTES
 
 HEAD = struct.Struct("<IIHHI")
 """Source, incarnation, number of messages, number of targets, the first target."""

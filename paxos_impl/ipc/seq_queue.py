@@ -1,5 +1,8 @@
 """A queue between two processes that keeps working correctly if either of them dies.
 
+``multiprocessing.Queue`` will not do, because a process that is killed or paused while it holds the queue's lock blocks
+every other user of that queue.
+
 Rules
 * SOCK_SEQPACKET: a packet is sent in one call and arrives whole or not at all;
   the other end sees EOF when its peer dies.
