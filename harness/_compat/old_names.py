@@ -173,7 +173,7 @@ NAMES: dict[str, dict[str, str]] = {
         "TRIES": "MIN_ATTEMPTS",
         "WRONG": "BAD_ANSWER",
     },
-    "harness.checkers.blackbox.recovery": {"LOSES_ITS_DISK": "LOSES_DATA"},
+    "harness.checkers.blackbox.recovery": {"LOSES_ITS_DISK": "harness.checkers.blackbox.facts:LOSES_DATA"},
     "harness.checkers.blackbox.set_up": {
         "REACH_DISKS": "DISK_FAULTS",
         "SURELY": "MIN_FAILURES",

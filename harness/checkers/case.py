@@ -12,12 +12,15 @@ from functools import cached_property
 from itertools import islice
 from typing import Any, Literal, TypeVar, get_args
 
+from msgspec.structs import replace
+
 from harness.checkers import agreed_log
 from harness.checkers.agreed_log import Chosen, Entry, Learner, Replay
 from harness.checkers.calls import Call, OperationName, pair
 from harness.checkers.model import EFFECTS, LOCAL_READ
 from harness.checkers.roster import Roster, roster_of
 from harness.plugins.registry import plugin_for
+from harness.record.excuses import Excuse, in_one_run
 from harness.record.log_lines import Logs
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
@@ -326,6 +329,7 @@ def conclude(
     summary: str,
     stats: dict[str, Any] | None = None,
     coverage: Coverage | None = None,
+    excused: Iterable[Excuse] = (),
 ) -> CheckResult:
     """FAIL if there are violations, but INCONCLUSIVE if a part of the record that the checker needs has problems."""
     problems = [problem for part in needs for problem in case.problems[part]]
@@ -333,15 +337,16 @@ def conclude(
     if violations:
         stats["violations"] = len(violations)
     kept = tuple(violations[:MAX_VIOLATIONS])
+    result = CheckResult(name, Verdict.PASS, summary, (), stats, about, coverage=coverage, excused=in_one_run(excused))
     if problems:
         text = f"the record is incomplete ({problems[0]})"
         if violations:
             text += f"; the recorded part would be a violation: {violations[0].sentence}"
         stats["suspicions"] = [violation.rule for violation in kept]
-        return CheckResult(name, Verdict.INCONCLUSIVE, text, (), stats, about, coverage=coverage)
+        return replace(result, verdict=Verdict.INCONCLUSIVE, summary=text)
     if violations:
-        return CheckResult(name, Verdict.FAIL, violations[0].sentence, kept, stats, about, coverage=coverage)
-    return CheckResult(name, Verdict.PASS, summary, (), stats, about, coverage=coverage)
+        return replace(result, verdict=Verdict.FAIL, summary=violations[0].sentence, violations=kept)
+    return result
 
 
 def _refused_to_start(row: AgentEvent) -> bool:

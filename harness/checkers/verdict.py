@@ -23,6 +23,7 @@ from harness.checkers.recorded.availability import availability_of
 from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
+from harness.record.excuses import in_one_run
 from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
@@ -106,6 +107,7 @@ def assemble(
         metrics=measured | {"availability_by_kind": by_kind},
         environment=dict(environment),
         warnings=warnings_of(case),
+        excused=in_one_run(excuse for check in checks for excuse in check.excused),
         files={name: about for name, about in FILES.items() if (directory / name).exists()},
     )
 

@@ -13,6 +13,7 @@ import msgspec
 
 from harness.errors import UserError
 from harness.files import write_atomically
+from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 
 SCHEMA_VERSION = 1
@@ -103,6 +104,8 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the check had no input, or lacked an unavailable kind of fault. The run's verdict then ignores it."""
     coverage: Coverage | None = None
     """None if the check could not run, and in older files."""
+    excused: tuple[Excuse, ...] = ()
+    """What the check let pass, by rule."""
 
 
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
@@ -177,6 +180,8 @@ class Results(msgspec.Struct, frozen=True):
     """The plan's `verify` steps. The evidence of each has its `outcome`: passed, failed or skipped."""
     warnings: LogWarnings = LogWarnings()
     """The exceptions and error messages that nodes logged under faults. They do not change the verdict."""
+    excused: tuple[Excuse, ...] = ()
+    """What the checks let pass although it looked like a bug, by rule."""
 
     @property
     def violations(self) -> list[Violation]:

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.chained_scheduler import GRID_NS
+from nemesis.damage import substitute_victim
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
 from nemesis.faults import Fault
@@ -25,7 +26,7 @@ from nemesis.storm import tuning
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
-from nemesis.storm.kinds import ACTION, CRASHES, ONLY_ON_REQUEST, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ONLY_ON_REQUEST, OUTAGES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
 from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
@@ -117,10 +118,25 @@ class StormScheduler(LivePlan):
             self._player.disarm_alternatives(armed)
 
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
+        if self.plan.faults[index].kind in DESTRUCTIVE:
+            self._keep_damage_to_minority(index, trigger_node)
         if self._player:
             targets, _ = self._targets(index, trigger_node)
             self._player.on_begin(self.plan.faults[index], targets, trigger_node)
         super()._begin(index, now_ns, trigger_node)
+
+    def _keep_damage_to_minority(self, index: int, trigger_node: int | None) -> None:
+        """Change the fault's target if need be. The plan stores the new one, so a replay hits the same node."""
+        fault = self.plan.faults[index]
+        if not fault.scenario:
+            return  # the user wrote it
+        targets, _ = self._targets(index, trigger_node)
+        members = len(self.names) - len(self._operator.removed)
+        victim = substitute_victim(targets, self.nodes.damaged, members)
+        if victim is not None:
+            faults = list(self.plan.faults)
+            faults[index] = replace(fault, target=f"agent:{self.names[victim]}")
+            self.plan = replace(self.plan, faults=tuple(faults))
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)

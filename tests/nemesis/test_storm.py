@@ -702,3 +702,15 @@ def test_episodes_take_the_node_that_last_logged_its_election_for_the_leader():
     again = Announcing()
     again.run(ChainedScheduler(stored, again, again.record))
     assert again.rows == model.rows
+
+
+@pytest.mark.parametrize(("nodes", "most"), [(2, 1), (3, 1), (5, 2)])
+def test_generated_damage_stays_within_a_minority_also_in_a_replay(nodes, most):
+    model = Model(nodes)
+    plan = storm(model, seed=1, kinds=("corrupt", "wipe"))
+    damage = [names for kind, names in model.begun() if kind in ("corrupt", "wipe")]
+    assert len(damage) > most
+    assert len(set().union(*damage)) == most
+    replay = Model(nodes)
+    replay.run(ChainedScheduler(plan, replay, replay.record))
+    assert replay.begun() == model.begun()

@@ -10,7 +10,6 @@ Rules
 """
 
 import json
-import re
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
@@ -18,17 +17,17 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.blackbox.facts import IO_ERRORS, node_of
+from harness.checkers.blackbox.disk_faults import DISK_ERROR, io_errors
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, listed, shortened
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
+from harness.record.excuses import Excuse
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "assertions"
 ABOUT = "The program's own Antithesis-style assertions hold."
 MAX_NAMED = 5
-_DISK_ERROR = re.compile(r"input/output error|no space left on device|\bEIO\b|\bENOSPC\b", re.IGNORECASE)
 
 
 class _Event(NamedTuple):
@@ -46,6 +45,7 @@ def check(case: Case) -> CheckResult | None:
     reader = _Reader(case)
     times_held: Counter[tuple[str, str]] = Counter()  # by kind and name, for those that must hold at least once
     violations: dict[str, Violation] = {}
+    excused: list[Excuse] = []
     names: set[str] = set()
     evaluated: set[str] = set()
     for event in reader.events():
@@ -55,7 +55,10 @@ def check(case: Case) -> CheckResult | None:
         if assertion.hit or kind == "unreachable":
             evaluated.add(assertion.name)
         if _has_failed(assertion):
-            if assertion.name not in violations and not _reports_injected_error(case, event):
+            if _reports_injected_error(case, event):
+                text = f"{event.source} reached `{shortened(assertion.name)}`"
+                excused.append(Excuse("error/unreachable-disk-error", text))
+            elif assertion.name not in violations:
                 violations[assertion.name] = _violation(case, event)
         elif kind == "sometimes" or assertion.must_hit:
             held = assertion.hit and (assertion.condition or kind != "sometimes")
@@ -70,7 +73,7 @@ def check(case: Case) -> CheckResult | None:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, reader.problems[0], stats=stats, about=ABOUT)
     summary = _summary(len(names), never)
     coverage = Coverage(len(evaluated), len(names), "assertions", why=summary, optional=True)
-    return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats, coverage=coverage)
+    return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats, coverage, excused)
 
 
 def _kind(assertion: Assertion) -> str:
@@ -98,8 +101,7 @@ def _reports_injected_error(case: Case, event: _Event) -> bool:
     """Programs mark their handlers of disk errors as unreachable if their own tests inject no such errors."""
     if _kind(event.assertion) != "unreachable":
         return False
-    injected = any(row.kind in IO_ERRORS and node_of(event.source) in row.targets for row in case.faults)
-    return injected and bool(_DISK_ERROR.search(str(event.assertion.details)))
+    return bool(DISK_ERROR.search(str(event.assertion.details)) and io_errors(case, event.source, case.ended_ns))
 
 
 class _Reader:

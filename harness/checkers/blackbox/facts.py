@@ -15,7 +15,7 @@ from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from harness.workloads.answers import is_unreadable
 from nemesis.faults import KINDS
-from nemesis.faults.disks import AFFECTED_CALLS
+from nemesis.faults.disks import DiskCondition
 from nemesis.faults.verify import VERIFY
 
 FINAL_FAULTS = ("power", "kill")
@@ -23,8 +23,6 @@ FINAL_FAULTS = ("power", "kill")
 LOSES_DATA = ("corrupt", "wipe")
 """Faults that damage what a node had made durable."""
 IO_ERRORS = ("disk_full", "sync_error", "io_error")
-_RECORDING_DELAY_NS = 250_000_000
-"""A fault is recorded after it was injected, so its effects can be a little older than its record."""
 
 
 class FinalFault(NamedTuple):
@@ -68,6 +66,11 @@ def final_fault(case: Case) -> FinalFault | None:
     return FinalFault(begins[0], ends[-1]) if begins and ends else None
 
 
+def left_broken(case: Case) -> list[str]:
+    """The nodes on which a fault stayed active after the final heal, with ``heal: majority``."""
+    return list(note(case, "heal").get("left_broken", ()))
+
+
 def final_rounds_ns(case: Case) -> list[int]:
     """When each round of final reads began."""
     return [row.time_ns for row in notes(case, "last_questions")]
@@ -91,7 +94,7 @@ def unreadable_answers(case: Case) -> list[str]:
     return [str(call.error).partition(": ")[2] for call in case.calls if is_unreadable(call.error)]
 
 
-def _hits(row: FaultEvent, name: str) -> bool:
+def hits(row: FaultEvent, name: str) -> bool:
     """Whether the row targets ``name``, which is a node or one of its processes."""
     return any(target in (name, node_of(name)) or name == node_of(target) for target in row.targets)
 
@@ -107,7 +110,7 @@ def restarts(case: Case, name: str) -> list[Downtime]:
     down_since_ns: dict[int, int] = {}  # by fault index
     exited_ns: int | None = None
     for row in case.faults:
-        if not _hits(row, name):
+        if not hits(row, name):
             continue
         takes_down = row.kind in KINDS and KINDS[row.kind].leaves == "down"
         if takes_down and row.edge == "begin":
@@ -117,27 +120,12 @@ def restarts(case: Case, name: str) -> list[Downtime]:
             periods.append(Downtime(down_since_ns.pop(row.fault), row.time_ns))
         elif row.kind == "exit":
             exited_ns = row.time_ns
-        elif row.kind in ("heal", "restart") and exited_ns is not None:
+        elif exited_ns is not None and _restarts_exited_nodes(row):
             periods.append(Downtime(exited_ns + 1, row.time_ns))  # the exit itself belongs to the time before
+            exited_ns = None
     return periods
 
 
-def may_stop(case: Case, name: str, time_ns: int) -> bool:
-    """Whether a disk fault excuses an exit of the node at ``time_ns`` (on the record's clock).
-
-    Disk damage excuses exits for the rest of the run. An I/O error that the node has hit excuses them until the fault
-    has ended and the harness has taken the node down again.
-    """
-    for begin in case.faults:
-        if begin.edge != "begin" or begin.time_ns - _RECORDING_DELAY_NS > time_ns or not _hits(begin, name):
-            continue
-        if begin.kind in LOSES_DATA:
-            return True
-        if begin.kind in IO_ERRORS:
-            ends = [row for row in case.faults if row.fault == begin.fault and row.edge == "end"]
-            end_ns = max((row.time_ns for row in ends), default=time_ns)
-            hit_error = all(row.evidence.get(AFFECTED_CALLS, {}).get(name, True) for row in ends)
-            restarted_since = any(end_ns < down_ns < time_ns for down_ns, _ in restarts(case, name))
-            if hit_error and not restarted_since:
-                return True
-    return False
+def _restarts_exited_nodes(row: FaultEvent) -> bool:
+    is_disk_condition = row.kind in KINDS and isinstance(KINDS[row.kind].steps, DiskCondition)
+    return row.kind in ("heal", "restart") or (is_disk_condition and row.edge == "end")

@@ -19,10 +19,12 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import LOSES_DATA, declared
+from harness.checkers.blackbox.disk_faults import damages
+from harness.checkers.blackbox.facts import declared
 from harness.checkers.blackbox.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
+from harness.record.excuses import Excuse
 from harness.record.log_lines import LogLine, Logs
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.declared import groups
@@ -72,12 +74,13 @@ def check(case: Case) -> CheckResult | None:
     settings = declared(case)
     run = Recording(case)
     violations: list[Violation] = []
+    excused: list[Excuse] = []
     matched: Counter[str] = Counter()
     gaps: list[str] = []  # the reasons why the check cannot pass
     for patterns, find_violations in (
         (settings.agreement, _conflicts),
-        (settings.never_decreases, partial(_decreases, across_restarts=True)),
-        (settings.never_decreases_until_restart, partial(_decreases, across_restarts=False)),
+        (settings.never_decreases, partial(_decreases, case, excused, across_restarts=True)),
+        (settings.never_decreases_until_restart, partial(_decreases, case, excused, across_restarts=False)),
     ):
         for name, pattern in patterns.items():
             matches = claims(case.logs, pattern)
@@ -108,7 +111,8 @@ def check(case: Case) -> CheckResult | None:
         compared += 1
         total += 1
     coverage = Coverage(compared, total, "invariants", why="no log line matched", optional=True)
-    return conclude(NAME, ABOUT, case, (), violations, f"no conflict ({'; '.join(parts)})", stats, coverage=coverage)
+    summary = f"no conflict ({'; '.join(parts)})"
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage, excused)
 
 
 def _conflicts(run: Recording, name: str, matches: Iterable[Claim]) -> Iterator[Violation]:
@@ -140,9 +144,13 @@ def _conflicts(run: Recording, name: str, matches: Iterable[Claim]) -> Iterator[
             return
 
 
-def _decreases(run: Recording, name: str, matches: Iterable[Claim], across_restarts: bool) -> Iterator[Violation]:
-    """Compare each number with the previous one of its process and key. Several, such as ``3 17``, compare in order."""
-    losses = [fault for fault in run.faults if fault.kind in LOSES_DATA]
+def _decreases(
+    case: Case, excused: list[Excuse], run: Recording, name: str, matches: Iterable[Claim], across_restarts: bool
+) -> Iterator[Violation]:
+    """Compare each number with the previous one of its process and key. Several, such as ``3 17``, compare in order.
+
+    A decrease that damage to the node's files explains is added to ``excused``.
+    """
     last: dict[tuple[str, int, str], _Reading] = {}
     for line, key, value in matches:
         if not value:
@@ -157,14 +165,15 @@ def _decreases(run: Recording, name: str, matches: Iterable[Claim], across_resta
             continue
         before = previous.line
         restarted = line.incarnation != before.incarnation
-        between = (loss for loss in losses if before.time_ns <= loss.end_ns and loss.start_ns <= line.time_ns)
-        if restarted and any(loss.hit(line.node) for loss in between):
-            continue
         subject = f"{name} {key}".strip()
         text = (
             f"{subject} on {line.source} fell from {previous.text} (at {seconds(before.time_ns)}) "
             f"to {value} (at {seconds(line.time_ns)}){' after a restart' if restarted else ''}"
         )
+        losses = damages(case, line.node, case.started_ns + line.time_ns)
+        if restarted and any(case.started_ns + before.time_ns <= loss.end_ns for loss in losses):
+            excused.append(Excuse("state/rollback-after-damage", text))
+            continue
         violation = run.violation(text, before, line, rule="agreement/decreased", anomaly="Rollback")
         yield replace(violation, values=(previous.text, value), details={"pattern": name, "key": key})
 

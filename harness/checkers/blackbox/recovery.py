@@ -11,27 +11,29 @@ Rules
   and none ever exits after printing the system's `bug_line`.
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 
-A timeout while other programs starved the nodes of the processor is no violation, and makes the check inconclusive.
+An outage that the harness has caused is no violation, and makes the check inconclusive: the nodes were starved of the
+processor, or the files of a majority were damaged.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
+from harness.checkers.blackbox import disk_faults
+from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
 from harness.checkers.blackbox.facts import (
-    LOSES_DATA,
     declared,
     final_fault,
     last_reads,
-    may_stop,
+    left_broken,
     notes,
     unreadable_answers,
     verifications,
 )
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
-from harness.checkers.recording import seconds
+from harness.checkers.recording import listed, seconds
+from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import NO_NODE
 from nemesis.deadline import STARVED
@@ -71,30 +73,50 @@ def check(case: Case) -> CheckResult:
     stats["verifications"] = dict(Counter(row.evidence["outcome"] for row in verified))
     failed = [row for row in verified if row.evidence["outcome"] == FAILED]
     stuck = [violation for row in failed for violation in stuck_operations(case, row)]
-    violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
-    violations += _stalled_consumers(case, bound_s)
-    doubt = _doubt(case)
+    lost, excused = _lost_nodes(case, bound_s)
+    outages = [*stuck, *_no_progress(case, bound_s), *lost, *_stalled_consumers(case, bound_s)]
+    violations = list(_exits(case))
+    doubts = list(_starvation(case))
+    for outage in outages:
+        if excuse := _caused_by_harness(case, outage):
+            doubts.append(excuse)
+        else:
+            violations.append(outage)
+    excused += in_one_run(doubts)
+    doubt = doubts[0].example if doubts else _slow_consumers(case)
     if doubt and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT, excused=in_one_run(excused))
     coverage = _coverage(case, case.healed_ns)
     summary = _summary(case, coverage, bound_s)
-    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage=coverage)
+    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage, excused)
 
 
-def _doubt(case: Case) -> str:
-    """Why the system missed the recovery time without being to blame, or ""."""
-    starved = next((row.evidence[STARVED] for row in case.faults if STARVED in row.evidence), None)
-    if starved is not None:
-        return (
+def _caused_by_harness(case: Case, outage: Violation) -> Excuse | None:
+    if damaged := disk_faults.damaged_majority(case, outage.time_ns):
+        text = (
+            f"the system stopped serving after faults had damaged the files of {listed(damaged)}, "
+            "which it need not survive; damage fewer nodes, or add nodes with --nodes"
+        )
+        return Excuse("outage/damaged-majority", text)
+    return None
+
+
+def _starvation(case: Case) -> Iterable[Excuse]:
+    for starved in (row.evidence[STARVED] for row in case.faults if STARVED in row.evidence):
+        text = (
             f"the machine is overloaded: the system had not recovered after {seconds(starved['waited_ns'])}, but "
             f"its nodes spent {seconds(starved['starved_ns'])} of that waiting for a processor; repeat the run "
             "with less load, or use `torture simulate`"
         )
+        yield Excuse("outage/starved", text)
+
+
+def _slow_consumers(case: Case) -> str:
     slow = notes(case, "slow_consumers")
-    if slow:
-        backlogs = slow[0].evidence["behind"]
-        return f"the consumers advanced too slowly to reach the end ({backlogs[0]}); raise recovery_s"
-    return ""
+    if not slow:
+        return ""
+    backlogs = slow[0].evidence["behind"]
+    return f"the consumers advanced too slowly to reach the end ({backlogs[0]}); raise recovery_s"
 
 
 def _summary(case: Case, coverage: Coverage, bound_s: float) -> str:
@@ -139,14 +161,12 @@ def _exits(case: Case) -> Iterable[Violation]:
     A disk fault can excuse an exit. So can ``expected_errors``, which must match the bug line if there is one.
     """
     assert case.healed_ns is not None
-    expected = declared(case).expected_errors
     seen: set[str] = set()
     for row in notes(case, "exit"):
         name = row.targets[0]
         bug = row.evidence.get("bug")
         printed = str(row.evidence.get("said") or "")
-        is_expected = expected and re.search(expected, bug or printed, re.MULTILINE)
-        if name in seen or is_expected or may_stop(case, name, row.time_ns):
+        if name in seen or rule_for_stop(case, Stop(name, row.time_ns, bug or printed, row.evidence.get("code"))):
             continue
         if bug or row.time_ns > case.healed_ns:
             seen.add(name)
@@ -157,33 +177,32 @@ def _exits(case: Case) -> Iterable[Violation]:
             yield Violation("recovery/node-ended", text, row.time_ns, agents=(name,), details={"said": output})
 
 
-def _nodes_with_damaged_disks(case: Case) -> set[str]:
-    """The nodes that lost their disks, and so may refuse to start."""
-    return {name for row in case.faults if row.kind in LOSES_DATA for name in row.targets}
-
-
 def _no_progress(case: Case, bound_s: float) -> Iterable[Violation]:
     for row in notes(case, "settled"):
         if row.evidence.get("every_client_progressed") is False and STARVED not in row.evidence:
-            text = f"some clients had not been served {bound_s:g} s after the last fault ended"
+            since = "the last fault ended"
+            if broken := left_broken(case):
+                since = f"a majority was healed, while a fault still held {listed(broken)}"
+            text = f"some clients had not been served {bound_s:g} s after {since}"
             yield Violation("recovery/no-progress", text, row.time_ns)
 
 
-def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
+def _lost_nodes(case: Case, bound_s: float) -> tuple[list[Violation], list[Excuse]]:
     """The nodes that did not answer the final reads. A node may refuse them, as a follower does, if another answers."""
     reads = last_reads(case)
-    timed_out = reads.get("read_back") is False
-    if not timed_out or STARVED in reads:
-        return
     states = reads.get("last_reads", {})
-    acceptable = {_ALL_ANSWERED, _SOME_ANSWERED}
-    if any(state in acceptable for state in states.values()):
-        acceptable.add(_REFUSES)
-    excused = _nodes_with_damaged_disks(case)
+    silent = {name: state for name, state in states.items() if state not in (_ALL_ANSWERED, _SOME_ANSWERED)}
+    timed_out = reads.get("read_back") is False and STARVED not in reads
     after = "the final power loss" if final_fault(case) else "the end of the load"
-    for name, state in states.items():
-        if state in acceptable or name in excused:
-            continue
+    violations = []
+    excused = []
+    for name, state in silent.items():
         why = "no answer" if state == _NO_REPLY else state
-        text = f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}"
-        yield Violation("recovery/node-lost", text, case.ended_ns, agents=(name,))
+        if state == _REFUSES and len(silent) < len(states):
+            excused.append(Excuse("outage/refusing-node", f"{name} refused the final reads, which others answered"))
+        elif disk_faults.lasting_damage(case, name, case.ended_ns):
+            excused.append(Excuse("outage/damaged-node", f"{name} did not answer the final reads: {why}"))
+        elif timed_out:
+            text = f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}"
+            violations.append(Violation("recovery/node-lost", text, case.ended_ns, agents=(name,)))
+    return violations, excused

@@ -66,6 +66,17 @@ _REASONS = tuple(
     )
 )
 """Patterns of a line that says why a program stopped, from the most to the least reliable."""
+_PROGRAMMING_ERROR = re.compile(
+    rf"^panic: runtime error: |Segmentation fault|by signal:? 11\b|^Exception in thread .*({JAVA_BUGS})"
+    r"|^index out of bounds: |: index out of bounds: "  # Rust
+    r"|^(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b",
+    re.MULTILINE,
+)
+
+
+def is_programming_error(output: str) -> bool:
+    """Whether the runtime ended the program for a mistake in its code, so that it did not choose to stop."""
+    return _PROGRAMMING_ERROR.search(output) is not None
 
 
 def reports(file: LogFile) -> Iterator[Report]:

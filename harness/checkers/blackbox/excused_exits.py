@@ -1,0 +1,147 @@
+"""Decide whether a node's exit or panic is excused, by the rules ``exit/*`` of ``harness/record/excuses.py``.
+
+A process is named NODE or NODE.PROCESS. All times are on the record's clock.
+"""
+
+import re
+import signal
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from harness.checkers.blackbox import disk_faults, runtime_errors
+from harness.checkers.blackbox.facts import Downtime, declared, hits, node_of, notes, restarts, verifications
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
+from harness.systems.declared import NOTE
+from nemesis.verification import PASSED
+
+START_NS = 10_000_000_000
+"""The longest that a start can last."""
+QUICK_START_NS = 2_000_000_000
+"""The same while no fault delays it, unless the first boot was slow."""
+CLEAN_CODES = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
+"""The exit codes of a clean shutdown, or of a node that its own watchdog has killed."""
+_MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
+_CRASH_SIGNALS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL)
+_CRASHES_BEHIND_SHELL = tuple(128 + number for number in _CRASH_SIGNALS)
+"""A process that dies of signal N has the code -N. A shell that has started it exits with 128 + N."""
+_SHUTDOWN_NS = 3_000_000_000
+"""A node that announces its exit may go on serving for this long."""
+_NOT_AN_ANSWER = re.compile(r"connect|time.?out|timed out|closed|broken pipe|\bEOF|loading|starting", re.IGNORECASE)
+
+
+class Stop(NamedTuple):
+    """An exit, or a panic in a log."""
+
+    process: str
+    time_ns: int
+    output: str
+    """The last lines before the exit, or the panic's message."""
+    code: int | None = None
+
+
+def rule_for_stop(case: Case, stop: Stop) -> str:
+    """The rule that lets the process stop and stay down, or "" if there is none."""
+    if _is_expected(case, stop):
+        return "exit/expected"
+    if _is_accident(stop):
+        return ""
+    if disk_faults.lasting_damage(case, stop.process, stop.time_ns):
+        return "exit/damaged-disk"
+    if disk_faults.fatal_io_error(case, stop.process, stop.time_ns, stop.output):
+        return "exit/io-error"
+    return ""
+
+
+def rule_for_exit(case: Case, stop: Stop) -> str:
+    """The rule that lets the process exit provided that it starts again, or "" if there is none."""
+    if stop.code in CLEAN_CODES and _is_provoked(case, stop):
+        return "exit/clean"
+    was_signalled = stop.code is not None and (stop.code < 0 or stop.code in _CRASHES_BEHIND_SHELL)
+    if not was_signalled and not _is_accident(stop) and _gave_up_starting(case, stop):
+        return "exit/failed-start"
+    return ""
+
+
+def _is_accident(stop: Stop) -> bool:
+    """No correct program stops with a segmentation fault, a null pointer or an index out of range."""
+    return stop.code in _MEMORY_ERRORS or runtime_errors.is_programming_error(stop.output)
+
+
+def _is_expected(case: Case, stop: Stop) -> bool:
+    pattern = declared(case).expected_errors
+    if not pattern or not re.search(pattern, stop.output, re.MULTILINE):
+        return False
+    if stop.code in _MEMORY_ERRORS:
+        return re.search(pattern, "Segmentation fault") is not None
+    matches = (line for line, _ in case.logs.search(pattern) if line.source == stop.process)
+    printed_ns = (case.started_ns + line.time_ns for line in matches)
+    latest_ns = max((time_ns for time_ns in printed_ns if time_ns <= stop.time_ns + _SHUTDOWN_NS), default=stop.time_ns)
+    calls_since = _calls_at(case, stop.process, latest_ns + _SHUTDOWN_NS, stop.time_ns)
+    return not any(call.type == "ok" for call in calls_since)
+
+
+def _is_provoked(case: Case, stop: Stop) -> bool:
+    """Whether an operator action or a recent fault may have given the node a reason to shut down."""
+    earlier = [row for row in case.faults if row.is_planned and row.time_ns <= stop.time_ns]
+    if any(row.kind == "action" and hits(row, stop.process) for row in earlier):
+        return True
+    passed = (row for row in verifications(case) if row.evidence["outcome"] == PASSED)
+    verified_ns = max((row.time_ns for row in passed if row.time_ns < stop.time_ns), default=0)
+    since_ns = max(verified_ns, stop.time_ns - case.plan.settle_ns)
+    return _has_fault_between(case, since_ns, stop.time_ns)
+
+
+def _has_fault_between(case: Case, since_ns: int, until_ns: int) -> bool:
+    planned = [row for row in case.faults if row.is_planned]
+    begun = {row.fault for row in planned if row.edge == "begin" and row.time_ns <= until_ns}
+    over = {row.fault for row in planned if row.edge == "end" and row.time_ns <= since_ns}
+    return bool(begun - over)
+
+
+def unfinished_restart(case: Case, stop: Stop) -> Downtime | None:
+    """The downtime that the process was just back from when it stopped, if it had not served a client yet."""
+    earlier = [downtime for downtime in restarts(case, stop.process) if downtime.down_ns < stop.time_ns]
+    if not earlier:
+        return None
+    downtime = max(earlier)
+    if stop.time_ns - downtime.up_ns > START_NS:
+        return None
+    has_served = any(call.type == "ok" for call in _calls_at(case, stop.process, downtime.down_ns, stop.time_ns))
+    return None if has_served else downtime
+
+
+def _gave_up_starting(case: Case, stop: Stop) -> bool:
+    downtime = unfinished_restart(case, stop)
+    if downtime is None or _has_refused_a_client(case, stop, downtime):
+        return False
+    is_quick = stop.time_ns - downtime.up_ns <= max(QUICK_START_NS, 2 * _first_boot_ns(case))
+    return is_quick or _has_fault_between(case, downtime.up_ns, stop.time_ns)
+
+
+def _first_boot_ns(case: Case) -> int:
+    return case.started_ns - min((row.time_ns for row in notes(case, NOTE)), default=case.started_ns)
+
+
+def _has_refused_a_client(case: Case, stop: Stop, downtime: Downtime) -> bool:
+    """Whether the restarted node has answered with an error, which is all that a follower ever does.
+
+    An error that clients also got while the node was down does not come from the node. One with an unknown outcome
+    counts only if the node gave it before it went down, too.
+    """
+    before = {call.error for call in _calls_at(case, stop.process, 0, downtime.down_ns)}
+    during = _calls_at(case, stop.process, downtime.down_ns, downtime.up_ns)
+    while_down = {call.error for call in during if call.ret_ns is None or call.ret_ns < downtime.up_ns}
+    for call in _calls_at(case, stop.process, downtime.up_ns, stop.time_ns):
+        if call.error in while_down or _NOT_AN_ANSWER.search(call.error or ""):
+            continue
+        if call.error in before or (call.ret_ns is not None and call.ret_ns < stop.time_ns):
+            return True
+    return False
+
+
+def _calls_at(case: Case, process: str, since_ns: int, until_ns: int) -> Iterator[Call]:
+    """The operations that were sent to the process's node in that period."""
+    node = node_of(process)
+    number = case.roster.names.index(node) if node in case.roster.names else None
+    return (call for call in case.calls if call.node == number and since_ns < call.call_ns < until_ns)

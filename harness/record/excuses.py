@@ -1,0 +1,140 @@
+"""Excuses: what a run let pass although it looked like a bug. ``RULES`` is the list that the manual shows.
+
+A checker that makes an exception records an ``Excuse``, so that the exception appears next to the verdict. To add a
+rule, add a line to ``RULES``, and a test on each side of its edge to ``test_excuses.py``.
+"""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+
+class Rule(NamedTuple):
+    what: str
+    """What is let pass."""
+    only_if: str
+    """The evidence that the excuse needs."""
+
+
+RULES = {
+    "exit/expected": Rule(
+        "an exit or a panic",
+        "`expected_errors` matches its last lines, and the node has not gone on serving since it printed the match",
+    ),
+    "exit/io-error": Rule(
+        "an exit or a panic",
+        "this process got an injected I/O error, and stops within 5 s of that fault's end or names a disk error",
+    ),
+    "exit/damaged-disk": Rule(
+        "an exit, a panic or a failed start",
+        "a fault damaged the node's files. After `wipe`, this ends 5 s after the node has served a write again",
+    ),
+    "exit/clean": Rule(
+        "an exit with code 0, SIGTERM or SIGKILL before the final heal",
+        "an operator action has targeted the node, or a fault is active or ended within `recovery_s`, "
+        "and no verification has passed since",
+    ),
+    "exit/failed-start": Rule(
+        "an exit with an error code after a restart",
+        "the node has not answered any client yet, not even with a refusal, and a later start works. It exits within "
+        "2 s or twice the time of the first boot, or within 10 s if a fault was active meanwhile",
+    ),
+    "error/at-shutdown": Rule("a panic or a failed assertion", "the harness was stopping the nodes after the test"),
+    "error/unreachable-disk-error": Rule(
+        "an `unreachable` assertion",
+        "its details quote `EIO` or `ENOSPC`, and the node got such an injected error",
+    ),
+    "state/rollback-after-damage": Rule(
+        "a decrease of a `never_decreases` number",
+        "a fault damaged the node's files between the two log lines",
+    ),
+    "outage/damaged-node": Rule("a node that does not answer the final reads", "`exit/damaged-disk` holds for it"),
+    "outage/refusing-node": Rule(
+        "a node that refuses the final reads, as a follower does",
+        "another node answers them",
+    ),
+    "outage/removed-node": Rule(
+        "a node that serves nothing in a verification",
+        "an operator action [may have removed it](#operator-actions), and has not been undone",
+    ),
+    "outage/read-only": Rule(
+        "no successful write after the final heal",
+        "a kind of fault in `read_only_after` took effect",
+    ),
+    "outage/tcp-backoff": Rule(
+        "a recovery that takes longer than `recovery_s`",
+        "it follows a `partition` or `drop`, and is late by at most that fault's length or 120 s",
+    ),
+    "outage/unverified": Rule(
+        "a verification that times out",
+        "a node has exited meanwhile, which `crashes` checks; or the load sent too few operations, the watched key "
+        "could not be changed, or the state digests kept changing",
+    ),
+    "outage/damaged-majority": Rule(
+        "an outage; the run is INCONCLUSIVE",
+        "faults have damaged the files of half the nodes or more, or of any node if `failover_s` is 0",
+    ),
+    "outage/overload": Rule(
+        "an outage; the run is INCONCLUSIVE",
+        "the history shows that [requests came faster than they were served](#overload)",
+    ),
+    "outage/starved": Rule(
+        "an outage; the run is INCONCLUSIVE",
+        "in real time, other programs kept the nodes from the processor",
+    ),
+    "outage/refused-call": Rule(
+        "an outage, or replicas that do not converge; the run is INCONCLUSIVE",
+        "the harness [refused a way to communicate](#refused-calls), such as multicast",
+    ),
+    "unknown/operation": Rule(
+        "an operation that may or may not have taken effect",
+        "it timed out, or the client raised anything but `Refused`",
+    ),
+    "unknown/action": Rule("an operator action that may or may not have taken effect", "it raised an exception"),
+    "fault/no-effect": Rule(
+        "a fault without effect",
+        "other faults masked it, or the search generated it and another fault took effect",
+    ),
+    "paxos/damaged-disk": Rule(
+        "the exit of a node of the built-in Paxos",
+        "its exception is one that a planned disk fault on that node causes",
+    ),
+    "paxos/corrupted-memory": Rule(
+        "a wrong answer of the built-in Paxos",
+        "it is exactly the entry that a `rot` fault changed in that node's memory",
+    ),
+}
+
+
+class Excuse(msgspec.Struct, frozen=True):
+    """How often one rule applied."""
+
+    rule: str
+    """A key of ``RULES``."""
+    example: str
+    """The first thing that it excused."""
+    count: int = 1
+    runs: int = 1
+    """In how many runs of a campaign."""
+    seed: int | None = None
+    """In a campaign: the run that the example is from."""
+
+
+def in_one_run(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:
+    """One entry for each rule, in the order of ``RULES``."""
+    return tuple(replace(total, runs=1) for total in added_up(excuses))
+
+
+def added_up(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:
+    """The totals of several runs. Raises ValueError for a rule that is not in ``RULES``."""
+    totals: dict[str, Excuse] = {}
+    for excuse in excuses:
+        total = totals.get(excuse.rule)
+        if total is None:
+            totals[excuse.rule] = excuse
+        else:
+            totals[excuse.rule] = replace(total, count=total.count + excuse.count, runs=total.runs + excuse.runs)
+    order = list(RULES)
+    return tuple(sorted(totals.values(), key=lambda excuse: order.index(excuse.rule)))

@@ -1,0 +1,23 @@
+"""How many nodes may have damaged files. A correct node may refuse such files, and stay down for good."""
+
+from collections.abc import Collection, Sequence
+
+
+def minority_of(nodes: int) -> int:
+    return (nodes - 1) // 2
+
+
+def may_stop_service(damaged: int, nodes: int, *, fails_over: bool = True) -> bool:
+    """Whether a correct system may be unavailable after that many of its nodes were damaged."""
+    return damaged > (minority_of(nodes) if fails_over else 0)
+
+
+def substitute_victim(targets: Sequence[int], damaged: Collection[int], nodes: int) -> int | None:
+    """The node to damage instead, if ``targets`` would spread the damage beyond a minority; otherwise None.
+
+    A cluster of one or two nodes has no minority, so there one node may be damaged.
+    """
+    if len({*targets, *damaged}) <= max(1, minority_of(nodes)):
+        return None
+    damaged_targets = [node for node in targets if node in damaged]
+    return min(damaged_targets or damaged or targets)

@@ -1,0 +1,255 @@
+"""Every excuse, on both sides of its edge: what it lets pass is listed, and the nearest real failure is reported."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from harness.record.excuses import RULES, Excuse, added_up
+from harness.record.results import Verdict
+from nemesis.deadline import STARVED
+from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
+
+EDGES = []
+"""(excuse, rule that is broken beyond its edge, scenario, argument within the edge, argument beyond it, system)"""
+NIL_POINTER = "panic: runtime error: invalid memory address or nil pointer dereference"
+
+
+def edge(excuse, broken, within, beyond, system=""):
+    def register(scenario):
+        EDGES.append(pytest.param(excuse, broken, scenario, within, beyond, system, id=scenario.__name__))
+        return scenario
+
+    return register
+
+
+def exits(run, at, text="giving up", code=1, node="n2"):
+    run.log(at, node, text)
+    run.note(at, "exit", node, code=code, said=text)
+
+
+def fails(run, at, error, outcome="fail", node="n2"):
+    run.op(at, node, "read", outcome=outcome)
+    run.history[-1] = replace(run.history[-1], error=error)
+
+
+def final_reads(run, **states):
+    (row,) = [row for row in run.rows if row.kind == "last_reads"]
+    row.evidence["read_back"] = False
+    row.evidence["last_reads"].update(states)
+
+
+def verification(run, at, outcome="passed", took_s=1, **evidence):
+    run.note(at, "verify", *NODES, outcome=outcome, took_ns=took_s * 10**9, **{"missing": []} | evidence)
+
+
+@edge("exit/expected", "crash/unprovoked", 2.5, 8, "expected_errors = 'lease expired'")
+def expected_line_is_stale_once_the_node_serves_on(run, served_at):
+    run.log(2, "n2", "lease expired")
+    run.op(served_at, "n2", "read")
+    run.note(9, "exit", "n2", code=1, said="lease expired\nRuntimeError: no")
+
+
+@edge("exit/expected", "crash/unprovoked", -6, -11, "expected_errors = 'lease expired'")
+def expected_line_does_not_cover_a_segmentation_fault(run, code):
+    exits(run, 3, "lease expired", code)
+
+
+@edge("exit/io-error", "crash/unprovoked", 7.9, 8.1)
+def silent_exit_must_follow_the_io_error_promptly(run, at):
+    run.fault("io_error", 2, 3, "n2")
+    exits(run, at)
+
+
+@edge("exit/io-error", "crash/unprovoked", "flush: No space left on device", "term went back")
+def late_exit_must_name_the_io_error(run, text):
+    run.fault("disk_full", 2, 3, "n2")
+    exits(run, 15, text)
+
+
+@edge("exit/io-error", "crash/panic", [2.5], [2.5, 3.1])
+def io_error_does_not_cover_the_process_that_starts_after_it(run, times):
+    run.fault("disk_full", 2, 3, "n2")
+    for at in times:
+        exits(run, at, "panic: cannot write", 2)
+
+
+@edge("exit/io-error", "crash/panic", "panic: sync failed", NIL_POINTER)
+def io_error_does_not_cover_a_programming_error(run, text):
+    run.fault("sync_error", 2, 3, "n2")
+    exits(run, 2.5, text, 2)
+
+
+@edge("exit/damaged-disk", "crash/unprovoked", [], ["n2"])
+def damage_must_have_hit_a_file(run, intact):
+    run.fault("corrupt", 2, 3, "n1", "n2")
+    run.rows[-1].evidence["intact"] = intact
+    run.op(4, "n2", "read")
+    exits(run, 15, "bad checksum")
+
+
+@edge("exit/damaged-disk", "crash/unprovoked", "ValueError: bad checksum", "KeyError: 'term'")
+def damage_does_not_cover_a_programming_error(run, text):
+    run.fault("corrupt", 2, 3, "n2")
+    exits(run, 3.1, text)
+
+
+@edge("exit/damaged-disk", "crash/unprovoked", 8.9, 9.1)
+def wipe_is_over_once_the_node_works_again(run, at):
+    run.fault("wipe", 2, 3, "n2")
+    run.op(4, "n2", "write", "v1")
+    exits(run, at)
+
+
+@edge("exit/clean", "crash/unprovoked", 2.5, 1.5)
+def clean_exit_needs_a_fault(run, at):
+    run.fault("partition", 2, 3, "n2")
+    exits(run, at, "bye", 0)
+
+
+@edge("exit/clean", "crash/unprovoked", 3.5, 4.5)
+def clean_exit_is_unprovoked_after_a_passed_verification(run, at):
+    run.fault("partition", 2, 3, "n2")
+    verification(run, 4)
+    exits(run, at, "bye", 0)
+
+
+@edge("exit/clean", "crash/unprovoked", "n2", "n1")
+def clean_exit_may_follow_an_action_on_that_node(run, target):
+    run.fault("action", 2, 3, target)
+    verification(run, 4)
+    exits(run, 9, "removed", 0)
+
+
+@edge("exit/failed-start", "crash/unprovoked", "no connection: ConnectionRefusedError", "Refused: not the leader")
+def start_is_over_once_the_node_has_refused_a_client(run, error):
+    run.fault("kill", 1, 2, "n2")
+    fails(run, 2.2, error)
+    exits(run, 2.5)
+
+
+@edge("exit/failed-start", "crash/unprovoked", 1.5, 0.5)
+def error_that_clients_get_from_a_dead_node_is_no_answer(run, first_at):
+    run.fault("kill", 1, 2, "n2")
+    fails(run, first_at, "Redirect: ask n1", "info")
+    fails(run, 2.2, "Redirect: ask n1", "info")
+    exits(run, 2.5)
+
+
+@edge("exit/failed-start", "crash/unprovoked", 7.9, 8.1)
+def undisturbed_start_lasts_at_most_twice_the_first_boot(run, at):
+    run.fault("kill", 1, 2, "n2")  # the first boot took 3 s
+    exits(run, at)
+
+
+@edge("exit/failed-start", "crash/unprovoked", 11.9, 12.1)
+def start_during_a_fault_lasts_at_most_ten_seconds(run, at):
+    run.fault("kill", 1, 2, "n2")
+    run.fault("partition", 1, 15, "n2")
+    exits(run, at)
+
+
+@edge("exit/failed-start", "crash/unprovoked", "OSError: address in use", "IndexError: list index out of range")
+def failed_start_does_not_cover_a_programming_error(run, text):
+    run.fault("kill", 1, 2, "n2")
+    exits(run, 2.1, text)
+
+
+@edge("error/at-shutdown", "crash/panic", 24.1, 23.9)
+def panic_counts_until_the_shutdown(run, at):
+    run.log(at, "n2", "panic: close of closed channel")
+
+
+@edge("error/unreachable-disk-error", "assertion/unreachable", 1, 0)
+def unreachable_handler_needs_an_injected_error(run, failed_calls):
+    run.fault("io_error", 2, 3, "n2")
+    run.rows[-1].evidence["met"] = {"n2": failed_calls}
+    assertion = {"assert_type": "reachability", "hit": True, "must_hit": False, "condition": False}
+    run.log(2.5, "n2", json.dumps({"antithesis_assert": assertion | {"message": "sync", "details": {"error": "EIO"}}}))
+
+
+@edge(
+    "state/rollback-after-damage", "agreement/decreased", "wipe", "power", r"never_decreases = {'t': '(?P<value>.+)'}"
+)
+def rollback_needs_damage(run, kind):
+    run.log(1, "n2", "7")
+    run.fault(kind, 2, 3, "n2")
+    run.log(4, "n2", "0", incarnation=2)
+
+
+@edge("outage/damaged-node", "recovery/node-lost", "n2", "n3")
+def only_the_damaged_node_may_be_lost(run, damaged):
+    run.fault("corrupt", 2, 3, damaged)
+    final_reads(run, n2="asked")
+
+
+@edge("outage/refusing-node", "recovery/node-lost", NODES[1:], NODES)
+def some_node_must_answer_the_final_reads(run, refusing):
+    final_reads(run, **dict.fromkeys(refusing, "refuses"))
+
+
+@edge("outage/damaged-majority", "recovery/no-progress", ("n2", "n3"), ("n2",))
+def intact_majority_must_serve(run, damaged):
+    run.fault("corrupt", 2, 3, *damaged)
+    run.note(20.9, "settled", every_client_progressed=False)
+
+
+@edge("outage/damaged-majority", "recovery/no-progress", 0, 45)
+def system_without_failover_may_need_every_node(run, failover_s):
+    run.note(-0.5, "workload", name="test", model="register", init=None, failover_s=failover_s)
+    run.fault("corrupt", 2, 3, "n2")
+    run.note(20.9, "settled", every_client_progressed=False)
+
+
+@edge("outage/starved", "recovery/no-progress", {STARVED: {"waited_ns": 80, "starved_ns": 75}}, {})
+def starvation_must_be_measured(run, evidence):
+    run.note(20.9, "settled", every_client_progressed=False, **evidence)
+
+
+@pytest.mark.parametrize(("excuse", "broken", "scenario", "within", "beyond", "system"), EDGES)
+def test_excuse_is_listed_within_its_edge_and_refused_beyond_it(
+    tmp_path, excuse, broken, scenario, within, beyond, system
+):
+    run = Run(tmp_path / "within", system)
+    scenario(run, within)
+    results = run.results()
+    assert results.violations == []
+    assert excuse in [one.rule for one in results.excused]
+    if "INCONCLUSIVE" in RULES[excuse].what:
+        assert run.check("recovery").verdict is Verdict.INCONCLUSIVE
+
+    run = Run(tmp_path / "beyond", system)
+    scenario(run, beyond)
+    assert broken in [violation.rule for violation in run.results().violations]
+
+
+def test_damaged_majority_does_not_excuse_wrong_data(tmp_path):
+    run = Run(tmp_path)
+    run.op(1, "n1", "write", "v1")
+    run.fault("corrupt", 2, 3, *NODES)
+    run.op(22, "n1", "read", result=None)
+    assert run.rules("durability") == ["durability/lost-write"]
+
+
+def test_panic_and_its_exit_count_once(tmp_path):
+    run = Run(tmp_path)
+    run.fault("corrupt", 2, 3, "n2")
+    for at in (3.1, 20.1):
+        exits(run, at, "panic: bad checksum", 2)
+    (excuse,) = run.check("crashes").excused
+    assert excuse.count == 2
+    assert excuse.example == "n2 exited with code 2 at 3.100 s after printing `panic: bad checksum`"
+
+
+def test_totals_keep_the_first_example():
+    runs = [Excuse("unknown/action", "a", 2), Excuse("exit/clean", "b"), Excuse("unknown/action", "c", 3)]
+    assert added_up(runs) == (Excuse("exit/clean", "b"), Excuse("unknown/action", "a", count=5, runs=2))
+
+
+def test_outage_names_the_fault_that_still_holds(tmp_path):
+    run = Run(tmp_path)
+    next(row for row in run.rows if row.time_ns == ns(20)).evidence["left_broken"] = ["n3"]
+    run.note(20.9, "settled", every_client_progressed=False)
+    sentence = run.violation("recovery").sentence
+    assert "still held n3" in sentence
+    assert "last fault ended" not in sentence
