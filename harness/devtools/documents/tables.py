@@ -19,6 +19,7 @@ from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
 from harness.histories.registry import FORMATS
 from harness.paxos.checkers.registry import CHECKERS
+from harness.record.excuses import RULES
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
@@ -51,6 +52,11 @@ def fault_parameters() -> str:
         (f"`{param.name}`", ", ".join(param.kinds), param.about, param.default, param.allowed) for param in parameters()
     )
     return markdown_table(("parameter", "fault kinds", "meaning", "default", "allowed"), rows)
+
+
+def excuses() -> str:
+    rows = ((f"`{name}`", rule.what, rule.only_if) for name, rule in RULES.items())
+    return markdown_table(("excuse", "lets pass", "only if"), rows)
 
 
 def targets() -> str:
@@ -121,6 +127,7 @@ TABLES: dict[str, Callable[[], str]] = {
     "parameters": fault_parameters,
     "targets": targets,
     "checks": checks,
+    "excuses": excuses,
     "black box checks": lambda: checks(BLACK_BOX_CHECKS),
     "api": api.reference,
     "planted bugs": planted_bugs.tables,

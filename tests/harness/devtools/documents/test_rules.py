@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 from harness.devtools.documents.rules import Rule, checkers_with_rules, rules_of
+from harness.record import excuses
 
 ROOT = Path(__file__).parents[4]
 
@@ -19,7 +20,7 @@ def test_every_rule_in_the_code_is_documented() -> None:
     sources = [path for folder in folders for path in folder.rglob("*.py")]
     named = {name for path in sources for name in re.findall(r'"([a-z0-9-]+/[a-z0-9-]+)"', path.read_text())}
     assert len(named) > 50 and "crash/unprovoked" in named
-    assert named - told == set()
+    assert named - told - excuses.RULES.keys() == set()  # verdicts.md lists the excuses
 
 
 def test_rule_bullets_may_span_lines_and_name_several_rules() -> None:
