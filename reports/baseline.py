@@ -72,23 +72,19 @@ def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
 
     return (
         compare("operations", lambda run: len(run.operations), count),
-        compare("succeeded", _success_share, share),
+        compare("served, of those due", lambda run: run.service_level.served_share, share),
         compare("successes per second", lambda run: len(run.succeeded) * 1e9 / run.duration_ns, count),
         compare("latency p50", lambda run: _quantile(run, 0.5), _span),
         compare("latency p90", lambda run: _quantile(run, 0.9), _span),
         compare("latency p99", lambda run: _quantile(run, 0.99), _span),
-        compare("available windows", lambda run: run.availability.share, share),
+        compare("time available", lambda run: run.availability.share, share),
         compare("time in outages", lambda run: run.availability.outage_ns, _span),
+        compare("of that, with a majority", lambda run: run.service_level.blame_ns(run.availability)[1], _span),
         compare("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), count),
         compare("recovery after a heal, median", lambda run: censored_quantile(run.recovery_times, 0.5), _span),
         compare("never recovered", lambda run: run.recovery_times.count(None), count),
         compare("leaderships", lambda run: leaders(run).total, count),
     )
-
-
-def _success_share(model: RunModel) -> float | None:
-    total = len(model.operations)
-    return len(model.succeeded) / total if total else None
 
 
 def _quantile(model: RunModel, at: float) -> float | None:

@@ -15,6 +15,8 @@ from reports.model import RunModel
 from reports.wording import shown
 
 MAX_VIOLATIONS = 20
+FIGURES = ("availability", "served_share", "no_majority_outage_ns", "avoidable_outage_ns", "longest_outage_ns")
+"""The metrics that become properties of the suite."""
 
 
 def junit_xml(model: RunModel) -> str:
@@ -40,6 +42,7 @@ def junit_xml(model: RunModel) -> str:
             "deployment": results.deployment,
             "reproduce": results.reproduce,
         }
+        facts |= {name: results.metrics[name] for name in FIGURES if results.metrics.get(name) is not None}
         for key, value in facts.items():
             ET.SubElement(properties, "property", name=key, value=shown(value, 500))
     suite.extend(cases)

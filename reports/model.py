@@ -7,7 +7,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -17,8 +17,11 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from harness.record.availability import Availability, availability, by_kind, window_width_ns
+from harness.record.availability import Availability, window_width_ns
+from harness.record.fault_reach import NodeEvent
 from harness.record.log_lines import LogLine, Logs
+from harness.record.majority import without_majority
+from harness.record.periods import Period
 from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
 from harness.record.rows import (
     NO_NODE,
@@ -26,9 +29,12 @@ from harness.record.rows import (
     Command,
     FaultEvent,
 )
+from harness.record.service_level import ServiceLevel, service_level
+from harness.record.unstarted import count_unstarted
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
 from nemesis.narrative import noun
+from nemesis.plan import Plan
 from reports.palette import DEVICE_COLOURS
 from reports.statistics import Floats, windowed_counts
 from reports.wording import joined
@@ -172,19 +178,42 @@ class RunModel:
         return windowed_counts(self.completions_ns(outcome), self.duration_ns, self.window_ns) / (self.window_ns / 1e9)
 
     @cached_property
-    def availability_by_kind(self) -> dict[str, Availability]:
-        """Availability of reads and of writes, keyed by ``reads`` and ``writes``."""
-        return by_kind(self._attempts("reads"), self.duration_ns, self.results.healed_ns if self.results else None)
+    def service_level(self) -> ServiceLevel:
+        table = self.operations
+        due_ns = np.minimum(table["intended_ns"], table["invoke_ns"])
+        columns = (due_ns, table["end_ns"], table["outcome"] == "ok", table["reads"])
+        healed_ns = self.results.healed_ns if self.results else None
+        return service_level(
+            list(zip(*(column.tolist() for column in columns), strict=True)),
+            self.duration_ns,
+            healed_ns,
+            unstarted=count_unstarted(self.fault_rows, None if healed_ns is None else self.started_ns + healed_ns),
+            without_majority=self._without_majority(),
+        )
+
+    def _without_majority(self) -> list[Period]:
+        if self.typed_plan is None:
+            return []
+        events = (NodeEvent(item.agent, item.event) for item in self.protocol)
+        end_ns = self.started_ns + self.duration_ns
+        return without_majority(self.typed_plan, self.fault_rows, events, self.started_ns, end_ns)
 
     @cached_property
-    def availability(self) -> Availability:
-        healed_ns = self.results.healed_ns if self.results else None
-        return availability(self._attempts(), self.duration_ns, self.window_ns, until_ns=healed_ns)
+    def typed_plan(self) -> Plan | None:
+        """None if plan.json is missing, or is not a plan."""
+        try:
+            return msgspec.convert(self.plan, Plan) if self.plan else None
+        except msgspec.ValidationError:
+            return None
 
-    def _attempts(self, *more: str) -> Iterable[Any]:
-        """(scheduled start, end, whether it succeeded) of each operation, followed by the columns ``more``."""
-        table = self.operations.assign(ok=self.operations["outcome"] == "ok")
-        return zip(*(table[name].tolist() for name in ("intended_ns", "end_ns", "ok", *more)), strict=True)
+    @property
+    def availability_by_kind(self) -> dict[str, Availability]:
+        """Availability of reads and of writes, keyed by ``reads`` and ``writes``."""
+        return self.service_level.by_kind
+
+    @property
+    def availability(self) -> Availability:
+        return self.service_level.overall
 
     @property
     def verdict(self) -> Verdict | None:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
+from harness.record.service_level import ServiceLevel
 from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
 from reports.agreement import log_grids, slots
@@ -220,19 +221,18 @@ def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
 
 def headline(model: RunModel) -> list[tuple[str, str, str]]:
     """The key figures, as (name, value, explanation)."""
-    total = len(model.operations)
+    level = model.service_level
     latency = model.succeeded["latency_ns"]
-    success_share = len(latency) / total if total else None
-    rows = [("operations", wording.count(total), f"{wording.share(success_share)} succeeded")]
+    served = f"{wording.count(level.served)} of {wording.count(level.due, 'due operation')}"
+    if level.unstarted:
+        served += f"; {wording.count(level.unstarted)} never started"
+    rows = [("served", wording.share(level.served_share), served), *_availability_figures(level)]
     if len(latency):
         p50 = wording.span(float(latency.quantile(0.5)))
         p99 = wording.span(float(latency.quantile(0.99)))
         rows.append(("latency p50", p50, f"p99 {p99}"))
     else:
         rows.append(("latency p50", "—", "no success"))
-    for kind, found in model.availability_by_kind.items():
-        windows = f"of {wording.span(found.width_ns)} windows; {wording.span(found.outage_ns)} of outage"
-        rows.append((f"{kind} available", wording.share(found.share), windows))
     applied = f"{sum(fault.landed for fault in model.faults)} of {len(model.faults)}"
     remark = "took effect, with evidence" if model.faults else "none planned"
     if model.results and model.results.verifications:
@@ -242,6 +242,17 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     if recovery is None:
         return [*rows, ("recovery p50", "—", "no fault was healed")]
     return [*rows, ("recovery p50", wording.span(recovery), "first success after a fault ended")]
+
+
+def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:
+    overall = level.overall
+    no_majority_ns, avoidable_ns = level.blame_ns(overall)
+    kinds = ", ".join(f"{kind} {wording.share(measured.share)}" for kind, measured in level.by_kind.items())
+    return [
+        ("available", wording.share(overall.share), f"of the time; {kinds}" if kinds else "no operations"),
+        ("outage without a majority", wording.span(no_majority_ns), "forced by the faults"),
+        ("outage with a majority", wording.span(avoidable_ns), "a better protocol could avoid it"),
+    ]
 
 
 def _steps(steps: list[Any]) -> str:

@@ -11,7 +11,7 @@ Rules
 import io
 import math
 import textwrap
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import matplotlib.style
@@ -25,8 +25,11 @@ from matplotlib.patches import Patch
 from matplotlib.ticker import FuncFormatter, MaxNLocator
 from PIL import Image
 
+from harness.record.availability import Availability
+from harness.record.periods import Period
 from harness.record.results import FaultResult
 from harness.record.rows import UNPLANNED
+from harness.record.service_level import ServiceLevel
 from reports.lanes import Lane, event_lanes, fault_lanes, shaded
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
 from reports.palette import (
@@ -51,7 +54,9 @@ MAX_RECOVERY_ROWS = 30
 _DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
 _OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
 _BAR_LABEL: dict[str, Any] = {"va": "center", "fontsize": 8, "color": INK}
-_OUTAGE: dict[str, Any] = {"facecolor": "white", "edgecolor": OUTAGE, "hatch": "xxxx"}
+_AVAILABLE: dict[str, Any] = {"facecolor": OUTCOME_COLOURS["ok"]}
+_FORCED: dict[str, Any] = {"facecolor": "white", "edgecolor": INK, "hatch": "////"}
+_AVOIDABLE: dict[str, Any] = {"facecolor": OUTCOME_COLOURS["info"]}
 STYLE: dict[str, Any] = {
     "font.family": "DejaVu Sans",
     "font.size": 9.5,
@@ -108,20 +113,19 @@ def latency_png(model: RunModel) -> bytes:
 
 
 def availability_png(model: RunModel) -> bytes:
-    """Share of reads and of writes that succeeded in each window, outages, and the recovery time after each fault."""
-    lanes = fault_lanes(model.all_faults, model.duration_ns)
+    """The outages, the rate of successful reads and writes, and the recovery time after each fault."""
     begun = [fault for fault in model.faults if fault.begin_ns is not None]
     rows = min(len(begun), MAX_RECOVERY_ROWS)
-    kinds = list(model.availability_by_kind) or ["operations"]
+    kinds = list(model.availability_by_kind)
     with matplotlib.style.context(["default", STYLE]):
-        share_heights = [1.3] * len(kinds)
-        recovery_height = 0.55 + 0.34 * max(1, rows)
-        figure, (*shares, recovery) = figure_with_header(model, (*share_heights, recovery_height), shared=False)
-        for panel, kind in zip(shares, kinds, strict=True):
-            _draw_success_share(panel, model, kind)
-            _shade(panel, lanes)
+        heights = (0.8, *[1.3] * len(kinds), 0.55 + 0.34 * max(1, rows))
+        figure, (*over_time, recovery) = figure_with_header(model, heights, shared=False)
+        _draw_availability_strip(over_time[0], model)
+        for panel, kind in zip(over_time[1:], kinds, strict=True):
+            _draw_successes(panel, model, kind)
+        for panel in over_time:
             _time_axis(panel, model)
-            panel.xaxis.label.set_visible(kind == kinds[-1])
+            panel.xaxis.label.set_visible(panel is over_time[-1])
         _draw_recovery(recovery, begun)
         return png_bytes(figure)
 
@@ -268,23 +272,33 @@ def _draw_throughput(panel: Axes, model: RunModel) -> None:
 
 
 def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
-    kinds = model.availability_by_kind
+    level = model.service_level
+    rows = level.rows()
     panel.grid(False)
-    panel.set_ylim(max(1, len(kinds)), 0)
-    panel.set_yticks([row + 0.5 for row in range(len(kinds))], list(kinds))
+    panel.set_ylim(max(1, len(rows)), 0)
+    labels = [f"{kind} {share(measured.share)}" for kind, measured in rows.items()]
+    panel.set_yticks([row + 0.5 for row in range(len(rows))], labels)
     panel.tick_params(axis="y", length=0)
     panel.spines["left"].set_visible(False)
-    for row, availability in enumerate(kinds.values()):
-        served = [
-            (at * availability.width_ns / 1e9, availability.width_ns / 1e9)
-            for at, ok in enumerate(availability.succeeded)
-            if ok
-        ]
-        outages = [(begin / 1e9, (end - begin) / 1e9) for begin, end in availability.outages]
-        panel.broken_barh(served, (row + 0.12, 0.76), color=OUTCOME_COLOURS["ok"], linewidth=0)
-        panel.broken_barh(outages, (row + 0.12, 0.76), linewidth=0, **_OUTAGE)
-    handles = [Patch(color=OUTCOME_COLOURS["ok"], label="available"), Patch(label="outage", **_OUTAGE)]
-    _legend(panel, handles, ", ".join(f"{kind} {share(availability.share)}" for kind, availability in kinds.items()))
+    for row, measured in enumerate(rows.values()):
+        forced, avoidable = level.blame(measured)
+        for periods, style in (([measured.period], _AVAILABLE), (forced, _FORCED), (avoidable, _AVOIDABLE)):
+            panel.broken_barh(_in_seconds(periods), (row + 0.12, 0.76), linewidth=0, **style)
+    handles = [Patch(label="available", **_AVAILABLE), *_outage_handles(level, level.overall)]
+    _legend(panel, handles, f"{share(level.served_share)} of {count(level.due, 'due operation')} served")
+
+
+def _outage_handles(level: ServiceLevel, measured: Availability) -> list[Patch]:
+    no_majority_ns, avoidable_ns = level.blame_ns(measured)
+    return [
+        Patch(label=f"outage without a majority ({_ascii_span(no_majority_ns)})", **_FORCED),
+        Patch(label=f"outage with a majority ({_ascii_span(avoidable_ns)})", **_AVOIDABLE),
+    ]
+
+
+def _in_seconds(periods: Iterable[Period]) -> list[tuple[float, float]]:
+    """(begin, length), as matplotlib wants bars."""
+    return [(begin / 1e9, (end - begin) / 1e9) for begin, end in periods]
 
 
 def _draw_quantiles(panel: Axes, model: RunModel) -> None:
@@ -341,31 +355,24 @@ def _draw_distribution(panel: Axes, model: RunModel) -> None:
     _legend(panel, [], f"distribution over the whole run: {count(len(values), 'successful operation')}")
 
 
-def _draw_success_share(panel: Axes, model: RunModel, kind: str) -> None:
-    table = model.operations[model.operations["reads"] == (kind == "reads")]
-    panel.set_ylabel(f"{kind} that\nsucceeded (%)")
-    panel.set_ylim(0, 105)
-    if table.empty:
-        _empty(panel, "no operations recorded")
-        return
-    availability = model.availability_by_kind[kind]
-    width = availability.width_ns
-    ended = table["end_ns"].to_numpy(np.int64)
-    good = windowed_counts(ended[(table["outcome"] == "ok").to_numpy()], model.duration_ns, width)
-    total = windowed_counts(ended, model.duration_ns, width)
-    part = np.divide(100.0 * good, total, out=np.zeros(len(total)), where=total > 0)
-    edges = np.append(np.arange(len(part)) * width, model.duration_ns) / 1e9
-    panel.stairs(part, edges, fill=True, color=OUTCOME_COLOURS["ok"], alpha=0.85, zorder=2)
-    for begin, end in availability.outages:
-        panel.axvspan(begin / 1e9, end / 1e9, linewidth=0, zorder=3, **_OUTAGE)
-    handles = [
-        Patch(color=OUTCOME_COLOURS["ok"], label="succeeded, of those that ended"),
-        Patch(
-            label=f"outage: none succeeded ({len(availability.outages)}, {_ascii_span(availability.outage_ns)} in all)",
-            **_OUTAGE,
-        ),
-    ]
-    _legend(panel, handles, f"available in {share(availability.share)} of windows of {_ascii_span(width)}")
+def _draw_successes(panel: Axes, model: RunModel, kind: str) -> None:
+    panel.set_ylabel(f"successful\n{kind} per s")
+    width = model.window_ns
+    table = model.succeeded
+    ended = table.loc[table["reads"] == (kind == "reads"), "end_ns"].to_numpy(np.int64)
+    rate = windowed_counts(ended, model.duration_ns, width) / (width / 1e9)
+    edges = np.append(np.arange(len(rate)) * width, model.duration_ns) / 1e9
+    panel.stairs(rate, edges, fill=True, color=OUTCOME_COLOURS["ok"], alpha=0.85, zorder=2)
+    panel.set_ylim(0, 1.05 * max(1.0, rate.max()))
+    level = model.service_level
+    measured = level.by_kind[kind]
+    for periods, style in zip(level.blame(measured), (_FORCED, _AVOIDABLE), strict=True):
+        whole_height = panel.get_xaxis_transform()
+        panel.broken_barh(_in_seconds(periods), (0, 1), transform=whole_height, linewidth=0, zorder=3, **style)
+    title = f"{kind}: available {share(measured.share)} of the time"
+    if measured.outages:
+        title += f", longest outage {_ascii_span(measured.longest_outage_ns)}"
+    _legend(panel, _outage_handles(level, measured), title)
 
 
 def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:

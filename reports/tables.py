@@ -70,7 +70,7 @@ class FaultRow:
     fault: FaultResult
     evidence: str
     silence: str
-    """The longest time without a success that overlaps the fault."""
+    """The longest outage that overlaps the fault."""
     recovered: str
     """yes, never, or not healed"""
 
@@ -78,8 +78,6 @@ class FaultRow:
 def fault_rows(model: RunModel) -> list[FaultRow]:
     """One row per fault, in plan order. Beyond ``MAX_FAULTS``, faults without effect or recovery are kept first."""
     faults = sorted(model.faults, key=lambda one: (one.landed and one.first_ok_after_heal_ns is not None, one.index))
-    done = np.sort(model.completions_ns("ok"))
-    successes_ns = np.concatenate(([0], done, [model.duration_ns]))
     rows = []
     for fault in sorted(faults[:MAX_FAULTS], key=lambda fault: fault.index):
         if fault.end_ns is None:
@@ -88,7 +86,7 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
             recovered = "never"
         else:
             recovered = "yes"
-        outage = _longest_outage(successes_ns, fault, model.duration_ns)
+        outage = _longest_outage(model, fault)
         rows.append(FaultRow(fault, evidence_text(fault.evidence), outage, recovered))
     return rows
 
@@ -111,15 +109,12 @@ def evidence_text(evidence: dict[str, Any], limit: int = 400) -> str:
     return shown(", ".join(parts), limit) if parts else "none"
 
 
-def _longest_outage(successes_ns: Any, fault: FaultResult, duration_ns: int) -> str:
-    """The longest gap that overlaps the fault. ``successes_ns`` is sorted, and includes the run's start and end."""
+def _longest_outage(model: RunModel, fault: FaultResult) -> str:
     if fault.begin_ns is None:
         return "—"
-    end = duration_ns if fault.end_ns is None else fault.end_ns
-    low = max(0, int(np.searchsorted(successes_ns, fault.begin_ns, side="right")) - 1)
-    high = min(len(successes_ns) - 1, int(np.searchsorted(successes_ns, end, side="left")))
-    gaps = np.diff(successes_ns[low : high + 1])
-    return span(int(gaps.max())) if len(gaps) else "—"
+    end_ns = model.duration_ns if fault.end_ns is None else fault.end_ns
+    lengths_ns = [end - begin for begin, end in model.availability.outages if begin <= end_ns and end > fault.begin_ns]
+    return span(max(lengths_ns)) if lengths_ns else "none"
 
 
 class CheckRow(NamedTuple):

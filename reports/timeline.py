@@ -9,6 +9,7 @@ Rules
 
 import base64
 import math
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +17,9 @@ import numpy as np
 import numpy.typing as npt
 
 from harness.record.availability import Availability
+from harness.record.periods import Period
 from harness.record.rows import client_name
+from harness.record.service_level import ServiceLevel
 from reports.lanes import Bar, Lane, event_lanes, fault_lanes, shaded
 from reports.model import OUTCOMES, RunModel
 from reports.statistics import windowed_quantiles
@@ -69,6 +72,7 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
     Times in ``points`` are in units of ``unit_us``, which is 1 µs unless the run is longer than 71 minutes.
     """
     lanes = fault_lanes(model.all_faults, model.duration_ns)
+    level = model.service_level
     return {
         "duration_us": model.duration_ns / 1e3,
         "window_us": model.window_ns / 1e3,
@@ -76,11 +80,9 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
         "quantiles": _latency_quantiles(model),
         "throughput": {outcome: _rounded(model.throughput(outcome), 2) for outcome in OUTCOMES},
         "windows": len(model.availability.tried),
-        "availability": [
-            _availability_data(kind, availability) for kind, availability in model.availability_by_kind.items()
-        ],
+        "availability": [_availability_data(kind, measured, level) for kind, measured in level.rows().items()],
         "lanes": [_lane_data(lane) for lane in (*lanes, *event_lanes(model))],
-        "shaded": {name: (np.array(spans) // 1000).tolist() for name, spans in shaded(lanes).items()},
+        "shaded": {name: _in_microseconds(spans) for name, spans in shaded(lanes).items()},
     }
 
 
@@ -126,11 +128,15 @@ def _lane_data(lane: Lane) -> dict[str, Any]:
     return {"kind": shown(lane.kind, 16), "device": lane.device, "bars": [_bar_data(bar) for bar in lane.bars]}
 
 
-def _availability_data(kind: str, availability: Availability) -> dict[str, Any]:
-    """A window is 1 if an operation succeeded in it, 0 if all failed, and None if none was tried."""
-    counts = zip(availability.tried, availability.succeeded, strict=True)
-    windows = [int(ok > 0) if ok or tried else None for tried, ok in counts]
-    return {"kind": kind, "window_s": availability.width_ns / 1e9, "windows": windows}
+def _availability_data(kind: str, measured: Availability, level: ServiceLevel) -> dict[str, Any]:
+    """The periods in each state. Later states are drawn over earlier ones."""
+    forced, avoidable = level.blame(measured)
+    states = {"available": [measured.period], "forced": forced, "avoidable": avoidable}
+    return {"kind": kind} | {state: _in_microseconds(periods) for state, periods in states.items()}
+
+
+def _in_microseconds(periods: Iterable[Period]) -> list[list[int]]:
+    return [[begin // 1000, end // 1000] for begin, end in periods]
 
 
 def _bar_data(bar: Bar) -> dict[str, Any]:

@@ -17,9 +17,7 @@ from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
-from harness.checkers.recorded import evidence
-from harness.checkers.recorded.availability import NAME as AVAILABILITY
-from harness.checkers.recorded.availability import availability_of
+from harness.checkers.recorded import availability, evidence
 from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
@@ -79,11 +77,10 @@ def assemble(
         verdict = Verdict.INCONCLUSIVE
     started = case.started_ns
     exit_code = EXIT_INTERRUPTED if interrupted and verdict is not Verdict.FAIL else EXIT_CODES[verdict]
-    by_kind: Any = next((check.stats.get("by_kind", {}) for check in checks if check.name == AVAILABILITY), {})
-    measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case))
+    measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability.availability_of(case))
     summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted)
     if verdict is Verdict.PASS:
-        summary += not_tested.mention(checks, missing)
+        summary += availability.mention(checks) + not_tested.mention(checks, missing)
     return Results(
         schema_version=SCHEMA_VERSION,
         name=plan.name,
@@ -104,7 +101,7 @@ def assemble(
         faults=tuple(_fault_since(started, fault) for fault in faults),
         verifications=tuple(_fault_since(started, step) for step in steps if step.kind == VERIFY),
         counts=counts(case),
-        metrics=measured | {"availability_by_kind": by_kind},
+        metrics=measured | availability.metrics(checks),
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),

@@ -32,6 +32,7 @@ from harness.clients.retries import AFTER_FAILURE_S, RetryPolicy
 from harness.clients.schedule import Schedule
 from harness.clients.surges import Surges
 from harness.record.rows import TIMED_OUT, Operation
+from harness.record.unstarted import Unstarted
 from harness.systems.hooks import client_nodes
 from harness.systems.system import Cluster, System, has_cluster_client
 from harness.workloads.workload import Request, Workload
@@ -96,6 +97,7 @@ class BlackBoxClients:
         # What the harness has asked for.
         self.running = False
         self.started_ns = 0
+        self._polled_ns = 0
         self._marked = threading.Event()
         self._pauses: dict[int, threading.Event] = {}
         """Node -> an event that is set when the pause of its clients ends."""
@@ -129,10 +131,12 @@ class BlackBoxClients:
     def stop(self) -> None:
         """Begin no more operations. Those in flight continue."""
         self.running = False
+        self._schedule.suspend(self._polled_ns)
 
     def hold(self) -> None:
         """Begin no operations until ``release``."""
         self._released.clear()
+        self._schedule.suspend(self._polled_ns)
 
     def release(self) -> None:
         if not self._released.is_set():
@@ -186,7 +190,7 @@ class BlackBoxClients:
 
     def poll(self) -> None:
         """Replace the clients that are overdue. Call it every ``CHECK_S``."""
-        now_ns = time.monotonic_ns()
+        now_ns = self._polled_ns = time.monotonic_ns()
         mean_latency_ns = self.ledger.mean_latency_ns
         for client in list(self._clients):
             with self.lock:
@@ -216,6 +220,10 @@ class BlackBoxClients:
     @property
     def shed(self) -> int:
         return self._schedule.shed
+
+    @property
+    def unstarted(self) -> Unstarted:
+        return self._schedule.unstarted
 
     def progress(self) -> dict[str, Any]:
         return {

@@ -24,6 +24,7 @@ from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
 from harness.record.rows import Operation, RowWriter
+from harness.record.unstarted import NOTE as UNSTARTED
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
 from harness.systems.state import StateWatcher
@@ -52,7 +53,7 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
         load.poll()
         report = {"order": command_number, **load.report()}
         if report != reported:
-            line.put(_encode(report))
+            line.put(_encode(report | load.unstarted()))
             reported = report
     load.close()
 
@@ -131,6 +132,11 @@ class _Load:
             "verification": self._verifier.report,
             "remarks": [*self._restarts.remarks(), *(self._programs.remarks() if self._programs else ())],
         }
+
+    def unstarted(self) -> dict[str, Any]:
+        """It travels with every report but triggers none, so that stored plans keep their schedule in virtual time."""
+        unstarted = self._clients.unstarted
+        return {UNSTARTED: unstarted.evidence()} if unstarted.bursts else {}
 
     def close(self) -> None:
         _write(self._writer, self._unwritten)

@@ -2,6 +2,7 @@
 
 from contextlib import AbstractContextManager
 
+from harness.record.unstarted import Unstarted
 from nemesis.draws import Draw
 
 WAITING_PER_CLIENT = 10
@@ -17,10 +18,25 @@ class Schedule:
         self._draw = draw
         self._lock = lock
         self._next_due_ns = 0
+        self._is_running = False
         self.shed = 0
+        self.unstarted = Unstarted()
+        """The operations that were shed, or were overdue when the load was suspended."""
 
     def restart(self, now_ns: int) -> None:
         self._next_due_ns = now_ns
+        self._is_running = True
+
+    def suspend(self, now_ns: int) -> None:
+        """The overdue operations will never start, and later ones do not count as due until ``restart``."""
+        if self._is_running and self._interval_ns and now_ns > self._next_due_ns:
+            self._note_unstarted(1 + int((now_ns - self._next_due_ns) / self._interval_ns))
+        self._is_running = False
+
+    def _note_unstarted(self, count: int) -> None:
+        """Note that the next ``count`` operations never start."""
+        last_ns = self._next_due_ns + int((count - 1) * self._interval_ns)
+        self.unstarted.add(self._next_due_ns, last_ns, count)
 
     def claim(self, now_ns: int) -> int:
         """Take the next operation that no client has taken, and return its due time."""
@@ -31,6 +47,8 @@ class Schedule:
             excess = overdue - self._max_overdue
             if excess > 0:
                 self.shed += excess
+                if self._is_running:
+                    self._note_unstarted(excess)
                 self._next_due_ns += int(excess * self._interval_ns)
             due_ns = self._next_due_ns
             self._next_due_ns += int(self._interval_ns * (0.5 + self._draw()))

@@ -20,7 +20,16 @@ from msgspec.structs import replace
 
 from harness.devtools.markdown import markdown_table
 from harness.record.figures import Figures, WallFigures, pooled
-from harness.regression.decision import LOST, MESSAGES, MUST_DETECT, P99, RECOVERY, compare_virtual, compare_wall
+from harness.regression.decision import (
+    LOST,
+    MESSAGES,
+    MUST_DETECT,
+    OUTAGES,
+    P99,
+    RECOVERY,
+    compare_virtual,
+    compare_wall,
+)
 from harness.regression.gate import SALTS, Progress, measure_all
 from nemesis.draws import Draw, below, choice
 from nemesis.plan import Plan
@@ -31,7 +40,7 @@ FIRST_POOL_SALT = 10
 REAL_SLOWDOWNS = (("election timeout × 2", 2.0), ("election timeout × 1.2", 1.2))
 BLOCK = 4
 RESAMPLES = 2000
-"""Enough to resolve the smallest p-value that the Holm correction requires for five metrics."""
+"""Enough to resolve the smallest p-value that the Holm correction requires for six metrics."""
 _Runs = Sequence[Sequence[Figures]]
 """The figures of each run, by plan and then by salt."""
 
@@ -76,8 +85,13 @@ def _worsened(figures: Figures, metric: str, factor: float) -> Figures:
         return replace(figures, p99_ns=round(figures.p99_ns * factor))
     if metric == MESSAGES:
         return replace(figures, messages=round(figures.messages * factor))
-    lost = figures.wanted - figures.succeeded
-    return replace(figures, succeeded=figures.wanted - round(lost * factor))
+    if metric == OUTAGES:
+        return replace(figures, outage_ns=round(figures.outage_ns * factor))
+    return replace(
+        figures,
+        succeeded=figures.wanted - round((figures.wanted - figures.succeeded) * factor),
+        served=figures.due - round((figures.due - figures.served) * factor),
+    )
 
 
 def with_election_timeout(plan: Plan, factor: float) -> Plan:

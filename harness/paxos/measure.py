@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.record.figures import NOTHING
+from harness.record.unstarted import count_unstarted
 from harness.regression.measure import HANG_S, Measured, figures_of
 from harness.workers.time_limit import Hang, time_limit
 from nemesis.plan import Plan
@@ -32,7 +33,8 @@ def measure_simulated(plan: Plan) -> Measured:
             run = simulation.run()
     except Hang:
         return Measured(NOTHING, "harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
-    figures = figures_of(plan, simulation.observer.history, run.faults, run.healed_ns)
+    unstarted = count_unstarted(run.unstarted, run.healed_ns)
+    figures = figures_of(plan, simulation.observer.history, run.faults, run.healed_ns, unstarted)
     figures = replace(
         figures,
         messages=messages,

@@ -39,7 +39,8 @@ def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Resu
     write_environment(directory, environment() | facts)
     clients = sorted(run.recording.clients.items())
     summary = FaultEvent(run.duration_ns, "note", UNPLANNED, "simulated", (), {"clients": clients})
-    write_rows(directory, run.recording.history, [*run.recording.faults, summary], run.recording.events)
+    faults = [*run.recording.faults, *run.unstarted, summary]
+    write_rows(directory, run.recording.history, faults, run.recording.events)
     results = check_run(directory)
     shown = {violation.rule for check in results.checks for violation in check.violations}
     hidden = [violation for violation in run.violations if violation.rule not in shown]

@@ -1,20 +1,30 @@
-"""Availability: how well clients were served over time. The checker and all reports share this definition.
+"""Outages, computed from the history alone. The checker, the reports and the regression gate share this definition.
 
-The run is divided into windows of equal width. A window *counts* if an operation was pending in it, and it begins
-before both the scheduled start of the last operation and the final heal. It is *available* if an operation succeeded in
-it. An *outage* is a sequence of windows that count and are not available.
+A request *waits* from the time when it is due until it ends. An *outage* is a gap between two successes in which
+requests waited. It begins with the first of that waiting and ends with the last, which is normally the next success. So
+idle time before a request is not part of it, but the pauses between failed requests are.
+
+Every request waits a little, so a gap must exceed a *threshold* to count. Outages that begin after the final heal do
+not count, and one that began earlier counts in full.
 """
 
-from collections.abc import Iterable
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
-from statistics import median_low
 from typing import Any
 
 import msgspec
 
+from harness.record.periods import Period, total_ns
+
+Attempt = tuple[int, int, bool, bool]
+"""An operation: when it was due, when it ended, whether it succeeded, and whether it is a read."""
+
+MIN_THRESHOLD_NS = 100_000_000
+MAX_THRESHOLD_NS = 1_000_000_000
+THRESHOLD_LATENCIES = 5
+"""Within those limits, the threshold is this multiple of the latency that the fastest tenth of the successes had."""
 MAX_WINDOWS = 120
-GAPS_PER_WINDOW = 7
-"""A window should span this many typical gaps between two successes."""
 READ_ONLY_TXN = "read-only txn"
 READS = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN})
 """The kinds of operation that change nothing."""
@@ -40,20 +50,23 @@ def window_width_ns(duration_ns: int) -> int:
 
 
 class Availability(msgspec.Struct, frozen=True):
-    """Windows of equal width from time 0."""
+    """Times are in ns since the run began. No figure depends on the windows, which only summarize the run."""
 
     width_ns: int
     tried: tuple[bool, ...]
-    """Whether each window counts."""
+    """For each window from time 0: whether it overlaps ``period``."""
     succeeded: tuple[bool, ...]
+    """For each window: whether an operation succeeded in it."""
     share: float | None
-    """The share of available windows among those that count; None if none counts."""
-    outages: tuple[tuple[int, int], ...]
-    """(begin, end) in ns."""
+    """The share of ``period`` that is in no outage; None without operations."""
+    outages: tuple[Period, ...]
+    period: Period = (0, 0)
+    """From the first due operation to the final heal, or to the end of the outage that lasted beyond it."""
+    threshold_ns: int = MIN_THRESHOLD_NS
 
     @property
     def outage_ns(self) -> int:
-        return sum(end - begin for begin, end in self.outages)
+        return total_ns(self.outages)
 
     @property
     def longest_outage_ns(self) -> int:
@@ -63,79 +76,58 @@ class Availability(msgspec.Struct, frozen=True):
 def availability(
     operations: Iterable[tuple[int, int, bool]], duration_ns: int, width_ns: int, until_ns: int | None = None
 ) -> Availability:
-    """``operations``: (when it was due, when it ended, whether it succeeded), in ns since the run began.
-
-    Windows that begin after ``until_ns``, the final heal, do not count.
-    """
-    windows = max(1, (duration_ns + width_ns - 1) // width_ns)
-    pending_change = [0] * (windows + 1)  # its running sum is the number of operations pending in each window
-    succeeded = [False] * windows
-    last_ns = 0
-    for intended_ns, ended_ns, ok in operations:
-        last_ns = max(last_ns, intended_ns)
-        ended = _window(ended_ns, width_ns, windows)
-        pending_change[_window(intended_ns, width_ns, windows)] += 1
-        pending_change[ended + 1] -= 1
-        if ok:
-            succeeded[ended] = True
+    """``operations``: (when it was due, when it ended, whether it succeeded). ``until_ns``: the final heal."""
+    ordered = sorted(operations)
+    threshold_ns = _threshold_ns(ordered)
+    outages = _outages(ordered, threshold_ns)
+    begin_ns = ordered[0][0] if ordered else 0
+    end_ns = max((ended_ns for _, ended_ns, _ in ordered), default=0)
     if until_ns is not None:
-        last_ns = min(last_ns, until_ns)
-    last_window = last_ns // width_ns
-    tried = [pending > 0 and window <= last_window for window, pending in enumerate(accumulate(pending_change[:-1]))]
-    counted = sum(tried)
-    unavailable = [window for window in range(windows) if tried[window] and not succeeded[window]]
-    share = (counted - len(unavailable)) / counted if counted else None
-    return Availability(width_ns, tuple(tried), tuple(succeeded), share, _outages(unavailable, width_ns, duration_ns))
+        outages = [(begin, end) for begin, end in outages if begin < until_ns]
+        end_ns = max([begin_ns, min(end_ns, until_ns), *(end for _, end in outages)])
+
+    windows = range(max(1, (duration_ns + width_ns - 1) // width_ns))
+    with_success = {min(ended_ns // width_ns, windows[-1]) for _, ended_ns, ok in ordered if ok}
+    return Availability(
+        width_ns=width_ns,
+        tried=tuple(begin_ns < (window + 1) * width_ns and window * width_ns < end_ns for window in windows),
+        succeeded=tuple(window in with_success for window in windows),
+        share=1 - total_ns(outages) / (end_ns - begin_ns) if end_ns > begin_ns else None,
+        outages=tuple(outages),
+        period=(begin_ns, end_ns),
+        threshold_ns=threshold_ns,
+    )
 
 
-def _outages(unavailable: list[int], width_ns: int, duration_ns: int) -> tuple[tuple[int, int], ...]:
-    """Merge consecutive windows into periods."""
-    outages: list[tuple[int, int]] = []
-    previous = None
-    for window in unavailable:
-        begin_ns = window * width_ns
-        end_ns = min(begin_ns + width_ns, duration_ns)
-        if previous == window - 1:
-            begin_ns, _ = outages.pop()
-        outages.append((begin_ns, end_ns))
-        previous = window
-    return tuple(outages)
+def _threshold_ns(operations: Sequence[tuple[int, int, bool]]) -> int:
+    """A system that is always slow is not always out. Faults hardly move the fastest tenth of its latencies."""
+    latencies_ns = sorted(ended_ns - due_ns for due_ns, ended_ns, ok in operations if ok)
+    fast_ns = latencies_ns[len(latencies_ns) // 10] if latencies_ns else 0
+    return min(max(THRESHOLD_LATENCIES * fast_ns, MIN_THRESHOLD_NS), MAX_THRESHOLD_NS)
 
 
-def by_kind(
-    operations: Iterable[tuple[int, int, bool, bool]], duration_ns: int, until_ns: int | None = None
-) -> dict[str, Availability]:
-    """The availability of ``reads`` and of ``writes``, if there were any.
+def _outages(ordered: Sequence[tuple[int, int, bool]], threshold_ns: int) -> list[Period]:
+    """``ordered`` is sorted by due time."""
+    if not ordered:
+        return []
+    dues_ns = [due_ns for due_ns, _, _ in ordered]
+    latest_ends_ns = list(accumulate((ended_ns for _, ended_ns, _ in ordered), max))
+    successes_ns = sorted(ended_ns for _, ended_ns, ok in ordered if ok)
+    outages = []
+    for before_ns, after_ns in pairwise([dues_ns[0] - 1, *successes_ns, latest_ends_ns[-1]]):
+        if after_ns - before_ns <= threshold_ns:
+            continue
+        first = bisect_right(latest_ends_ns, before_ns)  # the first operation that had not ended when the gap began
+        begin_ns = max(before_ns, dues_ns[first])
+        if after_ns - begin_ns > threshold_ns:
+            outages.append((begin_ns, after_ns))
+    return outages
 
-    ``operations``: as for ``availability``, plus whether each is a read. Under a light load the windows are wider, so
-    that a healthy system rarely has one without a success.
-    """
+
+def by_kind(operations: Iterable[Attempt], duration_ns: int, until_ns: int | None = None) -> dict[str, Availability]:
+    """The availability of ``reads`` and of ``writes``, if there were any."""
     kinds: dict[str, list[tuple[int, int, bool]]] = {"reads": [], "writes": []}
-    for intended_ns, ended_ns, ok, reads in operations:
-        kinds["reads" if reads else "writes"].append((intended_ns, ended_ns, ok))
-    needed_ns = max(_needed_width_ns(ops, until_ns or duration_ns) for ops in kinds.values())
-    needed_ns = min(needed_ns, duration_ns // 20)  # leave enough windows to show an outage
-    # To get a round width of at least ``needed_ns``, ask for that of a run with MAX_WINDOWS such windows.
-    width_ns = window_width_ns(max(duration_ns, needed_ns * MAX_WINDOWS))
-    return {
-        kind: availability(ops, duration_ns, width_ns, _recovered_ns(ops, until_ns))
-        for kind, ops in kinds.items()
-        if ops
-    }
-
-
-def _needed_width_ns(operations: list[tuple[int, int, bool]], until_ns: int) -> int:
-    successes_ns = sorted(ended_ns for _, ended_ns, ok in operations if ok and ended_ns <= until_ns)
-    gaps_ns = [after - before for before, after in pairwise(successes_ns)]
-    return GAPS_PER_WINDOW * median_low(gaps_ns) if gaps_ns else 0
-
-
-def _recovered_ns(operations: list[tuple[int, int, bool]], healed_ns: int | None) -> int | None:
-    """The first success after the final heal. Windows count until then, so a lasting outage is measured in full."""
-    if healed_ns is None:
-        return None
-    return min((ended_ns for _, ended_ns, ok in operations if ok and ended_ns >= healed_ns), default=None)
-
-
-def _window(time_ns: int, width_ns: int, windows: int) -> int:
-    return max(0, min(time_ns // width_ns, windows - 1))
+    for due_ns, ended_ns, ok, reads in operations:
+        kinds["reads" if reads else "writes"].append((due_ns, ended_ns, ok))
+    width_ns = window_width_ns(duration_ns)
+    return {kind: availability(ops, duration_ns, width_ns, until_ns) for kind, ops in kinds.items() if ops}

@@ -21,8 +21,12 @@ class Figures(msgspec.Struct, frozen=True, array_like=True):
     messages: int
     decisions: int
     wanted: int
-    """The number of operations scheduled before the final heal, including those that the load generator dropped."""
+    """The number of operations scheduled before the final heal, as older baselines counted them."""
     succeeded: int
+    due: int = 0
+    """The operations that were due by the final heal, started or not (``service_level.py``). 0 in older baselines."""
+    served: int = 0
+    outage_ns: int = 0
 
 
 NOTHING = Figures(

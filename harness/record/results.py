@@ -168,8 +168,8 @@ class Results(msgspec.Struct, frozen=True):
     metrics: dict[str, Any]
     """The run's measurements.
 
-    These are latency quantiles (ns), throughput (1/s), availability (the share of windows with a success) and recovery
-    times (ns).
+    These are latency quantiles (ns), throughput (1/s), availability (the share of the time without an outage),
+    outages (ns), the operations that were due and served, and recovery times (ns).
     """
     environment: dict[str, Any]
     files: dict[str, str]

@@ -18,6 +18,7 @@ from typing import Any
 
 import msgspec
 
+from harness.record.availability import MIN_THRESHOLD_NS
 from harness.record.figures import Figures, WallFigures
 from harness.regression.result import Comparison, Decision, Finding
 from reports.statistics import (
@@ -55,6 +56,7 @@ class Metric(msgspec.Struct, frozen=True):
 
 
 RECOVERY = "recovery time"
+OUTAGES = "time in outages"
 P99 = "latency p99"
 MESSAGES = "messages per decision"
 LOST = "operations that did not succeed"
@@ -68,6 +70,13 @@ VIRTUAL: tuple[Metric, ...] = (
         "healed; mean over faults",
         floor=0.05,
         value=lambda plan: plan.recovery_ns / plan.recovered if plan.recovered else None,
+        written=span,
+    ),
+    Metric(
+        OUTAGES,
+        "gaps between successes while requests were waiting, summed over a run; at least the shortest that counts",
+        floor=0.05,
+        value=lambda plan: max(plan.outage_ns / plan.runs, MIN_THRESHOLD_NS) if plan.due else None,
         written=span,
     ),
     Metric(
@@ -100,6 +109,10 @@ def compare_virtual(
     # Only a simulator that knows the protocol counts messages and decisions.
     counts_messages = any(plan.messages for plan in (*base, *head))
     metrics = [metric for metric in VIRTUAL if metric.name != MESSAGES or counts_messages]
+    if not all(any(plan.due for plan in side) for side in (base, head)):
+        # An older release measured one side, so only the figures that it had can be compared.
+        metrics = [metric for metric in metrics if metric.name != OUTAGES]
+        base, head = _as_counted_earlier(base), _as_counted_earlier(head)
     drafts = [
         *(_ratio_of_plans(metric, base, head, confidence, resamples) for metric in metrics),
         _lost_operations(base, head, confidence, resamples),
@@ -109,6 +122,10 @@ def compare_virtual(
     same = sum(before == after for before, after in zip(base, head, strict=True))
     note = f"{same} of {count(len(base), 'plan')} ran exactly as in the base"
     return Comparison("virtual time", hard, "plan", findings, (note,))
+
+
+def _as_counted_earlier(plans: Sequence[Figures]) -> list[Figures]:
+    return [msgspec.structs.replace(plan, due=plan.wanted, served=plan.succeeded, outage_ns=0) for plan in plans]
 
 
 def _ratio_of_plans(
@@ -131,10 +148,10 @@ def _ratio_of_plans(
 
 def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
     """Compare failure rates, because the ratio of two success rates near 1 hides even a large change."""
-    base_values = [(plan.wanted - plan.succeeded, plan.wanted) for plan in base]
-    head_values = [(plan.wanted - plan.succeeded, plan.wanted) for plan in head]
-    base_total = sum(plan.wanted for plan in base)
-    head_total = sum(plan.wanted for plan in head)
+    base_values = [(plan.due - plan.served, plan.due) for plan in base]
+    head_values = [(plan.due - plan.served, plan.due) for plan in head]
+    base_total = sum(plan.due for plan in base)
+    head_total = sum(plan.due for plan in head)
     if len(base_values) < PAIRS_AT_LEAST or not base_total or not head_total:
         return _too_few(LOST, len(base_values), "plan")
     interval = pooled_ratio(base_values, head_values, floor=LOST_FLOOR, confidence=confidence, resamples=resamples)

@@ -3,6 +3,7 @@
 * *Recovery*: for each fault, the longest time without a success between its start and the first success after its end.
   If nothing succeeds after a fault, it counts as never recovered. Faults that last for the whole run are left out.
 * *Latency*: measured from an operation's scheduled start, for successful operations scheduled before the final heal.
+* *Due operations* and *outages*: as in every report (``harness/record/service_level.py``).
 """
 
 import tempfile
@@ -19,6 +20,8 @@ from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, Operation, RecordedRun
+from harness.record.service_level import attempts_in, service_level
+from harness.record.unstarted import count_unstarted
 from harness.reproducing.backend_choice import deterministic_backend
 from harness.runs.execute import execute
 from nemesis.plan import Plan
@@ -51,23 +54,29 @@ def measure_recorded(plan: Plan) -> Measured:
             replace(row, time_ns=row.time_ns - zero_ns, intended_ns=(row.intended_ns or row.time_ns) - zero_ns)
             for row in record.history()
         ]
+        healed_ns = results.healed_ns or plan.duration_ns
+        unstarted = count_unstarted(record.faults(), zero_ns + healed_ns)
         faults = [replace(row, time_ns=row.time_ns - zero_ns) for row in record.faults()]
     if results.interrupted:
         raise KeyboardInterrupt
     if results.verdict is Verdict.ERROR:
         raise HarnessFault(f"seed {plan.seed}: {results.sentence}")
-    figures = figures_of(plan, history, faults, results.healed_ns or plan.duration_ns)
+    figures = figures_of(plan, history, faults, healed_ns, unstarted)
     if not results.violations:
         return Measured(figures)
     first = results.violations[0]
     return Measured(figures, first.rule, first.sentence)
 
 
-def figures_of(plan: Plan, history: Sequence[Operation], faults: Sequence[FaultEvent], healed_ns: int) -> Figures:
+def figures_of(
+    plan: Plan, history: Sequence[Operation], faults: Sequence[FaultEvent], healed_ns: int, unstarted: int = 0
+) -> Figures:
     """The times in ``history`` and ``faults`` must be relative to the start of the load."""
     wanted, latencies = _latencies(history, plan.duration_ns)
     successes = [row.time_ns for row in history if row.type == "ok"]
     recovery, never = recoveries(episodes(faults, healed_ns), successes, healed_ns + plan.settle_ns)
+    end_ns = history[-1].time_ns if history else healed_ns
+    level = service_level(attempts_in(history, 0, end_ns), end_ns, healed_ns, unstarted)
     return Figures(
         runs=1,
         recovery_ns=sum(recovery),
@@ -79,6 +88,9 @@ def figures_of(plan: Plan, history: Sequence[Operation], faults: Sequence[FaultE
         decisions=0,
         wanted=wanted,
         succeeded=len(latencies),
+        due=level.due,
+        served=level.served,
+        outage_ns=level.overall.outage_ns,
     )
 
 

@@ -17,6 +17,7 @@ from harness.clients.finale import FINALE_IS_OVER
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
+from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.early_end import have_diverged
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
 from harness.runs.run import Run
@@ -320,6 +321,8 @@ class BlackBoxProcedure:
     def stop(self) -> None:
         """After an interrupt the nodes get no time to shut down: closing the backend kills them."""
         self._run.note("disks", self._run.names, self._set_up.disks())
+        if unstarted := self._client_report().get(UNSTARTED):
+            self._run.note(UNSTARTED, (), unstarted)
         if remarks := self._client_report().get("remarks"):
             self._run.note("client_remarks", (), {"remarks": remarks})
         if floods := self._set_up.nodes_with_truncated_logs():

@@ -11,6 +11,8 @@ from nemesis.faults import KINDS
 
 NOTE = "checks"
 """The kind of the note under which ``Declared`` is stored in a run's record."""
+QUORUM_NOTE = "quorum"
+"""The kind of the note that resolves ``System.quorum`` to names: ``quorums`` lists (nodes, how many are needed)."""
 
 
 class Declared(msgspec.Struct, frozen=True, omit_defaults=True):

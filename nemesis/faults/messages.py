@@ -140,7 +140,13 @@ class OnLinks(Steps):
             clients=nodes.client_links,
         )
         evidence = backend.add_links([LinkRule(active.index, kind, *link, active.params, active.key) for link in links])
-        return evidence | ({"groups": [nodes.names(group) for group in groups]} if groups else {})
+        if groups:
+            evidence["groups"] = [nodes.names(group) for group in groups]
+        return evidence | self.describe_links(active, nodes, links)
+
+    def describe_links(self, active: Active, nodes: Nodes, links: list[Link]) -> Evidence:
+        """What the plan and the groups do not say about the affected links. The plan may name a peer by an alias."""
+        return {"peer": active.params["peer"]} if active.params.get("peer") else {}
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.remove_links(active.index)

@@ -11,8 +11,11 @@ from nemesis.faults.fault import Fault, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
-from nemesis.port import AgentView, Parameter
+from nemesis.port import AgentView, Evidence, Parameter
 from nemesis.targets import majority_size, minority_size, voters
+
+CUT_LINKS = "cut_links"
+"""In the evidence of a shape that has no sides: for each node, the nodes that its messages do not reach."""
 
 
 class Cut(OnMessages):
@@ -46,6 +49,15 @@ class Cut(OnMessages):
 
 
 class _Steps(OnLinks):
+    def describe_links(self, active: Active, nodes: Nodes, links: list[Link]) -> Evidence:
+        if active.params["shape"] not in ("ring", "holes"):
+            return {}
+        name_of = {view.id: view.name for view in nodes.backend.agents()}
+        cut: dict[str, list[str]] = {}
+        for source, target in sorted(links):
+            cut.setdefault(name_of[source], []).append(name_of[target])
+        return {CUT_LINKS: cut}
+
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
         return active.targets
 

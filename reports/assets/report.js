@@ -148,6 +148,7 @@
     const edges = [...begins, duration];
     const middles = begins.map((begin) => Math.min(begin + width / 2, duration));
     const words = { ok: "succeeded", fail: "failed", info: "unknown" };
+    const stateWords = { available: "available", forced: "outage without a majority", avoidable: "outage with a majority" };
     const bars = data.lanes.flatMap((lane, row) => lane.bars.map((bar) => ({
       ...bar, kind: lane.kind, device: lane.device, row, begin: bar.begin / 1e6, end: bar.end / 1e6,
     })));
@@ -297,7 +298,7 @@
         }), [edges, ...sums.map((sum) => [...sum, sum[sum.length - 1]])], element);
       },
 
-      available: (element) => new uPlot(options(84, valueAxis(() => data.availability.map((one) => one.kind), {
+      available: (element) => new uPlot(options(44 + 22 * data.availability.length, valueAxis(() => data.availability.map((one) => one.kind), {
         grid: { show: false }, splits: () => data.availability.map((one, row) => 1 - (row + 0.5) / data.availability.length),
       }), {
         showTime: true,
@@ -305,14 +306,14 @@
         series: [{}, { paths: () => null, points: { show: false } }],
         plain: true,
         hooks: { draw: [(chart) => {
-          data.availability.forEach(({ windows: states, window_s: step }, row, rows) => {
-            for (let at = 0; at < states.length;) {
-              let end = at + 1;
-              while (end < states.length && states[end] === states[at]) end += 1;
-              const rect = box(chart, at * step, Math.min(end * step, duration), 1 - (row + 0.9) / rows.length, 1 - (row + 0.1) / rows.length);
-              if (rect[2] > 0 && states[at] === 1) { chart.ctx.fillStyle = colours.ok; chart.ctx.fillRect(...rect); }
-              if (rect[2] > 0 && states[at] === 0) hatched(chart.ctx, rect, colours.alarm);
-              at = end;
+          data.availability.forEach((one, row, rows) => {
+            for (const state of Object.keys(stateWords)) {
+              for (const [begin, end] of one[state]) {
+                const rect = box(chart, begin / 1e6, end / 1e6, 1 - (row + 0.9) / rows.length, 1 - (row + 0.1) / rows.length);
+                chart.ctx.fillStyle = { available: colours.ok, forced: colours.card, avoidable: colours.info }[state];
+                chart.ctx.fillRect(...rect);
+                if (state === "forced") hatched(chart.ctx, rect, colours.ink);
+              }
             }
           });
         }] },
@@ -408,7 +409,8 @@
       parts.push(["p50 · p95 · p99", `${["p50", "p95", "p99"].map((name) => number(data.quantiles[name][at])).join(" · ")} ms`]);
       parts.push(["per second", ["ok", "fail", "info"].map((name) => `${number(data.throughput[name][at])} ${words[name]}`).join(" · ")]);
       for (const one of data.availability) {
-        parts.push([one.kind, ["outage", "available"][one.windows[Math.floor(time / one.window_s)]] || "no requests"]);
+        const state = Object.keys(stateWords).findLast((name) => one[name].some(([begin, end]) => begin <= time * 1e6 && time * 1e6 <= end));
+        parts.push([one.kind, stateWords[state] || "not measured"]);
       }
       if (near >= 0) {
         parts.push(["operation", `${points.functions[pointFunction[near]]} ${points.keys[pointKey[near]]}, ${number(pointLatency[near])} ms, `

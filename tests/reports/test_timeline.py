@@ -61,9 +61,10 @@ def test_base64_timeline_data_matches_the_recorded_operations(make_run: MakeRun)
     assert [points["keys"][key] for key in keys] == model.operations["key"].tolist()
     clients = np.frombuffer(base64.b64decode(points["client"]), dtype="<u2")
     assert [points["clients"][client] for client in clients[:10]] == [*"12345678", "1", "2"]
-    assert [one["kind"] for one in data["availability"]] == ["reads", "writes"]
-    for one in data["availability"]:
-        assert 0 <= len(one["windows"]) * one["window_s"] - data["duration_us"] / 1e6 < one["window_s"]
+    assert [one["kind"] for one in data["availability"]] == ["all", "reads", "writes"]
+    everything = data["availability"][0]
+    outage_us = sum(end - begin for begin, end in everything["forced"] + everything["avoidable"])
+    assert outage_us == pytest.approx(model.availability.outage_ns / 1000, abs=10)
     windows = data["windows"]
     assert (
         {len(row) for row in data["quantiles"].values()}

@@ -1,58 +1,140 @@
-"""Availability: how well clients were served. It reports numbers and never fails a run."""
+"""Availability: how well clients were served (``harness/record/service_level.py``).
 
+It never fails a run. But if most operations fail although no fault was injected, the other checks have seen little, and
+the run is INCONCLUSIVE.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
-from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
+from harness.plugins.registry import plugin_for
+from harness.record.availability import Availability
+from harness.record.fault_reach import NodeEvent
+from harness.record.majority import without_majority
 from harness.record.results import CheckResult, Verdict
+from harness.record.service_level import ServiceLevel, attempts_in, service_level
+from harness.record.unstarted import count_unstarted
+from nemesis.faults.verify import VERIFY
 
 NAME = "availability"
-ABOUT = "The share of time windows with a successful read, and with a successful write. It never fails a run."
-NOT_SIMULATED = "it gives numbers and no verdict"
+ABOUT = (
+    "The share of due operations that were served, and the outages with and without a majority. "
+    "A run without faults in which most operations fail is inconclusive."
+)
+NOT_SIMULATED = "it finds no violations"
 """Why the simulator skips this check at the end of its runs."""
+NOTABLE_FACTOR = 1.5
+"""The summary names reads or writes if their outages exceed those of all operations by this factor."""
+MAX_ERROR_CHARACTERS = 80
+
+
+def service_level_of(case: Case) -> ServiceLevel:
+    zero_ns = case.started_ns
+    return service_level(
+        attempts_in(case.operations, zero_ns, case.ended_ns),
+        duration_ns=case.ended_ns - zero_ns,
+        healed_ns=None if case.healed_ns is None else case.healed_ns - zero_ns,
+        unstarted=count_unstarted(case.faults, case.healed_ns),
+        without_majority=without_majority(case.plan, case.faults, _node_events(case), zero_ns, case.ended_ns),
+    )
 
 
 def availability_of(case: Case) -> Availability:
-    """The availability up to the final heal. An operation that never ended counts as waiting until the end."""
-    began = case.started_ns
-    ended = case.ended_ns
-    healed = case.healed_ns
-    operations = (
-        (call.intended_ns - began, (ended if call.ret_ns is None else call.ret_ns) - began, call.type == "ok")
-        for call in case.calls
-    )
-    until_ns = None if healed is None else healed - began
-    return availability(operations, ended - began, window_width_ns(ended - began), until_ns)
+    return service_level_of(case).overall
+
+
+def _node_events(case: Case) -> Iterator[NodeEvent]:
+    if plugin_for(case.plan).traces_protocol:
+        for (node, _), rows in (*case.decided.items(), *case.trace.items()):
+            yield from (NodeEvent(node, row) for row in rows)
 
 
 def check(case: Case) -> CheckResult:
-    began = case.started_ns
-    ended = case.ended_ns
-    healed = case.healed_ns
-    operations = (
-        (op.intended_ns - began, (op.ret_ns or ended) - began, op.type == "ok", kind_of(op.f, op.value) in READS)
-        for op in case.calls
-    )
-    kinds = by_kind(operations, ended - began, None if healed is None else healed - began)
-    parts = [_describe(kind, measured) for kind, measured in kinds.items() if measured.share is not None]
-    summary = f"available for {'; '.join(parts)}" if parts else "no operation was attempted"
-    stats = _stats(availability_of(case)) | {"by_kind": {kind: _stats(measured) for kind, measured in kinds.items()}}
-    coverage = all_of(len(case.calls), "operations")
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
-
-
-def _describe(kind: str, measured: Availability) -> str:
-    window_ms = measured.width_ns / 1e6
-    outage_ms = measured.longest_outage_ns / 1e6
-    return f"{kind} in {measured.share:.1%} of {window_ms:.0f} ms windows, longest outage {outage_ms:.0f} ms"
-
-
-def _stats(measured: Availability) -> dict[str, Any]:
-    return {
-        "share": measured.share,
-        "window_ns": measured.width_ns,
-        "windows": len(measured.tried),
-        "outages": [{"begin_ns": begin, "length_ns": end - begin} for begin, end in measured.outages],
-        "longest_outage_ns": measured.longest_outage_ns,
+    level = service_level_of(case)
+    stats = _stats(level, level.overall) | {
+        "by_kind": {kind: _stats(level, measured) for kind, measured in level.by_kind.items()},
+        "operations_due": level.due,
+        "operations_served": level.served,
+        "operations_unstarted": level.unstarted,
+        "served_share": level.served_share,
     }
+    coverage = all_of(len(case.calls), "operations")
+    has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
+    if not has_faults and 2 * level.served < level.started:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, _mostly_failed(case, level), (), stats, ABOUT, coverage=coverage)
+    return CheckResult(NAME, Verdict.PASS, _summary(level), (), stats, ABOUT, coverage=coverage)
+
+
+def metrics(checks: Sequence[CheckResult]) -> dict[str, Any]:
+    """The check's figures for the ``metrics`` of results.json."""
+    stats = _stats_among(checks)
+    named_otherwise = ("share", "window_ns", "windows", "by_kind", "traceback")
+    figures = {name: value for name, value in stats.items() if name not in named_otherwise}
+    return figures | {"availability_by_kind": stats.get("by_kind", {})}
+
+
+def _stats_among(checks: Sequence[CheckResult]) -> dict[str, Any]:
+    return next((check.stats for check in checks if check.name == NAME), {})
+
+
+def mention(checks: Sequence[CheckResult]) -> str:
+    """A sentence for the summary of a passing run, or "" if it had no outage and started every operation."""
+    stats = _stats_among(checks)
+    if not stats.get("outage_ns") and not stats.get("operations_unstarted"):
+        return ""
+    outages = _blame(stats["no_majority_outage_ns"], stats["avoidable_outage_ns"])
+    return f" Served {_percent(stats['served_share'])} of the operations that were due; {outages}."
+
+
+def _mostly_failed(case: Case, level: ServiceLevel) -> str:
+    errors = Counter(call.error or "no answer" for call in case.calls if call.type != "ok")
+    [(error, _)] = errors.most_common(1)
+    return (
+        f"{level.started - level.served:,} of {level.started:,} operations did not succeed although no fault was "
+        f"injected (most often: {error[:MAX_ERROR_CHARACTERS]}); read the nodes' logs, and lower --rate or --clients "
+        "if the system is overloaded"
+    )
+
+
+def _summary(level: ServiceLevel) -> str:
+    overall = level.overall
+    if overall.share is None:
+        return "no operation was attempted"
+    served = f"served {level.served:,} of {level.due:,} due operations"
+    if level.unstarted:
+        served += f" ({level.unstarted:,} never started)"
+    parts = [served, _outages(level, overall)]
+    for kind, measured in level.by_kind.items():
+        if measured.outage_ns > NOTABLE_FACTOR * overall.outage_ns + measured.threshold_ns:
+            parts.append(f"{kind} alone: {_outages(level, measured)}")
+    return "; ".join(parts)
+
+
+def _outages(level: ServiceLevel, measured: Availability) -> str:
+    if not measured.outages or measured.share is None:
+        return f"no outage over {_seconds(measured.threshold_ns)}"
+    available = f"available {_percent(measured.share)} of the time"
+    return f"{available}, {_blame(*level.blame_ns(measured))}, longest {_seconds(measured.longest_outage_ns)}"
+
+
+def _blame(no_majority_ns: int, avoidable_ns: int) -> str:
+    if not no_majority_ns and not avoidable_ns:
+        return "no outage"
+    return f"outages of {_seconds(no_majority_ns)} without a majority and {_seconds(avoidable_ns)} with one"
+
+
+def _seconds(time_ns: int) -> str:
+    return f"{time_ns / 1e9:.2f} s" if time_ns else "0 s"
+
+
+def _percent(share: float) -> str:
+    """It is never rounded up to 100 %."""
+    return "100 %" if share == 1 else f"{min(100 * share, 99.9):.1f} %"
+
+
+def _stats(level: ServiceLevel, measured: Availability) -> dict[str, Any]:
+    windows = {"window_ns": measured.width_ns, "windows": len(measured.tried)}
+    return {"share": measured.share, **windows, **level.outage_figures(measured)}

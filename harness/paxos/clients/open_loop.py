@@ -4,7 +4,8 @@ Rules
 * Each operation records its scheduled start (``intended_ns``, used for latency) and the time just before its first send
   (``time_ns``, used by the checkers).
 * A logical client has one operation in flight. If no client is idle, a new operation waits in a bounded backlog.
-  Operations that do not fit are dropped, and counted in ``shed``.
+  Operations that do not fit are dropped, and counted in ``shed``. ``unstarted`` has their due times, and also
+  those of the backlog when the load stops.
 * The invocation is recorded before its first message leaves.
 * A client whose operation ended in ``info`` continues under a new client id,
   because that operation may still take effect.
@@ -20,6 +21,7 @@ from typing import Any
 from harness.paxos.clients.malformed import malformed_request
 from harness.paxos.workload import Intent, MixedWorkload
 from harness.record.rows import NO_NODE, Operation
+from harness.record.unstarted import Unstarted
 from nemesis.draws import Draw
 from nemesis.plan import Workload
 from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession, Finished
@@ -57,6 +59,7 @@ class OpenLoop:
     def __post_init__(self) -> None:
         self.outbox: list[tuple[int, AnyMessage]] = []
         self.shed = 0
+        self.unstarted = Unstarted()
         self.started = 0
         self.in_flight = 0
         self._serial = self.first_serial
@@ -94,6 +97,8 @@ class OpenLoop:
         """Start no new operations. Those in flight continue."""
         self._next_ns = None
         self._closed_loop = False
+        for due_ns in self._backlog:
+            self.unstarted.add(due_ns, due_ns, 1)
         self._backlog.clear()
 
     def read_back(self, now_ns: int) -> None:
@@ -124,6 +129,7 @@ class OpenLoop:
                 self._backlog.append(intended_ns)
             else:
                 self.shed += 1
+                self.unstarted.add(intended_ns, intended_ns, 1)
         deadlines = self._deadlines
         while deadlines and deadlines[0][0] <= now_ns:
             at_ns, index = heapq.heappop(deadlines)

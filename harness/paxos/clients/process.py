@@ -11,6 +11,7 @@ and ``["operator", fault, outcome]`` after a command to an operator.
 
 import gc
 import time
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -50,6 +51,7 @@ class ClientProcess:
         workload = share_of(plan.workload, place, processes)
         self.mailbox = mailbox
         self.writer = RowWriter(directory / "history" / f"client{place}.rows")
+        self._notes_path = directory / "faults" / f"client{place}.rows"
         self.rows: list[Operation] = []
         self.counts = {"invoke": 0, "ok": 0, "fail": 0, "info": 0}
         draw = stream(f"{plan.seed}/client/{place}")
@@ -147,12 +149,18 @@ class ClientProcess:
         elif word == "mark":
             self.marked = [client.ok_count for client in self.loop.clients]
         elif word == "stop":
-            self.loop.stop()
+            self._stop_load(now_ns)
         elif word == "read_back" and self.mailbox.address == FIRST_CLIENT_ADDRESS:
             self.loop.read_back(now_ns)
         elif word == "finish":
             self.finished = True
         self._report_ns = now_ns
+
+    def _stop_load(self, now_ns: int) -> None:
+        self.loop.stop()
+        if notes := self.loop.unstarted.notes(now_ns):
+            with closing(RowWriter(self._notes_path)) as writer:
+                writer.write(notes)
 
     def _record(self, operation: Operation) -> None:
         self.counts[operation.type] += 1

@@ -6,9 +6,10 @@ from collections.abc import Callable
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from harness.record.figures import Figures, WallFigures
-from harness.regression.decision import LOST, MESSAGES, NEVER, P99, RECOVERY, compare_virtual, compare_wall
+from harness.regression.decision import LOST, MESSAGES, NEVER, OUTAGES, P99, RECOVERY, compare_virtual, compare_wall
 from harness.regression.result import Broken, Comparison, Finding, GateResult
 
 MS = 1_000_000
@@ -84,14 +85,23 @@ def test_twenty_percent_degradation_is_reported_only_for_the_affected_metric(
 
 
 def test_twenty_percent_more_lost_operations_is_a_regression(base: list[Figures], head: list[Figures]) -> None:
-    worse = [Figures(*(*_fields(one)[:-1], one.wanted - round(1.2 * (one.wanted - one.succeeded)))) for one in head]
+    worse = [replace(one, succeeded=one.wanted - round(1.2 * (one.wanted - one.succeeded))) for one in head]
     assert compare_virtual(base, worse).having("worse") == [LOST]
 
 
-def _fields(one: Figures) -> tuple[int, ...]:
-    from msgspec.structs import astuple
+def with_outages(plans: list[Figures], unstarted: int, outage_ms: int) -> list[Figures]:
+    return [replace(one, due=one.wanted + unstarted, served=one.succeeded, outage_ns=outage_ms * MS) for one in plans]
 
-    return tuple(astuple(one))
+
+def test_longer_outages_and_more_unstarted_operations_are_regressions(base: list[Figures]) -> None:
+    before = with_outages(base, unstarted=0, outage_ms=900)
+    assert compare_virtual(before, with_outages(base, unstarted=0, outage_ms=1100)).having("worse") == [OUTAGES]
+    assert compare_virtual(before, with_outages(base, unstarted=50, outage_ms=900)).having("worse") == [LOST]
+
+
+def test_baseline_without_due_operations_is_compared_as_it_was_counted(base: list[Figures]) -> None:
+    comparison = compare_virtual(base, with_outages(base, unstarted=500, outage_ms=900))
+    assert comparison.having("worse") == comparison.having("unknown") == []
 
 
 @pytest.mark.parametrize(("field", "factor"), [("recovery_ns", 1.03), ("p99_ns", 1.03), ("messages", 1.01)])

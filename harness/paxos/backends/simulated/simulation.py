@@ -49,6 +49,8 @@ class SimulatedRun(msgspec.Struct):
     """The coverage points reached before the final power cut; empty without oracles."""
     remark: str = ""
     """Why liveness was not checked; empty if it was."""
+    unstarted: list[FaultEvent] = []
+    """The note about operations that were due but never started, if there were any."""
 
 
 class Simulation:
@@ -98,6 +100,7 @@ class Simulation:
             notes=observer.notes,
             situations=observer.oracles.situations.all_reached() if self.situations is None else self.situations,
             remark=remark,
+            unstarted=self.clients.unstarted.notes(self.loop.now_ns),
         )
 
     def _run(self) -> None:
