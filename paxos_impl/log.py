@@ -16,6 +16,7 @@ Rules
   pieces, one per sync of the log, so that no piece delays the log for long.
 
 Files: ``checkpoint-N`` and the segments ``log-N``, ``log-N+1``, …; ``checkpoint-N`` replaces every segment below ``N``.
+A segment may end in zeros, which have no offsets (``process/files.py`` says why).
 
 Source: Paxos Made Live, section 5.1 (disk corruption) and 5.5 (snapshots); The Part-Time Parliament, section 2.2
 (ledger).
@@ -416,6 +417,8 @@ class Log:
             while position < len(data):
                 found = self.read_record(data, position, segment_offset + position)
                 if found is None:
+                    if self._is_padding(data[position:], segments[index + 1 :], segment_offset + position):
+                        break
                     self._end_at_bad_record(segments[index:], segment_offset, position, known_durable)
                     return records, number
                 record, durable, size = found
@@ -429,6 +432,18 @@ class Log:
         if known_durable > self.end:  # whole records are missing
             self.on_bad_record(segment_name(number), 0, self.end, known_durable)
         return records, number
+
+    def _is_padding(self, rest: bytes, later_segments: list[str], offset: int) -> bool:
+        """Whether the rest of a segment is only zeros, and the next record follows in a later segment.
+
+        Zeros at the end of the whole log are truncated like a torn tail.
+        """
+        if rest.strip(b"\0"):
+            return False
+        for name in later_segments:
+            if data := self.files.read(name):
+                return self.read_record(data, 0, offset) is not None
+        return False
 
     def _end_at_bad_record(self, names: list[str], segment_offset: int, position: int, known_durable: int) -> None:
         """Truncate the log at ``position`` of the first of these segments. Raises LogCorrupted if that was durable."""

@@ -248,6 +248,7 @@ MODULES: dict[str, str] = {
     "paxos_impl.mutants.rules": "harness._compat.paxos_roles",
     "paxos_impl.mutants.waiting": "paxos_impl.mutants.pairs",
     "paxos_impl.own_decrees": "harness._compat.paxos_roles",
+    "paxos_impl.process.panel": "harness.paxos.backends.real.panel",
     "paxos_impl.quorums": "harness._compat.paxos_roles",
     "paxos_impl.reads": "harness._compat.paxos_roles",
     "paxos_impl.requests": "harness._compat.paxos_roles",

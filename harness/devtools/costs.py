@@ -8,10 +8,8 @@ timed with a small and a large write. Link rates are not measured, because they 
 """
 
 import mmap
-import multiprocessing
 import os
 import statistics
-import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -25,14 +23,14 @@ import numpy as np
 from harness.backends.probe.abilities import require_linux
 from harness.errors import HarnessFault
 from harness.ipc.children import die_with_parent
-from harness.paxos.backends.real.agent_process import run_agent
+from harness.paxos.backends.real.agent_process import make_agent_process
+from harness.paxos.backends.real.panel import PANEL_BYTES
 from harness.record.rows import CLIENT_SERIAL_BITS, AgentEvent, read_rows
 from nemesis.plan import Cluster, Costs, Limits, Plan
 from paxos_impl.ipc.frames import encode_frames
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NOT_LEADER, AnyMessage, Command, LocalRead, Reply, Request
 from paxos_impl.process.mailbox import decode_frame, is_control
-from paxos_impl.process.panel import PANEL_BYTES
 
 CLIENT = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1
 IN_FLIGHT = 32
@@ -151,12 +149,11 @@ def _start_node(snapshot_every: int) -> Iterator[_Node]:
         memory = memoryview(mmap.mmap(-1, PANEL_BYTES))
         parent = os.getpid()
 
-        def serve() -> None:
+        def enter() -> None:
             die_with_parent(parent)
             near.close()
-            sys.exit(run_agent(plan, directory, directory / "data", far, memory, agent=0, incarnation=1))
 
-        child = multiprocessing.get_context("fork").Process(target=serve)
+        child = make_agent_process(plan, directory, directory / "data", far, memory, 0, incarnation=1, enter=enter)
         child.start()
         far.close()
         try:

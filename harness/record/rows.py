@@ -133,7 +133,9 @@ class AgentEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 NOT_TESTED = "not_tested"
 """The kind of the note that lists the faults a run could not use: fault kind -> why."""
-DECIDED_KINDS = frozenset({"chosen", "applied", "installed", "started", "stopped", "state_rotted", "state_damaged"})
+DECIDED_KINDS = frozenset(
+    {"chosen", "applied", "installed", "started", "stopped", "state_rotted", "state_damaged", "trial_recovery"}
+)
 EVENT_KINDS: dict[str, str] = {
     "started": "incarnation begins; extra = {role, commit (slots recovered as applied), promised}",
     "stopped": "it exited on its own; cleanly: extra = {commit, state_digest}; else extra = {type, error}",
@@ -163,6 +165,8 @@ EVENT_KINDS: dict[str, str] = {
     "if any",
     "told_vote": "simulated: the reply for a vote in slot at ballot left its acceptor",
     "told_snapshot": "simulated: the notice that a durable snapshot covers slots <= slot left its learner",
+    "trial_recovery": "real processes: the harness recovered the agent's synced data as it sent a message; "
+    "extra = what a power cut would have lost, or an empty string",
     "sync_begun": "simulated: a sync of all that was written began",
     "sync_ended": "simulated: that sync succeeded",
     "power_lost": "simulated: the agent's power was cut",

@@ -9,6 +9,7 @@ either.
 Rules
 * durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
 * durability/acknowledged-lost: an acknowledged write is in the final state of a majority of the learners.
+* durability/sent-before-synced: on real processes, an agent's messages rely only on data that it was seen to sync.
 """
 
 from typing import Any
@@ -21,6 +22,7 @@ from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
 from harness.paxos.checkers.violations import about_call
 from harness.record.results import CheckResult, Violation
+from harness.record.rows import AgentEvent
 from nemesis.plan import changes_members
 
 NAME = "durability"
@@ -28,7 +30,8 @@ ABOUT = "Every acknowledged write is in the agreed log and in a majority's state
 
 
 def check(case: Case) -> CheckResult:
-    violations: list[Violation] = []
+    trials = _trial_recoveries(case)
+    violations = _sent_before_synced(trials)
     acknowledged = case.acknowledged
     positions = final_positions(case)
     counted = set(case.roster.learner_names)
@@ -54,15 +57,33 @@ def check(case: Case) -> CheckResult:
             about_call("durability/acknowledged-lost", f"{sentence}: {states}", call, slot, agents=behind)
         )
     stats: dict[str, Any] = {
+        "trial_recoveries": len(trials),
         "acknowledged_writes": len(acknowledged),
         "final_positions": positions,
         "power_cut_at_end": case.final_cut is not None,
     }
     how = "after the final power cut" if case.final_cut else "at the end (no final power cut was made)"
     summary = f"{len(acknowledged)} acknowledged writes are all present {how}"
+    if trials:
+        summary += f"; {len(trials)} trial recoveries from synced data lost nothing"
     coverage = all_of(len(acknowledged), "acknowledged writes")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
-    some_never_chosen = len(lost) < len(violations)
-    if some_never_chosen:  # no disk failure excuses that
+    if len(lost) < len(violations):  # a disk failure excuses only lost writes
         return result
     return excused(result, lost_majority(case) + failed_disks(case))
+
+
+def _trial_recoveries(case: Case) -> list[tuple[str, AgentEvent]]:
+    """(agent, row) of each trial recovery, in order of time."""
+    trials = [(name, row) for (name, _), rows in case.decided.items() for row in rows if row.kind == "trial_recovery"]
+    return sorted(trials, key=lambda trial: trial[1].time_ns)
+
+
+def _sent_before_synced(trials: list[tuple[str, AgentEvent]]) -> list[Violation]:
+    """The first failed trial of each agent."""
+    violations: dict[str, Violation] = {}
+    for name, row in trials:
+        if row.extra and name not in violations:
+            sentence = f"{name} {row.extra}"
+            violations[name] = Violation("durability/sent-before-synced", sentence, row.time_ns, agents=(name,))
+    return list(violations.values())

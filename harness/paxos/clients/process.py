@@ -17,6 +17,7 @@ from typing import Any
 
 import msgspec
 
+from harness.paxos.backends.real.agent_monitor import EXIT_RECORD
 from harness.paxos.clients.open_loop import OpenLoop
 from harness.paxos.clients.operator import Operators
 from harness.paxos.system import make_client_config, make_parts
@@ -28,8 +29,9 @@ from nemesis.port import MemberChange
 from paxos_impl.ipc.frames import decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
-from paxos_impl.process.host import EXIT_RECORD, EXIT_STOPPED, print_to_log
+from paxos_impl.process.host import EXIT_STOPPED
 from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
+from paxos_impl.process.monitor import print_to_log
 
 FRAMES_AT_ONCE = 64
 REPORT_NS = 100_000_000

@@ -1,237 +1,80 @@
-"""The file port on a real directory."""
-
-from __future__ import annotations
-
-import os
-from collections.abc import Iterator
-from pathlib import Path
+"""The file interface on a real directory."""
 
 import pytest
 
-from harness.paxos.backends.real.power import cut_power
-from paxos_impl.log import Log, PromiseRecord
-from paxos_impl.process.files import RealFiles, read_disk_record
-from paxos_impl.process.panel import PANEL_BYTES, Panel, Word
+from paxos_impl.log import EMPTY_CHECKPOINT, Log, LogCorrupted, PromiseRecord, RoundRecord
+from paxos_impl.process.files import DirectoryFiles
 
 
 @pytest.fixture
-def panel() -> Panel:
-    return Panel(memoryview(bytearray(PANEL_BYTES)))
+def open_files(tmp_path):
+    opened = []
+
+    def open_files():
+        opened.append(DirectoryFiles(tmp_path))
+        return opened[-1]
+
+    yield open_files
+    for files in opened:
+        files.close()
 
 
-@pytest.fixture
-def files(tmp_path: Path, panel: Panel) -> Iterator[RealFiles]:
-    made = RealFiles(tmp_path / "agent", panel)
-    yield made
-    made.close()
-
-
-def durable(files: RealFiles, name: str) -> int:
-    record = read_disk_record(files.panel)
-    return record.durable[(files.directory / name).stat().st_ino]
-
-
-def test_files_are_made_appended_read_and_listed(files: RealFiles) -> None:
+def test_files_are_made_appended_read_and_listed(open_files, tmp_path):
+    (tmp_path / ".identity").touch()
+    files = open_files()
     files.create("log-1")
     files.append("log-1", b"abc")
     files.append("log-1", b"def")
     files.create("log-0")
     assert files.names() == ["log-0", "log-1"]
-    assert files.read("log-1") == b"abcdef"
     files.truncate("log-1", 2)
-    files.append("log-1", b"x")
-    assert files.read("log-1") == b"abx"
+    files.rename("log-1", "log-0")
+    files.append("log-0", b"x")
+    assert open_files().read("log-0") == b"abx"
+    files.create("log-0")
+    assert files.read("log-0") == b""
     files.remove("log-0")
-    assert files.names() == ["log-1"]
+    assert files.names() == []
 
 
-def test_durable_size_is_published_only_after_a_sync(files: RealFiles) -> None:
-    files.create("log")
-    files.append("log", b"abc")
-    assert durable(files, "log") == 0
-    files.sync("log")
-    assert durable(files, "log") == 3
-    files.append("log", b"def")
-    assert durable(files, "log") == 3
-    files.truncate("log", 1)
-    assert durable(files, "log") == 1
-
-
-def test_durable_sizes_survive_the_process(files: RealFiles, panel: Panel) -> None:
-    for name in ("a", "b"):
-        files.create(name)
-    for name, size in (("a", 1), ("b", 2), ("b", 3), ("a", 4), ("a", 5)):
-        files.append(name, b"x" * (size - len(files.read(name))))
-        files.sync(name)
-    assert (durable(files, "a"), durable(files, "b")) == (5, 3)
-    files.truncate("a", 2)
-    assert (durable(files, "a"), durable(files, "b")) == (2, 3)
-    again = RealFiles(files.directory, panel)
-    again.append("b", b"y")
-    again.sync("b")
-    assert (durable(again, "a"), durable(again, "b")) == (2, 4)
-    again.close()
-
-
-def test_directory_changes_are_pending_until_the_directory_is_synced(files: RealFiles) -> None:
-    files.create("a")
-    files.rename("a", "b")
-    files.create("c")
-    files.remove("c")
-    pending = read_disk_record(files.panel).pending
-    assert [(change.what, change.name, change.new) for change in pending] == [
-        ("create", "a", ""),
-        ("rename", "a", "b"),
-        ("create", "c", ""),
-        ("remove", "c", ""),
-    ]
-    files.sync_directory()
-    assert read_disk_record(files.panel).pending == []
-    assert list(files.limbo.iterdir()) == []
-
-
-def test_a_renamed_file_keeps_its_durable_bytes_and_is_appended_to(files: RealFiles) -> None:
-    files.create("a.tmp")
-    files.append("a.tmp", b"abc")
-    files.sync("a.tmp")
-    files.create("a")
-    files.rename("a.tmp", "a")
-    files.append("a", b"d")
-    assert files.read("a") == b"abcd"
-    assert durable(files, "a") == 3
-
-
-def test_create_empties_an_old_file(files: RealFiles) -> None:
-    files.create("a")
-    files.append("a", b"old")
-    files.sync("a")
-    files.create("a")
-    assert files.read("a") == b""
-    assert durable(files, "a") == 0
-
-
-def test_next_incarnation_sees_the_files_and_pending_directory_changes_of_the_last(
-    files: RealFiles, tmp_path: Path, panel: Panel
-) -> None:
-    files.create("log")
-    files.append("log", b"abc")
-    files.sync("log")
-    files.append("log", b"def")
-    files.remove("log")
-    files.create("log2")
-    again = RealFiles(tmp_path / "agent", panel)
-    again.append("log2", b"x")
-    assert again.read("log2") == b"x"
-    again.create("log")
-    again.remove("log")
-    assert len(read_disk_record(panel).pending) == 5
-    assert sorted(path.name for path in again.limbo.iterdir()) == ["1", "2"]
-
-
-def test_append_to_a_full_disk_writes_half_of_the_bytes_and_fails(files: RealFiles, panel: Panel) -> None:
-    files.create("log")
-    panel.words[Word.DISK_FULL] = 1
-    with pytest.raises(OSError, match="no space"):
-        files.append("log", b"abcdef")
-    with pytest.raises(OSError, match="no space"):
-        files.create("other")
-    assert files.read("log") == b"abc"
-    assert panel.words[Word.APPENDS_REFUSED] == 2
-    panel.words[Word.DISK_FULL] = 0
-    files.append("log", b"!")
-    assert files.read("log") == b"abc!"
-
-
-def test_append_to_a_full_disk_fails_even_if_the_fault_ends_meanwhile(
-    files: RealFiles, panel: Panel, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Otherwise the whole record would follow its own first half, and the log would be damaged in a part that
-    counts as durable."""
-    files.create("log")
-    panel.words[Word.DISK_FULL] = 1
-    write = os.write
-
-    def freed_while_writing(fd: int, data: bytes) -> int:
-        panel.words[Word.DISK_FULL] = 0
-        return write(fd, data)
-
-    monkeypatch.setattr(os, "write", freed_while_writing)
-    with pytest.raises(OSError, match="no space"):
-        files.append("log", b"abcdef")
-    assert files.read("log") == b"abc"
-
-
-def test_injected_sync_failure_happens_once_and_loses_unsynced_data(files: RealFiles, panel: Panel) -> None:
-    files.create("log")
-    files.append("log", b"abc")
-    files.sync("log")
-    files.append("log", b"def")
-    panel.words[Word.FAIL_SYNCS] = 1
-    with pytest.raises(OSError, match="input/output"):
-        files.sync("log")
-    assert files.read("log") == b"abc"
-    assert panel.words[Word.SYNCS_FAILED] == 1
-    files.sync("log")
-
-
-def test_slow_syncs_are_counted(files: RealFiles, panel: Panel) -> None:
-    files.create("log")
-    panel.words[Word.SLOW_SYNC_NS] = 1_000_000
-    files.sync("log")
-    assert panel.words[Word.SYNCS_SLOWED] == 1
-
-
-def test_append_hook_runs_before_the_sync(tmp_path: Path, panel: Panel) -> None:
-    seen: list[int] = []
-    files = RealFiles(tmp_path / "agent", panel, lambda: seen.append(panel.words[Word.SYNCS]))
-    files.create("log")
-    files.append("log", b"abc")
-    files.sync("log")
-    assert seen == [0]
-
-
-def test_log_works_on_real_files(files: RealFiles, tmp_path: Path, panel: Panel) -> None:
+def padded_log(files):
     log = Log(files)
     log.recover()
-    log.append(PromiseRecord((3, 1)))
-    log.flush()
-    log.begin_sync()
-    log.end_sync()
-    assert log.durable == log.end > 0
-    _, records = Log(RealFiles(tmp_path / "agent", panel)).recover()
-    assert records == [PromiseRecord((3, 1))]
-
-
-def long_log(files: RealFiles) -> Log:
-    """5,000 records are synced, and one more is written."""
-    log = Log(files)
-    log.recover()
-    for round_ in range(5001):
-        if round_ in (0, 5000):
-            log.begin_sync()
-            log.end_sync()
+    for round_ in range(5000):
         log.append(PromiseRecord((round_, 0)))
         log.flush()
+    log.begin_sync()
+    log.end_sync()
     assert (files.directory / "log-00000000").stat().st_size > log.end == len(files.read("log-00000000"))
     return log
 
 
-@pytest.mark.parametrize("panel_lost", [False, True])
-def test_a_padded_log_is_recovered_whole(files: RealFiles, panel: Panel, panel_lost: bool) -> None:
-    end = long_log(files).end
-    again = RealFiles(files.directory, Panel(memoryview(bytearray(PANEL_BYTES))) if panel_lost else panel)
-    assert len(Log(again).recover()[1]) == 5001
-    assert (files.directory / "log-00000000").stat().st_size == end
-    again.close()
+def test_recovery_truncates_the_padding_of_the_last_segment(open_files, tmp_path):
+    end = padded_log(open_files()).end
+    assert len(Log(open_files()).recover()[1]) == 5000
+    assert (tmp_path / "log-00000000").stat().st_size == end
 
 
-def test_only_the_newest_segment_is_padded(files: RealFiles) -> None:
-    end = long_log(files).end
-    files.create("log-00000001")
-    assert (files.directory / "log-00000000").stat().st_size == end
+def padded_segment_and_another(files):
+    """The checkpoint that would replace the first segment is never finished."""
+    log = padded_log(files)
+    first_end = log.end
+    log.start_checkpoint(EMPTY_CHECKPOINT)
+    log.append(RoundRecord(7))
+    log.flush()
+    return first_end
 
 
-def test_a_power_cut_tears_the_record_and_not_the_padding(files: RealFiles, panel: Panel) -> None:
-    log = long_log(files)
-    assert cut_power(files.directory, panel, "torn", lambda: 0.5)["unsynced_bytes"] == log.end - log.durable
-    assert log.durable < (files.directory / "log-00000000").stat().st_size < log.end
+def test_recovery_skips_padding_between_segments(open_files):
+    padded_segment_and_another(open_files())
+    _, records = Log(open_files()).recover()
+    assert (len(records), records[-1]) == (5001, RoundRecord(7))
+
+
+def test_zeroed_record_is_not_mistaken_for_padding(open_files, tmp_path):
+    end = padded_segment_and_another(open_files())
+    path = tmp_path / "log-00000000"
+    data = path.read_bytes()
+    path.write_bytes(data[: data.rindex(b"PxL", 0, end)].ljust(len(data), b"\0"))
+    with pytest.raises(LogCorrupted):
+        Log(open_files()).recover()

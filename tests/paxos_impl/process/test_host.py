@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import mmap
 import random
 import threading
 import time
@@ -27,26 +26,29 @@ from paxos_impl.messages import (
     Reply,
     Request,
 )
-from paxos_impl.process.host import EXIT_STOPPED, Host
+from paxos_impl.parts import CORRECT
+from paxos_impl.process.agent_process import run_node
+from paxos_impl.process.host import EXIT_STOPPED
 from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
-from paxos_impl.process.panel import PANEL_BYTES, Panel
+from paxos_impl.process.monitor import Monitor
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 WAIT_S = 20.0
 MILLISECOND = 1_000_000
 
 
-class Recorder:
+class Recorder(Monitor):
     """Records the kinds of the traced events."""
 
     def __init__(self) -> None:
         self.kinds: list[str] = []
 
-    def trace(self, time_ns: int, kind: str, *rest: Any) -> None:
+    def trace(self, kind: str, *rest: Any) -> None:
         self.kinds.append(kind)
 
-    def flush(self) -> None:
-        pass
+
+def run(config, mailbox, directory, monitor):
+    return run_node(config, 1, directory, mailbox, monitor, random.Random(1).random, CORRECT)
 
 
 class Alone:
@@ -56,11 +58,12 @@ class Alone:
         near, far = SeqQueue.pair()
         self.recorder = Recorder()
         config = Config(0, "replica", ("r0",), (0,), (0,), (0,), True)
-        panel = Panel(memoryview(mmap.mmap(-1, PANEL_BYTES)))
-        host = Host(config, Mailbox(far, 0, 1), directory, panel, self.recorder, random.Random(1).random)
+        mailbox = Mailbox(far, 0, 1)
         self.queue, self._far = near, far
         self.code = -1
-        self._thread = threading.Thread(target=lambda: setattr(self, "code", host.run()))
+        self._thread = threading.Thread(
+            target=lambda: setattr(self, "code", run(config, mailbox, directory, self.recorder))
+        )
         self._thread.start()
         self.session = self.ask(Command(CLIENT, 0, 0, "open", "")).result
 
@@ -165,23 +168,23 @@ def test_undecodable_frame_is_dropped(alone: Alone) -> None:
 class Scripted(Mailbox):
     """Returns the prepared frames of each poll and sets the clock for it; then returns the stop order."""
 
-    def __init__(self, panel: Any, looks: list[tuple[int, list[bytes]]]) -> None:
+    def __init__(self, clock: Any, looks: list[tuple[int, list[bytes]]]) -> None:
         self.pair = SeqQueue.pair()
         super().__init__(self.pair[0], 0, 1)
-        self.panel, self.looks = panel, looks
+        self.clock, self.looks = clock, looks
         self.sent: list[tuple[int, Any]] = []
 
     def receive_all(self, limit: int, timeout_ms: float | None = 0) -> list[bytes]:
         if not self.looks:
             return encode_frames(CONTROL_ADDRESS, 0, (0,), ("stop",))
-        self.panel.clock_ns, frames = self.looks.pop(0)
+        self.clock.clock_ns, frames = self.looks.pop(0)
         return frames
 
     def send_all(self, outbox: Any) -> None:
         self.sent += outbox
 
 
-class SetClock(Panel):
+class SetClock(Monitor):
     clock_ns = 0
 
     def now_ns(self) -> int:
@@ -196,9 +199,9 @@ def test_host_handles_messages_before_timers_and_peers_before_clients(tmp_path: 
         (beat * 250 * MILLISECOND, request + encode_frames(1, 1, (0,), (Heartbeat((1, 1), beat, 0, 0),)))
         for beat in range(1, 6)
     ]
-    panel = SetClock(memoryview(mmap.mmap(-1, PANEL_BYTES)))
-    mailbox = Scripted(panel, looks)
-    assert Host(config, mailbox, tmp_path, panel, Recorder(), random.Random(1).random).run() == EXIT_STOPPED
+    clock = SetClock()
+    mailbox = Scripted(clock, looks)
+    assert run(config, mailbox, tmp_path, clock) == EXIT_STOPPED
     told = [message for _, message in mailbox.sent]
     assert [message.leader for message in told if isinstance(message, Reply)] == [1] * 5
     assert not [message for message in told if isinstance(message, PreVote)]
@@ -206,15 +209,9 @@ def test_host_handles_messages_before_timers_and_peers_before_clients(tmp_path: 
         end.close()
 
 
-def test_damaged_state_is_printed_to_the_log(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    config = Config(0, "replica", ("r0",), (0,), (0,), (0,), True)
-    panel = Panel(memoryview(mmap.mmap(-1, PANEL_BYTES)))
-    near, far = SeqQueue.pair()
-    host = Host(config, Mailbox(far, 0, 1), tmp_path, panel, Recorder(), random.Random(1).random)
-    host.node.context.trace("state_damaged", None, 7, None, [1, 2])
-    host.node.context.trace("state_doubted", None, 8, None, [])
-    near.close()
-    far.close()
+def test_damaged_state_is_printed_to_the_log(capsys: pytest.CaptureFixture[str]) -> None:
+    Monitor().trace("state_damaged", None, 7, None, [1, 2])
+    Monitor().trace("state_doubted", None, 8, None, [])
     first, second = capsys.readouterr().err.splitlines()
     assert "after slot 7" in first and "damaged" in first
     assert "that are down" in second

@@ -1,18 +1,20 @@
-"""The main function of the process of one agent (a node of the built-in Paxos). The launcher forks this process."""
+"""Prepares the process of one agent (a node of the built-in Paxos) for a run, with its record and its observed disk."""
 
-import gc
+from collections.abc import Callable
 from pathlib import Path
 
+from harness.paxos.backends.real.agent_monitor import AgentMonitor
+from harness.paxos.backends.real.ledger import SyncLedger
+from harness.paxos.backends.real.observed_disk import ObservedDisk
+from harness.paxos.backends.real.panel import PANEL_BYTES, Panel
 from harness.paxos.backends.real.recorder import AgentRecorder
+from harness.paxos.backends.real.trial_recovery import TrialRecoveries
 from harness.paxos.system import agent_specs, make_config, make_parts
 from nemesis.draws import stream
 from nemesis.plan import Plan
 from paxos_impl.ipc.seq_queue import SeqQueue
-from paxos_impl.process.host import Host
+from paxos_impl.process.agent_process import AgentProcess, collect_only_young_objects
 from paxos_impl.process.mailbox import Mailbox
-from paxos_impl.process.panel import PANEL_BYTES, Panel
-
-_NEVER = 2**31 - 1
 
 
 def panel_of(memory: memoryview, agent: int) -> Panel:
@@ -27,7 +29,7 @@ def client_log(directory: Path, address: int) -> Path:
     return directory / "logs" / f"client{address}.log"
 
 
-def run_agent(
+def make_agent_process(
     plan: Plan,
     directory: Path,
     data_directory: Path,
@@ -37,21 +39,29 @@ def run_agent(
     incarnation: int,
     *,
     founded: bool = False,
-) -> int:
-    """Run the agent and return its exit code.
+    enter: Callable[[], None] = lambda: None,
+) -> AgentProcess:
+    """Return the agent's process, not yet started. ``enter`` runs first in it.
 
     With ``founded``, an empty disk means data loss rather than a new node.
     """
-    # Collect only young objects. State and log have no cycles, and scanning them is slow.
-    gc.set_threshold(5000, _NEVER, _NEVER)
     name = agent_specs(plan)[agent].name
-    host = Host(
-        make_config(plan, agent, founded=founded),
-        Mailbox(queue, agent, incarnation),
-        data_directory / name,
-        panel_of(memory, agent),
-        AgentRecorder(directory, name, incarnation),
-        stream(f"{plan.seed}/agent/{name}/{incarnation}"),
-        make_parts(plan),
-    )
-    return host.run()
+    parts = make_parts(plan)
+    ledger = SyncLedger(data_directory / name)
+
+    def prepare(mailbox: Mailbox) -> AgentMonitor:
+        enter()
+        collect_only_young_objects()
+        panel = panel_of(memory, agent)
+        trials = TrialRecoveries(ledger, parts.log)
+
+        def on_append() -> None:
+            monitor.on_append()
+
+        ObservedDisk(ledger, panel, on_append, trials.on_name_change).install()
+        monitor = AgentMonitor(mailbox, panel, AgentRecorder(directory, name, incarnation), trials)
+        return monitor
+
+    config = make_config(plan, agent, founded=founded)
+    draw = stream(f"{plan.seed}/agent/{name}/{incarnation}")
+    return AgentProcess(config, incarnation, ledger.directory, queue, prepare, parts, draw)

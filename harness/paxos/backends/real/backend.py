@@ -6,7 +6,7 @@ in the backend interface, ``agents`` is a list of node numbers.
 
 * A node counts as up, and can be faulted, only after it has sent its first report to the harness.
 * Events that arrive while the backend waits for something else stay in ``events`` until they are handled.
-* Evidence of a fault's effect comes from exit codes, /proc, and counters in the switchboard and the file layer.
+* Evidence of a fault's effect comes from exit codes, /proc, and counters in the switchboard and the observed disk.
 * A node that stopped by itself stays down until it is restarted, and its exit is noted in the run's record.
 """
 
@@ -28,11 +28,13 @@ from harness.backends.exits import check_not_killed
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, RealTimeBackend, Step
 from harness.ipc.syscalls import memfd_create
+from harness.paxos.backends.real.agent_monitor import EXIT_MEANINGS, EXIT_RECORD
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.messages import Exited, Failed, Setup, Started
 from harness.paxos.backends.real.node import ClockFault, ProcessNode
-from harness.paxos.backends.real.power import cut_power
+from harness.paxos.backends.real.panel import PANEL_BYTES, WATCH_BITS, Word
+from harness.paxos.backends.real.power import lose_unsynced
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream
 from nemesis.faults import KINDS, Parameter, beyond_disks
@@ -42,8 +44,7 @@ from nemesis.processes import Victim
 from nemesis.triggers import SIMULATOR_ONLY
 from paxos_impl.marker import FIRST_MARKER
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
-from paxos_impl.process.host import EXIT_MEANINGS, EXIT_RECORD, EXIT_STOPPED, EXIT_VIOLATION
-from paxos_impl.process.panel import PANEL_BYTES, WATCH_BITS, Word
+from paxos_impl.process.host import EXIT_STOPPED, EXIT_VIOLATION
 
 START_S = 60.0
 """How long a process may take to start and send its first report."""
@@ -111,6 +112,7 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
         for node in self._nodes:
             node.folder.mkdir(parents=True, exist_ok=True)
             (node.folder / FIRST_MARKER).touch()
+            node.ledger.open()
         for folder in ("history", "decided", "trace", "logs"):
             (self.directory / folder).mkdir(exist_ok=True)
         setup = Setup(encode_plan(self.plan), str(self.directory), str(self.data), len(self.client_addresses))
@@ -325,7 +327,7 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
         evidence: Evidence = {}
         for node in self._select(agents):
             draw = stream(f"{seed}/{node.name}")
-            lost = cut_power(node.folder, node.panel, unsynced, draw)
+            lost = lose_unsynced(node.ledger, unsynced, draw)
             evidence[node.name] = {**killed.get(node.name, {"state": "gone"}), **lost}
         return evidence
 

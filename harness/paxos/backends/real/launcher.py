@@ -1,6 +1,7 @@
-"""The launcher forks all other processes of the ``processes`` backend (see ``harness/backends/launcher.py``).
+"""The launcher starts the agents, the clients and the switchboard of a run, each as a ``multiprocessing.Process``.
 
-If the harness dies, even by SIGKILL, the kernel kills the launcher and then all its children.
+``harness/backends/launcher.py`` says why it is a process of its own. If the harness dies, even by SIGKILL, the kernel
+kills the launcher and then all its children.
 """
 
 import gc
@@ -12,14 +13,17 @@ import socket
 import sys
 from collections import deque
 from collections.abc import Sequence
+from multiprocessing.connection import wait
+from multiprocessing.context import ForkProcess
+from multiprocessing.process import BaseProcess
 from pathlib import Path
 
 from harness.backends.launcher import LauncherHandle, receive_request, send_notice
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS
 from harness.errors import HarnessFault
-from harness.ipc.children import Children, die_with_parent, print_to
+from harness.ipc.children import die_with_parent, print_to
 from harness.paxos.backends.real import messages
-from harness.paxos.backends.real.agent_process import client_log, log_path, run_agent
+from harness.paxos.backends.real.agent_process import client_log, log_path, make_agent_process
 from harness.paxos.backends.real.messages import Exited, Failed, Notice, Setup, Spawn, Started
 from harness.paxos.backends.real.switchboard import Switchboard
 from harness.paxos.clients.process import run_client
@@ -38,30 +42,35 @@ class _Server:
         self.memory = memory
         self.setup = setup
         self.plan = decode_plan(setup.plan)
-        self.children: Children[Spawn] = Children()
+        self.children: dict[int, tuple[Spawn, BaseProcess]] = {}
+        """Each child by its sentinel, the descriptor that becomes readable when it exits."""
         self.attach, self.attach_far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         """Passes each new child's queue to the switchboard, which holds ``attach_far``."""
 
     def run(self) -> None:
         """Serve until the harness closes the control socket."""
-        poll = select.poll()
-        poll.register(self.control, select.POLLIN)
-        poll.register(self.children.wake, select.POLLIN)
         while True:
-            for fd, _ in poll.poll():
-                if fd == self.children.wake:
-                    for pid, child, code in self.children.reap():
-                        self._notify(Exited(child.role, child.address, child.incarnation, pid, code))
-                    continue
-                data, _ = receive_request(self.control)
-                if not data:
-                    self._kill_all()
-                    return
-                request = messages.decode_request(data)
-                try:
-                    self._spawn(request)
-                except OSError as error:
-                    self._notify(Failed(f"cannot start {request.role} {request.address}: {error}"))
+            ready = wait([self.control, *self.children])
+            for sentinel in [one for one in self.children if one in ready]:
+                self._reap(sentinel)
+            if self.control not in ready:
+                continue
+            data, _ = receive_request(self.control)
+            if not data:
+                self._kill_all()
+                return
+            request = messages.decode_request(data)
+            try:
+                self._spawn(request)
+            except OSError as error:
+                self._notify(Failed(f"cannot start {request.role} {request.address}: {error}"))
+
+    def _reap(self, sentinel: int) -> None:
+        child, process = self.children.pop(sentinel)
+        process.join()
+        assert process.pid is not None and process.exitcode is not None
+        self._notify(Exited(child.role, child.address, child.incarnation, process.pid, process.exitcode))
+        process.close()
 
     def _notify(self, notice: Notice, fds: Sequence[int] = ()) -> None:
         send_notice(self.control, messages.encode(notice), fds)
@@ -72,16 +81,12 @@ class _Server:
         The ``near`` end goes to the switchboard. That of the switchboard's own queue goes to the harness.
         """
         near, far = SeqQueue.pair()
-        launcher = os.getpid()
-
-        def run() -> int:
-            die_with_parent(launcher)
-            near.close()
-            return self._child(request, far)
-
-        pid = self.children.fork(request, run)
+        process = self._make_process(request, near, far)
+        process.start()
         far.close()
-        started = Started(request.role, request.address, request.incarnation, pid)
+        self.children[process.sentinel] = (request, process)
+        assert process.pid is not None
+        started = Started(request.role, request.address, request.incarnation, process.pid)
         if request.role == "switchboard":
             self._notify(started, [near.fileno()])
             self.attach_far.close()
@@ -91,29 +96,44 @@ class _Server:
             self._notify(started)
         near.close()
 
-    def _child(self, request: Spawn, queue: SeqQueue) -> int:
-        self.control.close()
-        self.attach.close()
-        if request.role != "switchboard":
-            self.attach_far.close()
+    def _make_process(self, request: Spawn, near: SeqQueue, far: SeqQueue) -> BaseProcess:
+        launcher = os.getpid()
         plan = self.plan
         directory = Path(self.setup.directory)
+
+        def enter(log: Path) -> None:
+            die_with_parent(launcher)
+            near.close()
+            self.control.close()
+            self.attach.close()
+            if request.role != "switchboard":
+                self.attach_far.close()
+            print_to(log)
+
+        def run_switchboard() -> None:
+            enter(directory / "logs" / "switchboard.log")
+            Switchboard(far, self.attach_far, plan.seed).run()
+
+        def run_clients() -> None:
+            enter(client_log(directory, request.address))
+            sys.exit(run_client(plan, directory, far, request.address, self.setup.client_processes))
+
         if request.role == "switchboard":
-            print_to(directory / "logs" / "switchboard.log")
-            Switchboard(queue, self.attach_far, plan.seed).run()
-            return 0
+            return ForkProcess(target=run_switchboard, name="switchboard")
         if request.role == "client":
-            print_to(client_log(directory, request.address))
-            return run_client(plan, directory, queue, request.address, self.setup.client_processes)
-        print_to(log_path(plan, directory, request.address, request.incarnation))
+            return ForkProcess(target=run_clients, name="clients")
+        agent = request.address
+        log = log_path(plan, directory, agent, request.incarnation)
         data = Path(self.setup.data_directory)
-        return run_agent(plan, directory, data, queue, self.memory, request.address, request.incarnation, founded=True)
+        return make_agent_process(
+            plan, directory, data, far, self.memory, agent, request.incarnation, founded=True, enter=lambda: enter(log)
+        )
 
     def _kill_all(self) -> None:
-        for pid in self.children.labels:
-            os.kill(pid, signal.SIGKILL)
-        for pid in self.children.labels:
-            os.waitpid(pid, 0)
+        for _, process in self.children.values():
+            process.kill()
+        for _, process in self.children.values():
+            process.join()
 
 
 class LauncherError(HarnessFault):

@@ -1,7 +1,7 @@
 """The harness's state for one node of the ``processes`` backend, and the faults of that node's disk and clock.
 
-The harness and the node's process share a *panel* of 64-bit words (``paxos_impl/process/panel.py``). The process
-publishes its progress there, and its file layer and clock read there which faults to simulate. ``fault`` is a fault's
+The harness and the node's process share a *panel* of 64-bit words (``panel.py``). The process
+publishes its progress there, and its observed disk and clock read there which faults to simulate. ``fault`` is a fault's
 index in the plan.
 """
 
@@ -11,14 +11,15 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.backends.real_time import Member
-from harness.paxos.backends.real.power import flip_byte, wipe
+from harness.paxos.backends.real.ledger import SyncLedger
+from harness.paxos.backends.real.panel import Panel, Word
+from harness.paxos.backends.real.power import erase, flip_synced_bit
 from harness.paxos.system import AgentSpec
 from nemesis.draws import stream
 from nemesis.faults import Parameter, steps_as
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.port import Evidence
 from paxos_impl.process.host import EXIT_STORAGE
-from paxos_impl.process.panel import Panel, Word
 
 
 class ClockFault(NamedTuple):
@@ -33,6 +34,7 @@ class ProcessNode(Member):
         super().__init__(spec.id, spec.name, spec.role)
         self.panel = panel
         self.folder = folder
+        self.ledger = SyncLedger(folder)
         self.ready = False
         """Whether its current incarnation has sent a report."""
         self.clock_faults: dict[int, ClockFault] = {}
@@ -69,10 +71,10 @@ class ProcessNode(Member):
             self._publish_conditions()
             return {"armed": kind, "so_far": so_far}
         if steps.operation == "wipe":
-            return wipe(self.folder, self.panel)
+            return erase(self.ledger)
         self._disk_was_corrupted = True
         draw = stream(f"{seed}/{self.name}")
-        return flip_byte(self.folder, self.panel, draw, newest=params["record"] == "newest")
+        return flip_synced_bit(self.ledger, draw, newest=params["record"] == "newest")
 
     def heal_disk(self, fault: int) -> Evidence:
         self._conditions.remove(fault)

@@ -1,127 +1,120 @@
 """Emulates power loss and disk corruption by editing the files of an agent (node) whose process is dead.
 
-SIGKILL alone loses no data, because the page cache survives. So each agent publishes in shared memory (its ``Panel``)
-which bytes and directory changes are not synced yet, and this module removes them.
-
-Bytes are lost by the same model as on the other backends (``unsynced.py``). Directory changes are undone in reverse
-order. Not emulated: undoing a truncation, and losing bytes that the agent's file layer wrongly believes to be synced.
+SIGKILL alone loses no data, because the page cache survives. So this module removes what the agent's sync ledger does
+not list as durable. Bytes are lost by the same model as on the other backends (``unsynced.py``).
 """
 
 from pathlib import Path
 
-from harness.backends.disk_model.unsynced import Change, cut
+from harness.backends.disk_model.unsynced import Change, Loss, cut, written_bytes
 from harness.paxos.backends.newest_record import newest_record
+from harness.paxos.backends.real.ledger import Listing, SyncLedger, data_end_of
 from nemesis.draws import Draw, below
 from nemesis.port import Evidence
 from paxos_impl.marker import is_marker
-from paxos_impl.process.files import LIMBO, DiskRecord, NameChange, drop_padding, publish, read_disk_record
-from paxos_impl.process.panel import Panel
 
 
-def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evidence:
-    """Remove unsynced data as ``unsynced`` says (lost, torn, garbled, scattered, kept). The agent must be dead."""
-    drop_padding(directory, panel)
-    record = read_disk_record(panel)
-    random_count = below(draw, len(record.pending) + 1)
-    kept_changes = {"lost": 0, "kept": len(record.pending)}.get(unsynced, random_count)
-    for change in reversed(record.pending[kept_changes:]):
-        _undo(directory, change)
-    for path in _set_aside_files(directory):
-        path.unlink()
-    survived: dict[int, int] = {}  # inode -> size
-    total_unsynced = lost = garbled = 0
-    for path in _files(directory):
-        status = path.stat()
-        durable = min(record.durable.get(status.st_ino, 0), status.st_size)
-        tail = status.st_size - durable
-        appended = [Change(offset=durable, length=tail, old=b"", size=durable, time_ns=0)] if tail else []
-        with path.open("r+b") as file:
-            loss = cut(file.fileno(), status.st_size, appended, unsynced, draw)
-        survived[status.st_ino] = loss.size
-        total_unsynced += tail
-        lost += loss.lost
-        garbled += loss.garbled
-    publish(panel, DiskRecord(survived, []))
-    return {
-        "unsynced_bytes": total_unsynced,
-        "lost_bytes": lost,
-        "garbled_bytes": garbled,
-        "lost_names": len(record.pending) - kept_changes,
-    }
-
-
-def wipe(directory: Path, panel: Panel) -> Evidence:
-    """Delete all files, synced or not. The agent must be dead."""
-    drop_padding(directory, panel)
-    files = _files(directory)
-    evidence = {"wiped_files": len(files), "wiped_bytes": sum(path.stat().st_size for path in files)}
-    for path in (*files, *_set_aside_files(directory)):
-        path.unlink()
-    publish(panel, DiskRecord({}, []))
+def lose_unsynced(ledger: SyncLedger, unsynced: str, draw: Draw) -> Evidence:
+    """Remove unsynced names and data as ``unsynced`` says (lost, torn, garbled, scattered, kept)."""
+    listings = ledger.listings()
+    name_changes = len(listings) - 1
+    random_count = below(draw, name_changes + 1)
+    kept_changes = {"lost": 0, "kept": name_changes}.get(unsynced, random_count)
+    _restore_names(ledger, listings[kept_changes])
+    evidence = {"unsynced_bytes": 0, "lost_bytes": 0, "garbled_bytes": 0, "lost_names": name_changes - kept_changes}
+    for name, inode in sorted(ledger.current_listing().items()):
+        unsynced_bytes, loss = cut_file(ledger, inode, ledger.directory / name, unsynced, draw)
+        evidence["unsynced_bytes"] += unsynced_bytes
+        evidence["lost_bytes"] += loss.lost
+        evidence["garbled_bytes"] += loss.garbled
+    ledger.note_everything_durable()
     return evidence
 
 
-def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -> Evidence:
-    """Flip one bit of a synced byte, or with ``newest`` of the last synced record. The agent must be dead."""
-    durable = read_disk_record(panel).durable
-    files = [(path, durable.get(path.stat().st_ino, 0)) for path in _files(directory)]
-    files = [(path, size) for path, size in files if 0 < size <= path.stat().st_size and not is_marker(path.name)]
-    if not files:
+def _restore_names(ledger: SyncLedger, listing: Listing) -> None:
+    for name, inode in ledger.current_listing().items():
+        if listing.get(name) != inode:
+            ledger.removed_path(inode).unlink(missing_ok=True)  # a second link, from a rename that never happened
+            (ledger.directory / name).rename(ledger.removed_path(inode))
+    for name, inode in listing.items():
+        if ledger.removed_path(inode).exists():
+            ledger.removed_path(inode).replace(ledger.directory / name)
+
+
+def cut_file(ledger: SyncLedger, inode: int, path: Path, unsynced: str, draw: Draw) -> tuple[int, Loss]:
+    """Apply a power cut to one file. Returns the number of its unsynced bytes, and what was lost."""
+    content = path.read_bytes()
+    if ledger.before_path(inode).exists():
+        changes = _rewritten(ledger.before_path(inode).read_bytes(), content)
+    else:
+        data_end, size = ledger.synced(inode)
+        changes = _appended(data_end, size, content)
+    with path.open("r+b") as file:
+        return written_bytes(changes), cut(file.fileno(), len(content), changes, unsynced, draw)
+
+
+def _appended(synced_end: int, synced_size: int, content: bytes) -> list[Change]:
+    """The changes of a file whose synced data is intact: new data, perhaps over its padding, and new padding."""
+    changes = []
+    size = synced_size
+    data_end = data_end_of(content)
+    if data_end > synced_end:
+        start = len(content) - len(content[synced_end:].lstrip(b"\0"))  # the zeros before it may be synced data
+        changes.append(Change(offset=start, length=data_end - start, old=b"", size=size, time_ns=0))
+        size = max(size, data_end)
+    if len(content) != size:
+        changes.append(Change.resize(size, len(content), old=b"", time_ns=0))
+    return changes
+
+
+def _rewritten(before: bytes, content: bytes) -> list[Change]:
+    """The changes of a file that was truncated, and perhaps appended to again."""
+    pairs = enumerate(zip(before, content, strict=False))
+    common = next((index for index, (old, new) in pairs if old != new), min(len(before), len(content)))
+    truncation = Change.resize(len(before), common, old=before[common:], time_ns=0)
+    return [truncation, *_appended(common, common, content)]
+
+
+def erase(ledger: SyncLedger) -> Evidence:
+    """Delete all files, synced or not."""
+    files = [ledger.directory / name for name in ledger.current_listing()]
+    evidence = {"wiped_files": len(files), "wiped_bytes": sum(path.stat().st_size for path in files)}
+    for path in files:
+        path.unlink()
+    ledger.note_everything_durable()
+    return evidence
+
+
+def flip_synced_bit(ledger: SyncLedger, draw: Draw, newest: bool = False) -> Evidence:
+    """Flip one bit of a synced byte, or with ``newest`` of the last synced record."""
+    synced = {}
+    for name, inode in sorted(ledger.current_listing().items()):
+        data = (ledger.directory / name).read_bytes()[: ledger.synced(inode).data_end]
+        if data and not is_marker(name):
+            synced[name] = data
+    if not synced:
         return {"nothing_to_damage": True}
     if newest:
-        found = newest_record({path.name: path.read_bytes()[:size] for path, size in files})
+        found = newest_record(synced)
         if found is None:
             return {"nothing_to_damage": True}
-        _make_markers_durable(directory, panel)
+        _make_markers_durable(ledger)
         name, start, end = found
-        path = directory / name
         at = start + below(draw, end - start)
     else:
-        path, size = files[below(draw, len(files))]
-        at = below(draw, size)
-    with path.open("r+b") as file:
+        name = list(synced)[below(draw, len(synced))]
+        at = below(draw, len(synced[name]))
+    with (ledger.directory / name).open("r+b") as file:
         file.seek(at)
-        byte = file.read(1)[0]
-        file.seek(at)
-        file.write(bytes([byte ^ 1 << below(draw, 8)]))
-    return {"file": path.name, "byte": at}
+        file.write(bytes([synced[name][at] ^ 1 << below(draw, 8)]))
+    return {"file": name, "byte": at}
 
 
-def _make_markers_durable(directory: Path, panel: Panel) -> None:
+def _make_markers_durable(ledger: SyncLedger) -> None:
     """An agent never syncs the marker file with which it detects lost data (``paxos_impl/marker.py``).
 
     But corruption at rest happens long after the OS has flushed that file.
     """
-    record = read_disk_record(panel)
-    for path in _files(directory):
-        if is_marker(path.name):
-            status = path.stat()
-            record.durable[status.st_ino] = status.st_size
-    publish(panel, record)
-
-
-def _undo(directory: Path, change: NameChange) -> None:
-    """Undo one directory change. The agent may have died after announcing the change but before making it.
-
-    A file that the change removed or replaced was set aside in the folder ``LIMBO``, and is now put back.
-    """
-    aside = directory / LIMBO / change.aside if change.aside else None
-    if change.what == "rename":
-        if (directory / change.new).exists() and not (directory / change.name).exists():
-            (directory / change.new).rename(directory / change.name)
-        if aside is not None and aside.exists():
-            aside.replace(directory / change.new)
-        return
-    if change.what == "create" and (aside is None or aside.exists()):
-        (directory / change.name).unlink(missing_ok=True)
-    if aside is not None and aside.exists():
-        aside.replace(directory / change.name)
-
-
-def _files(directory: Path) -> list[Path]:
-    return sorted(path for path in directory.iterdir() if not path.name.startswith("."))
-
-
-def _set_aside_files(directory: Path) -> list[Path]:
-    aside = directory / LIMBO
-    return sorted(aside.iterdir()) if aside.is_dir() else []
+    for name, inode in ledger.current_listing().items():
+        if is_marker(name):
+            ledger.note_file_durable(inode, ledger.directory / name)

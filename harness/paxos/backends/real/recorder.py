@@ -13,7 +13,7 @@ TRACE_ROWS_MAX = 2_000_000
 
 
 class AgentRecorder:
-    """Implements ``paxos_impl.process.host.Recorder`` for one incarnation."""
+    """Implements ``agent_monitor.Recorder`` for one incarnation."""
 
     def __init__(self, directory: Path, name: str, incarnation: int, trace_rows_max: int = TRACE_ROWS_MAX) -> None:
         file = f"{name}.{incarnation}.rows"

@@ -42,6 +42,7 @@ from functools import partial
 from math import floor
 from typing import Any, TypedDict, Unpack
 
+from harness.paxos.backends.sent_kinds import SENT_KINDS
 from harness.paxos.backends.simulated.clients import SimulatedLoad, SimulatedOperators
 from harness.paxos.backends.simulated.exits import end_by_exception
 from harness.paxos.backends.simulated.loop import EventLoop
@@ -59,7 +60,6 @@ from paxos_impl.gate import Gate
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage, MembersReply
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
-from paxos_impl.process.host import SENT_KINDS
 
 RESTART_NS = 5_000_000
 """The delay from a restart request until the agent runs."""

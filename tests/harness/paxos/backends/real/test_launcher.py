@@ -16,10 +16,10 @@ from harness.ipc.syscalls import memfd_create
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.real.launcher import Launcher
 from harness.paxos.backends.real.messages import Setup
+from harness.paxos.backends.real.panel import PANEL_BYTES
 from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, encode_plan
-from paxos_impl.process.panel import PANEL_BYTES
 
 START_S = 60.0
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from harness.paxos.backends.real.panel import WATCHED_KINDS
 from nemesis.triggers import BLACK_BOX_ONLY, SIMULATOR_ONLY, WATCHABLE
-from paxos_impl.process.panel import WATCHED_KINDS
 
 
 def test_every_trigger_except_would_forget_works_on_real_processes() -> None:

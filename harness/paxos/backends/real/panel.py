@@ -1,11 +1,9 @@
-"""Panel: shared memory between an agent's process and its supervisor. It outlives the process.
+"""Panel: shared memory between the harness and its code in an agent's process. It outlives the process.
 
 It holds what messages cannot carry because the agent may be paused or dead: clock offset and rate, disk faults, watched
-events, progress, and the disk record (which bytes are durable). With that record the harness emulates a power cut after
-SIGKILL, which by itself loses no data.
+events, and progress. Each word is a signed 64-bit number, accessed atomically.
 
-Each word is a signed 64-bit number, accessed atomically. The disk record alternates between two buffers, so a process
-killed while writing leaves the previous one intact.
+Only the released classes in ``harness/_compat`` use the disk record, and the words that describe it.
 """
 
 import struct
@@ -54,7 +52,7 @@ RATE_ONE = 1_000_000_000
 
 
 class Word:
-    """Word indexes. The supervisor writes the first group, the agent the second. An Enum would be five times slower."""
+    """Word indexes. The harness writes the first group, the agent's process the second. An Enum would be slower."""
 
     CLOCK_VERSION = 0
     """0: never set; odd: being changed."""

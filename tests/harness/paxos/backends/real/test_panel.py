@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from paxos_impl.process.panel import PANEL_BYTES, WATCH_BITS, Panel, Word
+from harness.paxos.backends.real.panel import PANEL_BYTES, WATCH_BITS, Panel, Word
 
 SECOND = 1_000_000_000
 
@@ -22,7 +22,7 @@ def panel() -> Panel:
 def real(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     """The machine's monotonic clock, which moves only when a test sets ``ns``."""
     clock = SimpleNamespace(ns=100 * SECOND, monotonic_ns=lambda: clock.ns)
-    monkeypatch.setattr("paxos_impl.process.panel.time", clock)
+    monkeypatch.setattr("harness.paxos.backends.real.panel.time", clock)
     return clock
 
 

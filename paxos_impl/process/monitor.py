@@ -1,0 +1,59 @@
+"""Monitor: lets the code that starts an agent's process follow what the agent does, and supply its clock."""
+
+import sys
+import time
+from contextlib import suppress
+from typing import Any
+
+from paxos_impl.messages import AnyMessage, Ballot, Value
+from paxos_impl.process.network import Network
+
+LOG_LINES = {
+    "state_damaged": "a majority has a different state after slot {slot}: this one is damaged and is being replaced",
+    "state_doubted": "states differ after slot {slot}, and no majority agrees on one. "
+    "Start the replicas that are down, or restart this one: its disk is not corrupted",
+    "state_trusted": "the state matches the other replicas again, up to slot {slot}",
+}
+"""The events that are printed to the process's log."""
+
+
+def print_to_log(text: str) -> None:
+    """Print to the process's log. On a full disk this fails silently, and the exit code explains enough."""
+    with suppress(OSError):
+        print(text, file=sys.stderr, flush=True)
+
+
+class Monitor:
+    """The event loop calls these methods. This base class uses the real clock, and only prints ``LOG_LINES``."""
+
+    def now_ns(self) -> int:
+        """The agent's clock."""
+        return time.monotonic_ns()
+
+    def real_ns(self, duration_ns: int) -> int:
+        """Convert a duration on the agent's clock to real time."""
+        return duration_ns
+
+    def trace(
+        self, kind: str, ballot: Ballot | None = None, slot: int = 0, value: Value | None = None, extra: Any = None, /
+    ) -> None:
+        """The agent has taken a step of the protocol."""
+        if kind in LOG_LINES:
+            print_to_log(LOG_LINES[kind].format(slot=slot))
+
+    def send(self, network: Network, outbox: list[tuple[int, AnyMessage]]) -> None:
+        """Pass the agent's messages to the network."""
+        network.send_all(outbox)
+
+    def on_ready(self) -> None:
+        """The agent has recovered its state."""
+
+    def on_synced(self) -> None:
+        """The log was synced. The messages that waited for that have not been sent yet."""
+
+    def on_idle(self) -> None:
+        """A batch of events has been handled."""
+
+    def on_exit(self, code: int, error: Exception | None) -> int:
+        """The agent has stopped. Returns the exit code of its process."""
+        return code
