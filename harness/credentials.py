@@ -55,6 +55,17 @@ _PLACED_VALUES = [
 _NEXT_SETTING = re.compile(r"""[;&,]+(?=[\w.-]+( \w+)?=|[\s"']|$)""")
 """Ends a value in a query or a connection string."""
 _NAME_LETTERS_MAX = 40
+PRIVATE_KEY = "PRIVATE_KEY"
+"""The name of a key whose file is unknown."""
+_KEY_MARK = b"PRIVATE KEY"
+_KEY_BEGINS = re.compile(rb"-----BEGIN [A-Z0-9 ]{0,20}PRIVATE KEY(?: BLOCK)?-----")
+_KEY_BYTES_MAX = 32 << 10
+_KEY_BODY = re.compile(rb"[A-Za-z0-9+/=\r\n]{16,}")
+_KEY_LINE_BYTES = 40
+_KEY_LINE = re.compile(rb"[A-Za-z0-9+/]{6,}={0,2}")
+_ESCAPED_LINE_BREAK = re.compile(rb"\\+[rn]")
+_KEY_GAP_BYTES = 300
+"""A log may put this much between two lines of a key."""
 
 
 class Credential(NamedTuple):
@@ -112,6 +123,36 @@ def credentials_in(text: str) -> tuple[Credential, ...]:
         if can_be_secret(value) and not is_reference and not (found and credential.start < found[-1].end):
             found.append(credential)
     return tuple(found)
+
+
+def private_keys_in(data: bytes) -> list[str]:
+    """The Base64 lines of each private key in PEM form. It may be cut, escaped, or spread over the lines of a log."""
+    if _KEY_MARK not in data:  # much faster than the rest
+        return []
+    keys = []
+    for begin in _KEY_BEGINS.finditer(data):
+        section = data[begin.end() : begin.end() + _KEY_BYTES_MAX].partition(b"-----")[0]
+        section = _ESCAPED_LINE_BREAK.sub(b"\n", section).replace(b"\\/", b"/").strip()
+        key = section if _KEY_BODY.fullmatch(section) else b"\n".join(_key_lines(section))
+        if key:
+            keys.append(key.decode())
+    return list(dict.fromkeys(keys))
+
+
+def _key_lines(section: bytes) -> Iterator[bytes]:
+    """Only the last line is short. It is told from other words by its padding, or by having the same prefix."""
+    end = 0
+    previous_gap = -1
+    for word in _KEY_LINE.finditer(section):
+        gap = word.start() - end
+        if gap > _KEY_GAP_BYTES:
+            return
+        is_padded = word[0].endswith(b"=") and len(word[0]) % 4 == 0
+        is_last = end > 0 and (gap == previous_gap or is_padded)
+        if len(word[0]) >= _KEY_LINE_BYTES or is_last:
+            end = word.end()
+            previous_gap = gap
+            yield word[0]
 
 
 def _candidates(text: str) -> Iterator[Credential]:

@@ -1,10 +1,12 @@
 """Atomic writes, full disks, and the directory of the user's caches."""
 
 import os
+import tempfile
 from pathlib import Path
 
 LEAST_FREE_BYTES = 256 << 10
 """With less space than this, a disk counts as full."""
+_SHARED = ("/tmp", "/var/tmp", "/home", "/opt", "/srv", "/mnt", "/usr/local", "/usr/src")
 
 
 def write_atomically(path: Path, data: bytes) -> None:
@@ -28,6 +30,12 @@ def is_disk_full(directory: Path) -> bool:
         return False
     free_blocks = disk.f_bfree if os.geteuid() == 0 else disk.f_bavail  # root may use the reserved blocks
     return disk.f_blocks > 0 and free_blocks * disk.f_frsize < LEAST_FREE_BYTES
+
+
+def is_shared_directory(directory: Path) -> bool:
+    """Whether it holds unrelated things, as a home directory, /tmp and /usr/local do."""
+    shared = [Path(os.path.expanduser("~")), Path(tempfile.gettempdir()), *map(Path, _SHARED)]  # noqa: PTH111
+    return any(other.is_relative_to(directory) for other in shared)
 
 
 def cache_directory(name: str) -> Path:

@@ -11,16 +11,17 @@ from harness.credentials import credentials_in, is_plain_word, unused_name
 from harness.errors import UserError
 from harness.masking import PLACEHOLDER, Mask, stand_in
 from harness.runs.bundle_file import ENTRIES_MAX
+from harness.secret_files import (
+    CONFIGURATION_SUFFIXES,
+    READ_BYTES,
+    certain_secrets_in,
+    has_private_key,
+    has_secret_name,
+    is_secret_file,
+    start_of,
+)
 
 FILE_BYTES_MAX = 256 << 20
-CONFIGURATION_BYTES_MAX = 1 << 20
-SECRET_FILE_NAME = re.compile(
-    r"\.env(\..*|rc)?|\.(netrc|pgpass)|.*\.(env|key|p12|pfx|jks)"
-    r"|.*(password|secret|credential|token|keyfile)s?(\.(txt|json|ya?ml|toml))?",
-    re.IGNORECASE,
-)
-CONFIGURATION_SUFFIXES = (".conf", ".config", ".cfg", ".cnf", ".ini", ".properties", ".json", ".toml", ".yaml", ".yml")
-PRIVATE_KEY = re.compile(rb"PRIVATE KEY-----\r?\n[A-Za-z0-9]")
 SKIPPED_DIRECTORIES = (".git", "__pycache__")
 MAY_HOLD_SECRETS = "it may hold secrets"
 HAS_SECRET = "it contains a secret"
@@ -42,15 +43,19 @@ class Contents:
         """File -> the reason."""
         self.stand_ins: set[str] = set()
         """The secrets that get a made-up value, unless the recipient sets them."""
+        self.secrets_left_out: dict[str, str] = {}
+        """The keys and passwords in the files that are left out. No other file may carry them into the bundle."""
         self._secret_files = set(map(absolute, usage.secret_files))
         replaced = set(map(absolute, [*usage.env_files, *usage.compose_files]))
         found = [(path, top) for top in paths for path in _walk(top) if path not in replaced]
         for path, _ in found:
             self._learn_credentials(path)
+        for path, _ in found:
+            self._learn_secret_file(path)
         self._exact_mask = Mask(self.secrets, reversible=True)
         # A program's code contains many words by chance.
         unusual = {value: name for value, name in self.secrets.items() if not is_plain_word(value)}
-        self._encoded_mask = Mask(unusual)
+        self._encoded_mask = Mask(unusual | self.secrets_left_out)
         for path, top in found:
             self._add(path, top)
         self._add_env_files(usage)
@@ -61,10 +66,17 @@ class Contents:
     def _learn_credentials(self, path: Path) -> None:
         if path.suffix not in CONFIGURATION_SUFFIXES or not path.is_file() or not os.access(path, os.R_OK):
             return
-        text = path.read_text(errors="replace") if path.stat().st_size <= CONFIGURATION_BYTES_MAX else ""
+        text = path.read_text(errors="replace") if path.stat().st_size <= READ_BYTES else ""
         for start, end, name in credentials_in(text):
             if not is_plain_word(text[start:end]):
                 self.secrets.setdefault(text[start:end], unused_name(name, self.secrets.values()))
+
+    def _learn_secret_file(self, path: Path) -> None:
+        data = start_of(path)
+        if is_secret_file(path.name, data):
+            for value, name in certain_secrets_in(path.name, data).items():
+                if value not in self.secrets and not is_plain_word(value):
+                    self.secrets_left_out[value] = name
 
     def _add(self, path: Path, top: Path) -> None:
         if len(self.copied) > ENTRIES_MAX // 2:
@@ -75,9 +87,7 @@ class Contents:
         elif path.is_dir():
             self.copied.add(path)
         else:
-            self._add_file(
-                path, is_secret=bool(self._secret_files & {path, top} or SECRET_FILE_NAME.fullmatch(path.name))
-            )
+            self._add_file(path, is_secret=bool(self._secret_files & {path, top} or has_secret_name(path.name)))
 
     def _add_file(self, path: Path, is_secret: bool) -> None:
         data = path.read_bytes()
@@ -85,7 +95,7 @@ class Contents:
         text = masked.decode(errors="surrogateescape")
         if is_secret and not PLACEHOLDER.fullmatch(text.strip()):
             self.left_out[path] = MAY_HOLD_SECRETS
-        elif PRIVATE_KEY.search(data) or self._encoded_mask.whole_secrets(masked) != masked:
+        elif has_private_key(data) or self._encoded_mask.whole_secrets(masked) != masked:
             self.left_out[path] = HAS_SECRET
         elif masked == data:
             self.copied.add(path)

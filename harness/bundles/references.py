@@ -7,10 +7,10 @@ So the system's modules, its workload, its mounts, and the files that its code n
 import os
 import re
 import sys
-import tempfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from harness.files import is_shared_directory
 from harness.images.cache import local_image
 from harness.own_files import file_of, is_own_file
 from harness.runs.opened_files import command_words
@@ -20,8 +20,6 @@ from harness.systems.resolve import system_of
 from harness.systems.sources import imported_files, string_literals
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
-
-_SHARED = ("/tmp", "/var/tmp", "/home", "/opt", "/srv", "/mnt", "/usr/local", "/usr/src")
 
 
 def absolute(path: Path) -> Path:
@@ -68,12 +66,6 @@ def project_directories(used: SystemUsed) -> list[Path]:
     if used.text or used.pickled:
         folders.append(folder_of(load(used)))
     return [absolute(folder) for folder in folders if not _is_installed(absolute(folder) / "file")]
-
-
-def is_shared_directory(directory: Path) -> bool:
-    """Whether it holds unrelated things, as a home directory, /tmp and /usr/local do."""
-    shared = [Path(os.path.expanduser("~")), Path(tempfile.gettempdir()), *map(Path, _SHARED)]  # noqa: PTH111
-    return any(other.is_relative_to(directory) for other in shared)
 
 
 def _belongs_to(projects: list[Path], file: Path) -> bool:

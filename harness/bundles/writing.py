@@ -19,7 +19,6 @@ from harness.bundles.image_archive import image_archive
 from harness.bundles.references import (
     absolute,
     absolute_mounts,
-    is_shared_directory,
     local_images,
     own_file,
     project_directories,
@@ -27,7 +26,9 @@ from harness.bundles.references import (
 )
 from harness.bundles.trial import Sender, Trial
 from harness.compose.variables import BUNDLED_VALUES, Usage
+from harness.credentials import private_keys_in
 from harness.errors import UserError, writing_to
+from harness.files import is_shared_directory
 from harness.masking import PLACEHOLDER, Mask, looks_secret
 from harness.record.explanation import FILE as EXPLANATION
 from harness.record.explanation import Explanation, find_explanation
@@ -35,9 +36,10 @@ from harness.record.results import read_results
 from harness.record.store import read_environment
 from harness.runs.bundle_file import FILES, MANIFEST, PLANS, VERSION, Manifest
 from harness.runs.opened_files import opened_in
+from harness.runs.run_secrets import secrets_of_run
 from harness.runs.variables import HIDDEN, VARIABLES
 from harness.systems.find import folder_of, load
-from harness.systems.secret_values import secrets_of, variables_used
+from harness.systems.secret_values import setting_secrets, variables_used
 from nemesis.plan import Plan, SystemUsed, encode_plan, load_plan
 
 
@@ -101,8 +103,9 @@ class BundleWriter:
         self._unread_variables = _restore_values(self._variable_usage, self._environment.get(VARIABLES, {}))
         system_file = own_file(system.name, system)
         paths -= {system_file}
-        self._contents = Contents(sorted(paths), self._variable_usage, secrets_of(plan))
+        self._contents = Contents(sorted(paths), self._variable_usage, setting_secrets(plan))
         self.mask = Mask(self._contents.secrets)
+        self.mask.add(secrets_of_run(plan, run, self._contents.paths()))
         for name, stored in self._plans.items():
             self._refuse_secrets(name, stored)
         if system_file is not None:
@@ -192,12 +195,14 @@ class BundleWriter:
         """Raise UserError if the code or the arguments in a plan contain a secret."""
         system = plan.system or self._system
         code = f"{system.text} {system.arguments} {system.settings}".encode() + base64.b64decode(system.pickled)
+        known = Mask(self._contents.secrets | self._contents.secrets_left_out)
         # Masking turns a secret into a placeholder. With the existing ones removed, any new one reveals a secret.
         text = PLACEHOLDER.sub("", code.decode(errors="replace"))
-        secret = PLACEHOLDER.search(os.fsdecode(self.mask.whole_secrets(os.fsencode(text))))
-        if secret:
+        secret = PLACEHOLDER.search(os.fsdecode(known.whole_secrets(os.fsencode(text))))
+        if secret or private_keys_in(code):
+            what = f"the value of {secret[1]}" if secret else "a private key"
             raise UserError(
-                f"{self._run / name} contains the value of {secret[1]}, so no bundle was written; make the system file "
+                f"{self._run / name} contains {what}, so no bundle was written; make the system file "
                 "read it from the environment, and record the run again with `torture run --plan PLAN --system FILE`"
             )
 

@@ -6,6 +6,7 @@ from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
@@ -23,6 +24,7 @@ from harness.explaining.stuck import examine_outage
 from harness.explaining.subject import Subject, subject_of
 from harness.explaining.trail import follow_values
 from harness.explaining.waiting import add_waiting
+from harness.masking import Mask
 from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation, write_explanation
 from harness.record.observations import DISK_AT_START
@@ -30,6 +32,7 @@ from harness.record.store import read_environment
 from harness.reproducing.backend_choice import deterministic_backend
 from harness.reproducing.recorded_runner import RecordedRunner
 from harness.reproducing.replay import changed_programs
+from harness.runs.run_secrets import secrets_of_run
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
@@ -43,6 +46,9 @@ Progress = Callable[[str], None]
 def explain_run(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
     """Explain a failed run as its plug-in does, and save the result there if that is possible."""
     explanation: Explanation = plugin_for(plan).explain(plan, run, symptom, scratch, progress)
+    if plan.system:  # the record may be older than what is known about its secrets
+        mask = Mask(secrets_of_run(plan, run))
+        explanation = msgspec.convert(mask.nested(msgspec.to_builtins(explanation)), Explanation)
     with suppress(OSError):
         write_explanation(run, explanation)
     return explanation

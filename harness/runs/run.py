@@ -39,10 +39,11 @@ from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
 from harness.runs.fault_phase import FaultPhase
 from harness.runs.opened_files import with_opened_files
 from harness.runs.progress import Progress, ServedDuringFaults, Status
+from harness.runs.run_secrets import secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
-from harness.systems.secret_values import secrets_of
+from harness.systems.secret_values import collecting_given_secrets, secrets_of
 from nemesis.deadline import Deadline
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
 from nemesis.port import UNPLANNED, Evidence
@@ -110,6 +111,7 @@ class Procedure(Protocol):
         """Stop the nodes. The clients have finished."""
 
 
+@collecting_given_secrets()
 def record_run(
     plan: Plan,
     store: Path,
@@ -149,7 +151,7 @@ def record_run(
         errors, backend_facts = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
         backend_facts = with_opened_files(backend_facts, plan, directory, is_complete=True)
         write_environment(directory, with_variables(facts | backend_facts, plan))
-        scrub_run(directory, mask)
+        _scrub(plan, directory, mask)
         return RunOutcome(directory, interrupted=False, errors=errors)
     if entry.own_loop:  # a simulator, which needs no `Run`
         entry.own_loop(plan, directory)
@@ -165,13 +167,20 @@ def record_run(
             run.execute()
             if plan.disk.kind == "memory":
                 run.save_disks(data)
+        backend_facts = with_opened_files(run.backend.facts(), plan, directory, is_complete=entry.deterministic)
+        if backend_facts:
+            write_environment(directory, with_variables(facts | backend_facts, plan))
     finally:
         faults.close()
-        scrub_run(directory, mask)
-    backend_facts = with_opened_files(run.backend.facts(), plan, directory, is_complete=entry.deterministic)
-    if backend_facts:
-        write_environment(directory, with_variables(facts | backend_facts, plan))
+        _scrub(plan, directory, mask)
     return _outcome(run, mask)
+
+
+def _scrub(plan: Plan, directory: Path, mask: Mask) -> None:
+    """Add the secrets that only the run has shown to the mask, and remove all of them from its record."""
+    if plan.system:
+        mask.add(secrets_of_run(plan, directory))
+    scrub_run(directory, mask)
 
 
 def _outcome(run: Run, mask: Mask) -> RunOutcome:

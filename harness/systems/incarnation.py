@@ -14,6 +14,7 @@ from harness.systems.find import SystemMistake, as_system_mistake
 from harness.systems.hooks import has_hook, images_of, node_roles
 from harness.systems.placement import service_of, with_services
 from harness.systems.programs import search_path
+from harness.systems.secret_values import note_given
 from harness.systems.system import Cluster, Node, System
 from nemesis.validation import is_name
 
@@ -82,6 +83,7 @@ def incarnation(
     for name in files:
         if Path(name).is_absolute() or Path(os.path.normpath(name)).is_relative_to(".."):
             raise SystemMistake(f"{_name(system)}: files() names {name!r}; give a relative path inside node.folder")
+    note_given(commands.values(), own, files)
     environment = _base_environment(system, inherited, container) | own
     if container is not None:
         commands = {name: container.command(words, environment["PATH"]) for name, words in commands.items()}

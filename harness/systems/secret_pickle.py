@@ -16,7 +16,8 @@ from typing import Any
 
 from harness.compose.variables import Variables, usage_of, variables_of
 from harness.credentials import can_be_secret, is_plain_word
-from harness.masking import FRAGMENT_BYTES, PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
+from harness.masking import PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
+from harness.secret_spellings import FRAGMENT_BYTES
 
 _ENVIRONMENT = "os.environ"
 

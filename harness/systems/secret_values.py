@@ -1,21 +1,32 @@
-"""The variables that a plan's system uses, and which of their values are secrets.
+"""The secrets of a plan's system: in the variables that it uses, and in the files of its project.
 
-``harness/masking.py`` has the rule.
+``harness/masking.py`` has the rule for variables, and ``harness/secret_files.py`` that for files.
 """
 
 import base64
 import os
 import re
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
 
 from harness.compose.env_file import read_env_file
 from harness.compose.variables import Usage, usage_of, variables_of
-from harness.credentials import can_be_secret, credentials_in, is_plain_word, is_secret_name, unused_name
+from harness.credentials import (
+    PRIVATE_KEY,
+    can_be_secret,
+    credentials_in,
+    is_plain_word,
+    is_secret_name,
+    private_keys_in,
+    unused_name,
+)
 from harness.errors import UserError
-from harness.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, shell_secrets
+from harness.files import is_shared_directory
+from harness.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
+from harness.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
 from harness.systems.find import folder_of, load
 from harness.systems.hooks import images_of, services_of
 from harness.systems.image import Image
@@ -28,11 +39,78 @@ CONFIGURATION_BYTES_MAX = 256 << 10
 MOUNTED_FILES_MAX = 50
 """How many files of a mounted directory are searched for credentials."""
 SOURCE_CODE = (".py", ".js", ".ts", ".go", ".rs", ".rb", ".java", ".c", ".h", ".cpp", ".lua", ".md")
+_GIVEN: ContextVar[dict[str, str] | None] = ContextVar("given_secrets", default=None)
 
 
-def secrets_of(plan: Plan) -> dict[str, str]:
-    """The values that a run of this plan must not record, as value -> name. It loads the plan's system."""
+@contextmanager
+def collecting_given_secrets() -> Iterator[None]:
+    """Meanwhile ``secrets_of`` includes what the hooks have given to the nodes. They may compute it anew each time."""
+    token = _GIVEN.set({})
+    try:
+        yield
+    finally:
+        _GIVEN.reset(token)
+
+
+def note_given(commands: Iterable[Sequence[str]], environment: Mapping[str, str], files: Mapping[str, str]) -> None:
+    """Collect the secrets among what a node is started with."""
+    given = _GIVEN.get()
+    if given is not None:
+        given |= secrets_in_texts(files)
+        for command in commands:
+            given |= secrets_of_program(command, environment)
+
+
+def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
+    """The values that nothing may record or quote about a run of this plan, as value -> name. It loads the system.
+
+    ``files``: more files that may hold some, such as those that the run has opened.
+    """
+    secrets = setting_secrets(plan)
+    if plan.system:
+        for value, name in [*_file_secrets(plan.system, files).items(), *(_GIVEN.get() or {}).items()]:
+            secrets.setdefault(value, name)
+    return secrets
+
+
+def setting_secrets(plan: Plan) -> dict[str, str]:
+    """The secrets of the shell and of the system's settings. Unlike those in files, they can be set by their names."""
     return shell_secrets() | (system_secrets(plan.system) if plan.system else {})
+
+
+def _file_secrets(used: SystemUsed, more: Iterable[Path]) -> dict[str, str]:
+    secrets = secrets_in_files(dict.fromkeys([*_project_files(used), *more]))
+    secrets |= dict.fromkeys(private_keys_in((used.text or "").encode(errors="replace")), PRIVATE_KEY)
+    # The variables that the system uses follow their own rule, although they come from a file such as .env.
+    variables = {value for _, value in variables_used(used).values} if secrets else set()
+    return {value: name for value, name in secrets.items() if value not in variables and not _is_public(value, used)}
+
+
+def _project_files(used: SystemUsed) -> Iterator[Path]:
+    """The files that the system names or mounts, and the likely ones in its directories, as a node may open any."""
+    folders = [Path(used.directory).absolute()]
+    strings = list(used.arguments)
+    if used.text is not None or used.pickled:
+        system = load(used)
+        folders.append(folder_of(system))
+        strings += _strings_in_code(used.text or "", folder_of(system))
+        for folder in dict.fromkeys(folders):
+            if not is_shared_directory(folder):
+                yield from likely_secret_files(folder)
+            elif folder == folder_of(system):
+                yield from likely_secret_files(folder, depth=0)
+        for mount in _mounts(system):
+            yield mount
+            yield from likely_secret_files(mount)
+    names = dict.fromkeys(name for string in strings for name in (string, *re.split(r"[\s=:,]", string)))
+    for folder in dict.fromkeys(folders):
+        paths = (os.path.join(folder, os.path.expanduser(name)) for name in names if "\0" not in name)  # noqa: PTH111, PTH118
+        yield from map(Path, filter(os.path.isfile, paths))
+
+
+def _is_public(value: str, used: SystemUsed) -> bool:
+    """The plan stores the system file anyway, and the file's patterns must still match the logs."""
+    return is_plain_word(value) and bool(re.search(rf"\b{re.escape(value)}\b", used.text or ""))
 
 
 def system_secrets(used: SystemUsed) -> dict[str, str]:
@@ -50,9 +128,7 @@ def system_secrets(used: SystemUsed) -> dict[str, str]:
         found += [(inner, value[start:end]) for start, end, inner in credentials_in(value)]
     secrets: dict[str, str] = {}
     for name, value in found:
-        # The plan stores the system file anyway, and the file's patterns must still match the logs.
-        is_public = is_plain_word(value) and re.search(rf"\b{re.escape(value)}\b", used.text or "")
-        if value not in secrets and not is_public:
+        if value not in secrets and not _is_public(value, used):
             secrets[value] = variables.get(value) or unused_name(name, {*secrets.values(), *variables.values()})
     return secrets
 
@@ -63,16 +139,23 @@ def _is_secret_as_a_whole(name: str, value: str) -> bool:
 
 def _settings_of_containers(system: System) -> Iterator[tuple[str, str]]:
     """The name, if it has one, and the text of all that images and services pass to a program."""
-    containers: list[Image | Service] = [*images_of(system).values(), *services_of(system)]
-    folder = folder_of(system)
-    for container in containers:
+    for container in _containers(system):
         yield from container.env.items()
         for path, text in container.files.items():
             yield ("SECRET" if path.startswith("/run/secrets/") else ""), text
         for command in (container.entrypoint, container.cmd, container.healthcheck):
             yield "", command if isinstance(command, str) else " ".join(map(_quoted, command or ()))
-    for source in dict.fromkeys(source for container in containers for source in container.mounts.values()):
-        yield from (("", text) for text in _configuration(folder / os.path.expanduser(source)))  # noqa: PTH111
+    for mount in _mounts(system):
+        yield from (("", text) for text in _configuration(mount))
+
+
+def _containers(system: System) -> list[Image | Service]:
+    return [*images_of(system).values(), *services_of(system)]
+
+
+def _mounts(system: System) -> list[Path]:
+    sources = dict.fromkeys(source for container in _containers(system) for source in container.mounts.values())
+    return [folder_of(system) / os.path.expanduser(source) for source in sources]  # noqa: PTH111
 
 
 def _quoted(word: object) -> str:
@@ -116,9 +199,14 @@ def variables_used(used: SystemUsed) -> Usage:
 
 @lru_cache(maxsize=16)
 def _words_in_strings(text: str, folder: Path) -> frozenset[str]:
+    return frozenset(re.findall(r"\w+", " ".join(_strings_in_code(text, folder))))
+
+
+@lru_cache(maxsize=16)
+def _strings_in_code(text: str, folder: Path) -> tuple[str, ...]:
+    """The string literals of a system file, and of the modules that it imports from its folder."""
     sources = [text, *imported_files(text, folder).values()]
-    strings = [string for source in sources for string in string_literals(source)]
-    return frozenset(re.findall(r"\w+", " ".join(strings)))
+    return tuple(string for source in sources for string in string_literals(source))
 
 
 def _dot_env(folder: Path) -> dict[str, str]:

@@ -44,6 +44,7 @@ LAYERS = (
     {"harness.maelstrom"},
     {"harness.lines"},
     {"harness.own_files", "harness.images", "harness.compose", "harness.masking"},
+    {"harness.secret_files", "harness.secret_spellings"},
     {"harness.credentials"},
     {"harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
     {"nemesis", "paxos_impl"},

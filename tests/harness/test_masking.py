@@ -70,6 +70,7 @@ def test_credentials_are_found_by_their_place(text, expected):
         lambda text: text.splitlines()[1],
         lambda text: text[:16] + "...",
         lambda text: text[-10:],
+        lambda text: text[4:20],
     ],
 )
 def test_quoted_or_cut_secret_is_masked(spell):

@@ -46,8 +46,9 @@ from harness.backends.restored_files import restore_files
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, print_to
 from harness.ipc.syscalls import pidfd_open
-from harness.masking import Mask
+from harness.masking import Mask, secrets_of_program
 from harness.record import assertions
+from harness.secret_files import secrets_in_texts
 from harness.systems import node_exec
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 from paxos_impl.ipc.seq_queue import SeqQueue
@@ -98,6 +99,7 @@ class _Server:
 
     def __init__(self, control: socket.socket) -> None:
         self.control = control
+        self._mask = Mask({})
         self._setup: Setup  # the first request sets these two
         self._client_files: ClientFiles
         self.children: Children[_Child] = Children()
@@ -324,7 +326,11 @@ class _Server:
             fcntl.fcntl(error_pipe, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
         log_file = NodeOutput(near, path, setup.log_events, setup.started_ns)
-        log_file.mask = Mask(setup.secrets)
+        self._mask.add(setup.secrets)
+        self._mask.add(secrets_of_program(program.command, program.environment))
+        if isinstance(request, Start):
+            self._mask.add(secrets_in_texts(request.files))
+        log_file.mask = self._mask
         log_file.on_lines = lambda lines: self._report_sites(request.node, lines)
         self.outputs[log_file.fileno()] = _Output(request.node, request.incarnation, program.name, log_file)
         self.poll.register(log_file, select.POLLIN)

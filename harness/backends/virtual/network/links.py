@@ -23,6 +23,7 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.network.socket_options import Key, Options
 from harness.backends.virtual.network.withholding import Withholding
 from harness.masking import Mask
+from harness.record.scrubbing import WIRE
 from nemesis.links import UNTOUCHED, Links
 from nemesis.plan_data import Virtual
 
@@ -55,7 +56,6 @@ _FREE_BIND = 15  # IP_FREEBIND
 _SOCKADDR_IN_BYTES = 16
 _SOCKADDR_IN6_BYTES = 28
 _MIN_SOCKADDR_IN6_BYTES = 24  # without the scope id
-WIRE = Path("trace", "wire.jsonl")
 PREVIEW_BYTES = 120
 _PRINTABLE = bytes(code if 32 <= code < 127 else ord(".") for code in range(256))
 
@@ -161,8 +161,8 @@ class Network:
     ) -> None:
         self.messages += 1
         self.bytes += len(data)
-        start = self.mask.data(data[: PREVIEW_BYTES + self.mask.longest_bytes]) if self.mask else data
-        preview = start[:PREVIEW_BYTES].translate(_PRINTABLE).decode()
+        start = self.mask.excerpt(data, 0, PREVIEW_BYTES) if self.mask else data[:PREVIEW_BYTES]
+        preview = start.translate(_PRINTABLE).decode()
         self._wire.append(("message", sent_ns, arrives_ns, source.name, target.name, len(data), preview))
 
     def record_sync(self, began_ns: int, machine: Machine, name: str) -> None:

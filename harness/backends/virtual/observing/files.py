@@ -1,6 +1,7 @@
 """Observes a node's disk: its file operations, and what faults undo."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Literal, NamedTuple
 from zlib import crc32
 
@@ -9,8 +10,10 @@ from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.observing.copies import Copies, read_file
 from harness.backends.virtual.observing.log import PREVIEW_BYTES, ObservationLog, values_of
-from harness.backends.virtual.observing.values import value_words
+from harness.backends.virtual.observing.values import Hit, value_words
+from harness.masking import CONTEXT_BYTES
 from harness.record.observations import CopyChange, FileCall, FileUndone, Operation, SyncEnd
+from harness.secret_files import SECRET_BYTES_MAX
 from nemesis.port import Evidence
 
 MAX_COMPARED_WRITES = 200
@@ -48,7 +51,7 @@ class FileObserver:
             size=len(data),
             asked=asked,
             file_size=file_size,
-            preview=self._log.preview(data, hits),
+            preview=self._preview(inode, offset, data, hits),
             values=values_of(hits),
             is_mapped=thread is None,
         )
@@ -58,8 +61,19 @@ class FileObserver:
         size = max(0, min(asked, inode.size - offset))
         data = read_file(self._volume, inode, offset, min(size, 100 * PREVIEW_BYTES))
         call = FileCall("read", inode.relative_path(), offset=offset, size=size, asked=asked, file_size=inode.size)
-        call.preview = self._log.preview(data, [])
+        call.preview = self._preview(inode, offset, data, [])
         self._log.add(self._node, call, thread)
+
+    def _preview(self, inode: Inode, offset: int, data: bytes, hits: list[Hit]) -> bytes:
+        content = partial(read_file, self._volume, inode, 0, SECRET_BYTES_MAX)
+        stand_in = self._log.previews.stand_in_for(f"{self._node}/{inode.relative_path()}", content)
+        if stand_in and data:
+            return stand_in
+        before = after = b""
+        if self._log.previews.mask:
+            before = read_file(self._volume, inode, max(0, offset - CONTEXT_BYTES), min(offset, CONTEXT_BYTES))
+            after = read_file(self._volume, inode, offset + len(data), CONTEXT_BYTES)
+        return self._log.preview(data, hits, before, after)
 
     def resized(self, thread: Thread | None, inode: Inode, file_size: int) -> None:
         if inode.size != file_size:

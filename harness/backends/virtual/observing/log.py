@@ -4,25 +4,23 @@ from pathlib import Path
 
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.tracee import Thread
+from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
 from harness.backends.virtual.observing.values import Hit, ValueFinder
-from harness.masking import Mask
 from harness.record.observations import Observation, ObservationWriter, Watch
 
 PREVIEW_BYTES = 256
 BEFORE_VALUE_BYTES = 160
-MASKED_MARGIN_BYTES = 16_384
-"""A secret that reaches this far beyond a preview is still masked."""
 
 
 class ObservationLog:
-    def __init__(self, directory: Path, watch: Watch, scheduler: Scheduler, mask: Mask, stops: Stops) -> None:
+    def __init__(self, directory: Path, watch: Watch, scheduler: Scheduler, previews: Previews, stops: Stops) -> None:
         self.directory = directory
         self.watch = watch
         self.finder = ValueFinder(watch.values)
         self.stops = stops
         self._scheduler = scheduler
-        self._mask = mask
+        self.previews = previews
         self._writer = ObservationWriter(directory)
         self._count = 0
 
@@ -38,16 +36,16 @@ class ObservationLog:
             self.stops.at(self._count, [thread])
         return self._count
 
-    def preview(self, data: bytes, hits: list[Hit]) -> bytes:
-        """The beginning of the data, or the part around a followed value that lies further on."""
+    def preview(self, data: bytes, hits: list[Hit], before: bytes = b"", after: bytes = b"") -> bytes:
+        """The beginning of the data, or the part around a followed value that lies further on.
+
+        ``before`` and ``after`` are its neighbours in a file or a stream, with which it may share a secret.
+        """
         start = 0
         if hits and hits[0].end > PREVIEW_BYTES:
             start = max(0, hits[0].start - BEFORE_VALUE_BYTES)
-        end = start + PREVIEW_BYTES
-        surroundings = data[max(0, start - MASKED_MARGIN_BYTES) : end + MASKED_MARGIN_BYTES]
-        if self._mask.may_occur_in(surroundings):  # a cut could divide the secret
-            return self._mask.data(data[: PREVIEW_BYTES + MASKED_MARGIN_BYTES])[:PREVIEW_BYTES]
-        return data[start:end]
+        end = min(len(data), start + PREVIEW_BYTES)
+        return self.previews.of_data(before + data + after, len(before) + start, len(before) + end)
 
 
 def values_of(hits: list[Hit]) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ from harness.backends.virtual.observing.files import FileObserver
 from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.pending import waits_of
 from harness.backends.virtual.observing.values import value_words
+from harness.masking import CONTEXT_BYTES
 from harness.record.observations import DISK_AT_START, Arrival, FailedCall, Lifecycle, Message
 
 _DISK_ERRORS = (-errno.EIO, -errno.ENOSPC)
@@ -40,7 +41,7 @@ class _Stream:
     in_flight: deque[tuple[int, int]] = field(default_factory=deque)
     """For each message: the offset at which it ends, and its number."""
     tail: bytes = b""
-    """The last bytes sent, in which a value may have begun."""
+    """The last bytes sent, in which a value or a secret may have begun."""
 
 
 _streams: WeakKeyDictionary[TcpSocket, _Stream] = WeakKeyDictionary()
@@ -63,7 +64,8 @@ class Observer:
         """``thread`` is None if the send was deferred, so that the thread has gone on since."""
         stream = _stream_of(sock)
         message = self._message(sock.target, stream.connection, data, stream.tail)
-        stream.tail = (stream.tail + data[-self._log.finder.longest_bytes :])[-self._log.finder.longest_bytes :]
+        tail_bytes = max(self._log.finder.longest_bytes, CONTEXT_BYTES)
+        stream.tail = (stream.tail + data[-tail_bytes:])[-tail_bytes:]
         stream.sent_bytes += len(data)
         stream.in_flight.append((stream.sent_bytes, self._log.add(self._machine.name, message, thread)))
 
@@ -85,7 +87,7 @@ class Observer:
         found = self._log.finder.hits(tail + data)
         hits = [hit._replace(start=max(0, hit.start - len(tail)), end=hit.end - len(tail)) for hit in found]
         hits = [hit for hit in hits if hit.end > 0]
-        return Message(target.name, connection, len(data), self._log.preview(data, hits), values_of(hits))
+        return Message(target.name, connection, len(data), self._log.preview(data, hits, tail), values_of(hits))
 
     # -- processes
 

@@ -16,11 +16,13 @@ from harness.backends.virtual.kernel.x86_64 import NAMES, RESULT
 from harness.backends.virtual.messages import FOLDERS
 from harness.backends.virtual.network.links import InetSocket
 from harness.backends.virtual.network.tcp import TcpSocket
-from harness.masking import Mask
+from harness.backends.virtual.observing.previews import Previews
+from harness.masking import CONTEXT_BYTES
+from harness.secret_files import start_of
 
 PREVIEW_BYTES = 80
 MASKED_BYTES = 16_384
-"""A buffer is masked this far, so that the end of the preview cannot divide a secret."""
+"""A buffer is searched this far for private keys."""
 LONG_CALL_NS = 1_000_000
 _AT_CWD = -100
 _SIGNATURES = {
@@ -58,6 +60,7 @@ follows), r bytes that were read, v an array of buffers (their number follows), 
 _SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for name in names.split()}
 _OPEN_FLAGS = ("O_CREAT", "O_EXCL", "O_TRUNC", "O_APPEND", "O_SYNC", "O_DSYNC", "O_DIRECT", "O_DIRECTORY")
 _RETURN_DESCRIPTOR = frozenset({"open", "openat", "creat", "accept", "accept4"})
+_READS = frozenset({"read", "readv", "pread64"})
 _AT_POSITION = frozenset({"read", "readv", "write", "writev"})
 _NEVER_WAIT = frozenset(
     """
@@ -83,11 +86,13 @@ class CallPrinter:
     """
 
     def __init__(
-        self, machines: tuple[str, ...], started_ns: Callable[[], int | None], mask: Mask, *, everything: bool
+        self, machines: tuple[str, ...], started_ns: Callable[[], int | None], previews: Previews, *, everything: bool
     ) -> None:
         self._machines = machines
         self._started_ns = started_ns
-        self._mask = mask
+        self._previews = previews
+        self._tails: dict[tuple[str, str, str], bytes] = {}
+        """Machine, call and target -> the last bytes that it has moved, in which a secret may have begun."""
         self._everything = everything
         self._last_return_ns: dict[int, int] = {}
 
@@ -101,6 +106,9 @@ class CallPrinter:
         if name == "execve":  # the memory that held its arguments may be gone
             self._print(thread, f"execve() = {_result_text(result)}")
             return
+        if name in _READS:  # even if the call is not printed, the node may pass on what it reads
+            with suppress(OSError):
+                self._stand_in(thread, signed(arguments[0]))
         if not self._everything and not _is_interesting(thread, name, arguments):
             return
         before = self._arguments(thread, name, arguments, None)  # close(2) is about to invalidate its descriptor
@@ -143,35 +151,53 @@ class CallPrinter:
 
     def _arguments(self, thread: Thread, name: str, arguments: Sequence[int], result: object) -> str:
         pairs = zip(_SIGNATURE_OF.get(name, "xxx"), pairwise((*arguments, 0)), strict=False)
-        return ", ".join(self._argument(thread, kind, *pair, result) for kind, pair in pairs if kind != "_")
+        fd = signed(arguments[0])
+        return ", ".join(self._argument(thread, fd, kind, *pair, result) for kind, pair in pairs if kind != "_")
 
-    def _argument(self, thread: Thread, kind: str, value: int, following: int, result: object) -> str:
-        """Format an argument by its letter in ``_SIGNATURES``. ``following`` is the next one, such as a length."""
+    def _argument(self, thread: Thread, fd: int, kind: str, value: int, following: int, result: object) -> str:
+        """Format an argument by its letter in ``_SIGNATURES``. ``following`` is the next one, such as a length.
+
+        ``fd`` is the call's first argument.
+        """
         with suppress(OSError):
             match kind:
                 case "f":
-                    fd = signed(value)
-                    return "AT_FDCWD" if fd == _AT_CWD else f"{fd}{_target(thread, fd)}"
+                    named = signed(value)
+                    return "AT_FDCWD" if named == _AT_CWD else f"{named}{_target(thread, named)}"
                 case "s":
-                    return repr(self._mask.data(thread.read_path(value))).removeprefix("b")
+                    return repr(self._previews.mask.data(thread.read_path(value))).removeprefix("b")
                 case "o":
                     return _open_flags(value)
                 case "b":
-                    return f"{self._bytes(thread, [(value, following)])}, {following}"
+                    return f"{self._bytes(thread, fd, [(value, following)])}, {following}"
                 case "r":
-                    return self._bytes(thread, [(value, max(0, result))]) if isinstance(result, int) else "…"
+                    return self._bytes(thread, fd, [(value, max(0, result))]) if isinstance(result, int) else "…"
                 case "v":
-                    return self._bytes(thread, thread.read_spans(value, signed(following)))
+                    return self._bytes(thread, fd, thread.read_spans(value, signed(following)))
                 case "m":
                     ((vector, count),) = thread.read_spans(value + 16, 1)  # msg_iov and msg_iovlen
-                    return self._bytes(thread, thread.read_spans(vector, count))
+                    return self._bytes(thread, fd, thread.read_spans(vector, count))
                 case "t":
                     return f"{thread.read_ns(value) / 1e9:g} s"
         return str(signed(value)) if kind == "d" else hex(value & 2**64 - 1)
 
-    def _bytes(self, thread: Thread, spans: list[tuple[int, int]]) -> str:
-        data = self._mask.data(thread.gather([(address, min(size, MASKED_BYTES)) for address, size in spans]))
-        return repr(data[:PREVIEW_BYTES]).removeprefix("b") + ("…" if len(data) > PREVIEW_BYTES else "")
+    def _bytes(self, thread: Thread, fd: int, spans: list[tuple[int, int]]) -> str:
+        data = thread.gather([(address, min(size, MASKED_BYTES)) for address, size in spans])
+        if stand_in := self._stand_in(thread, fd, data) if data else None:
+            return repr(stand_in).removeprefix("b")
+        stream = (thread.machine.name, NAMES.get(thread.syscall, ""), _target(thread, fd))
+        tail = self._tails.get(stream, b"")
+        self._tails[stream] = (tail + data)[-CONTEXT_BYTES:]
+        shown = self._previews.of_data(tail + data, len(tail), len(tail) + PREVIEW_BYTES)
+        return repr(shown).removeprefix("b") + ("…" if len(data) > PREVIEW_BYTES else "")
+
+    def _stand_in(self, thread: Thread, fd: int, data: bytes = b"") -> bytes | None:
+        """The placeholder for the content of a secret file. ``data``: what is about to be written to an empty one."""
+        link = Path(f"/proc/{thread.tid}/fd/{fd}")
+        path = os.fspath(link.readlink())
+        if not path.startswith("/") or path.startswith(("/dev/", "/proc/", "/sys/")):
+            return None
+        return self._previews.stand_in_for(path, lambda: start_of(link) or data)
 
 
 def _is_interesting(thread: Thread, name: str, arguments: Sequence[int]) -> bool:

@@ -42,6 +42,7 @@ from harness.backends.virtual.messages import (
 from harness.backends.virtual.network.links import Address, Network
 from harness.backends.virtual.observing.log import ObservationLog
 from harness.backends.virtual.observing.observer import Observer
+from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
 from harness.backends.virtual.runtimes.go_monitor import monitor_misses
 from harness.backends.virtual.tracer import faults, sandbox
@@ -56,9 +57,10 @@ from harness.backends.virtual.tracer.programs import fork_program, give_identity
 from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracer.watchdog import Looping
 from harness.errors import Disturbed
-from harness.masking import Mask
+from harness.masking import Mask, secrets_of_program
 from harness.record import assertions
 from harness.record.file_operations import write_file_operations
+from harness.secret_files import secrets_in_texts
 from nemesis.draws import stream
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
@@ -96,6 +98,7 @@ class Simulation:
         self.supervisor.on_end = self._on_end
         self.network = Network(self.scheduler, self.directory)
         self.network.mask = Mask(setup.secrets)
+        self._previews = Previews(Mask(setup.secrets))
         self.network.configure(setup.virtual)
         self.ended: list[Ended] = []
         """Processes whose end the harness has not seen yet."""
@@ -127,12 +130,12 @@ class Simulation:
             machine.calls_per_turn = calls_per_turn
         self.stops = Stops(setup.watch.stacks if setup.watch else (), self.scheduler, self.supervisor.log)
         if setup.watch is not None:
-            self._observe(ObservationLog(self.directory, setup.watch, self.scheduler, Mask(setup.secrets), self.stops))
+            self._observe(ObservationLog(self.directory, setup.watch, self.scheduler, self._previews, self.stops))
         starter.open_directories(self.directory)
         confine([self.directory, FOLDERS])
         if setup.trace:
             self.supervisor.print_call = CallPrinter(
-                setup.trace, lambda: self._started_ns, Mask(setup.secrets), everything=setup.trace_all
+                setup.trace, lambda: self._started_ns, self._previews, everything=setup.trace_all
             )
         pages.map_here(shared=False)
         instructions.enable_traps()
@@ -225,12 +228,18 @@ class Simulation:
         if empty and (image := self.nodes[node].image) is not None:
             self.disk(node).mirror.fill_volumes(image)
         self.disk(node).mirror.put_files(files)
+        self._add_secrets(secrets_in_texts(files))
+
+    def _add_secrets(self, secrets: Mapping[str, str]) -> None:
+        self.network.mask.add(secrets)
+        self._previews.mask.add(secrets)
 
     def start(self, node: int, program: Program) -> int:
         """Start the program on the node and return its process id."""
         machine = self.nodes[node]
         box = self._boxes[node]
         machine.powered = True
+        self._add_secrets(secrets_of_program(program.command, program.environment))
         self.disk(node).volume.program_starts()
         if machine.observer is not None and not machine.processes:
             machine.observer.starts()

@@ -1,0 +1,22 @@
+"""The secrets of a run that has ended. Bundles, explanations and the run's own files are all masked with these."""
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from harness.errors import UserError
+from harness.masking import shell_secrets
+from harness.record.scrubbing import secrets_in_record
+from harness.record.store import read_environment
+from harness.runs.opened_files import opened_in
+from harness.systems.secret_values import secrets_of
+from nemesis.plan import Plan
+
+
+def secrets_of_run(plan: Plan, directory: Path, files: Iterable[Path] = ()) -> dict[str, str]:
+    """Value -> name: the plan's secrets, and those in what the run has opened or made. ``files``: more to search."""
+    opened = map(Path, opened_in(read_environment(directory)))
+    try:
+        secrets = secrets_of(plan, [*opened, *files])
+    except UserError:  # the system can no longer be loaded
+        secrets = shell_secrets()
+    return secrets | {value: name for value, name in secrets_in_record(directory).items() if value not in secrets}
