@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from nemesis.faults import KINDS, Fault, fault_params, ignores_target
+from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
 from nemesis.faults.verify import VERIFY
 
 _UNITS = ((1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "µs"), (1, "ns"))
@@ -15,6 +15,22 @@ _TARGETS = {
     "leaders": "all leaders",
     "others": "all others",
     "it": "the node that fired the trigger",
+}
+_PARAMETER_PHRASES = {
+    "delay_ns": "by {}",
+    "peer": "only on the link with {}",
+    "probability": "{:.0%} of them",
+    "limit": "at most {}",
+    "operations": "at most {}",
+    "per_second": "to {} messages a second",
+    "queue_ns": "queued for up to {}",
+    "rate": "at {:g} times the normal rate",
+    "running": "running {:.0%} of the time",
+    "period_ns": "every {}",
+    "hogs": "against {} busy loops",
+    "unsynced": "unsynced data {}",
+    "record": "record: {}",
+    "grace_ns": "with {} to exit",
 }
 
 
@@ -53,6 +69,26 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     if more:
         parts.append(f"[{', '.join(more)}]")
     return f"#{index} {_when(fault)}: {' '.join(parts)}"
+
+
+def parameters_in_words(fault: Fault) -> str:
+    """What the plan's parameters add to "the messages of n1 were delayed": ``by 570.4 ms, only outgoing``."""
+    phrases = (_parameter_in_words(name, value) for name, value in fault.params.items())
+    return ", ".join(phrase for phrase in phrases if phrase)
+
+
+def _parameter_in_words(name: str, value: Parameter) -> str:
+    is_alias = str(value).startswith("@")  # a role such as @follower2 tells a reader nothing
+    if name == "jitter_ns" or value in ("", "both") or is_alias:
+        return ""
+    if name in ("limit", "operations") and not value:
+        return ""
+    if name == "offset_ns":
+        return f"{human_ns(abs(int(value)))} {'back' if int(value) < 0 else 'ahead'}"
+    if name == "way":
+        return "only incoming" if value == "in" else "only outgoing"
+    template = _PARAMETER_PHRASES.get(name, name.removesuffix("_ns").replace("_", " ") + " {}")
+    return template.format(human_ns(int(value)) if name.endswith("_ns") else value)
 
 
 def _when(fault: Fault) -> str:

@@ -1,17 +1,23 @@
-"""The lanes of the timeline: faults (overlapping ones get separate rows), the leader, log events and violations."""
+"""The lanes of the timeline: each node with its terms as leader and its faults, then the events of the whole run."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from harness.record.periods import merged
 from harness.record.results import FaultResult
 from nemesis.faults import KINDS
+from nemesis.plan import members
+from reports.leaders import traced_terms
 from reports.model import RunModel, device, takes_down
 
+MAX_NODES = 50
 MAX_LANES = 24
-"""The most rows to draw. Further faults share the last row of their kind."""
+"""The most rows to draw. Each node has at least one, and further faults share its rows."""
 MAX_MARKS = 500
 """The most log lines to draw in one lane. If there are more, they are sampled evenly."""
+LETTER_SHARE = 0.0062
+"""The share of the time axis that a letter of a bar's label takes."""
 NO_FAULT = -1
 """``Bar.fault`` for a bar that shows a leader, a log line or a violation."""
 
@@ -22,31 +28,86 @@ class Bar(msgspec.Struct, frozen=True):
     fault: int
     kind: str
     device: str
-    """Selects the colour: a fault category such as process or disk, or else leader, event or alarm."""
+    """Selects the colour: a fault category such as process or disk, or else leader, forced, event or alarm."""
     targets: tuple[str, ...]
     begin_ns: int
     end_ns: int
     landed: bool
 
+    @property
+    def is_fault(self) -> bool:
+        return self.device not in ("leader", "forced", "event", "alarm")
+
 
 class Lane(msgspec.Struct, frozen=True):
+    """One row of the timeline. Consecutive rows with the same ``kind``, such as a node's name, share their label."""
+
     kind: str
     device: str
     bars: tuple[Bar, ...]
 
 
-def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
-    """One lane per fault kind, or more where faults overlap.
+def timeline_lanes(model: RunModel) -> list[Lane]:
+    return [*node_lanes(model), *event_lanes(model)]
 
-    A fault that never ended lasts until the end of the run.
-    """
+
+def node_lanes(model: RunModel) -> list[Lane]:
+    """For each node, a row of its terms if it ever led, and as many rows as its overlapping faults need."""
+    names = [name for name, _ in members(model.typed_plan.cluster)] if model.typed_plan else list(model.agents)
+    faults = [fault for fault in model.all_faults if fault.begin_ns is not None]
+    bars: dict[str, list[Bar]] = {name: [] for name in names}
+    for fault in sorted(faults, key=lambda fault: (fault.begin_ns, fault.index)):
+        for node in _nodes_hit(fault, names):
+            bars.setdefault(node, []).append(_fault_bar(fault, model.duration_ns))
+    leaderships = _leaderships(model)
+    max_rows = max(1, MAX_LANES // max(1, len(bars)))
+    lanes = []
+    for node in list(bars)[:MAX_NODES]:
+        led = tuple(bar for bar in leaderships if node in bar.targets)
+        if led:
+            lanes.append(Lane(node, "leader", led))
+        rows = _rows(bars[node], max_rows, letter_ns=LETTER_SHARE * model.duration_ns)
+        if not rows and not led:
+            rows = [[]]
+        lanes += [Lane(node, "faults", tuple(row)) for row in rows]
+    return lanes
+
+
+def _nodes_hit(fault: FaultResult, names: Sequence[str]) -> list[str]:
+    """A partition without a target is drawn on the nodes outside its largest side, or else on all."""
+    if fault.targets:
+        return list(dict.fromkeys(target.partition(".")[0] for target in fault.targets))
+    if fault.kind != "partition":
+        return []
+    *smaller, largest = sorted(fault.evidence.get("groups") or [()], key=len)
+    if smaller and len(smaller[-1]) < len(largest):
+        return [name for name in names if name not in largest]
+    return list(names)
+
+
+def _fault_bar(fault: FaultResult, duration_ns: int) -> Bar:
+    """A fault that never ended lasts until the end of the run."""
+    begin_ns = fault.begin_ns or 0
+    end_ns = duration_ns if fault.end_ns is None else max(fault.end_ns, begin_ns)
+    return Bar(fault.index, fault.kind, device(fault.kind), fault.targets, begin_ns, end_ns, fault.landed)
+
+
+def _leaderships(model: RunModel) -> list[Bar]:
+    """The built-in Paxos traces when a node takes itself for the leader. Other systems are asked."""
+    traced = [
+        Bar(NO_FAULT, "leader", "leader", (term.agent,), term.begin_ns, term.end_ns, landed=True)
+        for term in traced_terms(model)
+    ]
+    return traced or list(leader_lane(model).bars)
+
+
+def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
+    """One lane per fault kind, or more where faults overlap."""
     bars: dict[str, list[Bar]] = {}
     for fault in sorted(faults, key=lambda fault: (fault.begin_ns or 0, fault.index)):
         if fault.begin_ns is None:
             continue
-        end = duration_ns if fault.end_ns is None else max(fault.end_ns, fault.begin_ns)
-        bar = Bar(fault.index, fault.kind, device(fault.kind), fault.targets, fault.begin_ns, end, fault.landed)
-        bars.setdefault(fault.kind, []).append(bar)
+        bars.setdefault(fault.kind, []).append(_fault_bar(fault, duration_ns))
     order = {kind: index for index, kind in enumerate(KINDS)}
     kinds = sorted(bars, key=lambda kind: (order.get(kind, len(order)), kind))
     lanes: list[Lane] = []
@@ -78,11 +139,13 @@ def leader_lane(model: RunModel) -> Lane:
 
 
 def event_lanes(model: RunModel) -> list[Lane]:
-    """Lanes to put below the faults.
+    """Lanes to put below the nodes.
 
-    They show the leader, each of the system's ``log_events`` that matched, and the violations.
+    They show when no majority could communicate, each of the system's ``log_events`` that matched, and the violations.
     """
-    lanes = [leader_lane(model)]
+    periods = model.service_level.without_majority
+    forced = (Bar(NO_FAULT, "no majority", "forced", (), begin, end, landed=True) for begin, end in periods)
+    lanes = [Lane("no majority", "forced", tuple(forced))]
     for name, lines in list(model.log_events.items())[:MAX_LANES]:
         during = [line for line in lines if line.time_ns >= 0]
         thinned = during[:: 1 + len(during) // MAX_MARKS]
@@ -102,27 +165,28 @@ def _mark(kind: str, category: str, targets: tuple[str, ...], time_ns: int) -> B
 def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
     """Fault category (process, link, disk, ...) -> the merged, sorted periods in which such a fault was active."""
     periods: dict[str, list[tuple[int, int]]] = {}
-    bars = [bar for lane in lanes for bar in lane.bars if bar.landed]
-    for bar in sorted(bars, key=lambda bar: bar.begin_ns):
-        spans = periods.setdefault(bar.device, [])
-        if spans:
-            last_begin_ns, last_end_ns = spans[-1]
-            if bar.begin_ns <= last_end_ns:
-                spans[-1] = (last_begin_ns, max(last_end_ns, bar.end_ns))
-                continue
-        spans.append((bar.begin_ns, bar.end_ns))
-    return periods
+    for lane in lanes:
+        for bar in lane.bars:
+            if bar.is_fault and bar.landed:
+                periods.setdefault(bar.device, []).append((bar.begin_ns, bar.end_ns))
+    return {category: merged(spans) for category, spans in sorted(periods.items())}
 
 
-def _rows(bars: list[Bar], max_rows: int) -> list[list[Bar]]:
-    """Put each bar into the first row where it overlaps no other, or else into the last row."""
+def labelled_end_ns(bar: Bar, letter_ns: float) -> float:
+    """Where the bar ends with its label, which follows it if it does not fit inside."""
+    label_ns = letter_ns * len(bar.kind)
+    return bar.end_ns if label_ns <= bar.end_ns - bar.begin_ns else bar.end_ns + label_ns
+
+
+def _rows(bars: list[Bar], max_rows: int, letter_ns: float = 0) -> list[list[Bar]]:
+    """Put each bar into the first row where it overlaps no other or its label, or else into the row that ends first."""
     rows: list[list[Bar]] = []
     for bar in bars:
-        free = next((row for row in rows if row[-1].end_ns <= bar.begin_ns), None)
+        free = next((row for row in rows if labelled_end_ns(row[-1], letter_ns) <= bar.begin_ns), None)
         if free:
             free.append(bar)
         elif len(rows) < max_rows:
             rows.append([bar])
         else:
-            rows[-1].append(bar)
+            min(rows, key=lambda row: row[-1].end_ns).append(bar)
     return rows

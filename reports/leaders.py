@@ -53,7 +53,7 @@ class Leaders:
     attempts_total: int
 
 
-class _Term(NamedTuple):
+class Term(NamedTuple):
     agent: str
     ballot: Ballot
     begin_ns: int
@@ -70,7 +70,7 @@ class _Transition(NamedTuple):
 
 def leaders(model: RunModel) -> Leaders:
     """Find the leaderships in the trace. Those that overlap on different agents are *duels*."""
-    terms = sorted(_terms(model), key=lambda term: term.begin_ns)
+    terms = sorted(traced_terms(model), key=lambda term: term.begin_ns)
     duelling: set[int] = set()
     duels = 0
     for index, term in enumerate(terms):
@@ -99,7 +99,7 @@ def leaders(model: RunModel) -> Leaders:
     )
 
 
-def _terms(model: RunModel) -> Iterator[_Term]:
+def traced_terms(model: RunModel) -> Iterator[Term]:
     transitions = []
     for item in model.protocol:
         if item.event.kind == "leader":
@@ -109,10 +109,10 @@ def _terms(model: RunModel) -> Iterator[_Term]:
     for fault, begin_ns, _ in model.fault_spans(0, model.duration_ns):
         if takes_down(fault.kind):
             transitions += [_Transition(begin_ns, name) for name in fault.targets]
-    leading: dict[str, _Term] = {}
+    leading: dict[str, Term] = {}
     for time_ns, name, ballot in sorted(transitions, key=lambda transition: transition.time_ns):
         if name in leading:
             yield leading.pop(name)._replace(end_ns=time_ns)
         if ballot is not None:
-            leading[name] = _Term(name, ballot, time_ns, model.duration_ns)
+            leading[name] = Term(name, ballot, time_ns, model.duration_ns)
     yield from leading.values()

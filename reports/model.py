@@ -259,4 +259,6 @@ def device(kind: str) -> str:
     It is ``other`` if it is unknown or has no colour.
     """
     known = KINDS.get(kind.removeprefix("final "))
+    if known is not None and known.device == "lifecycle":
+        return "process"
     return known.device if known and known.device in DEVICE_COLOURS else "other"

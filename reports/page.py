@@ -250,8 +250,8 @@ def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:
     kinds = ", ".join(f"{kind} {wording.share(measured.share)}" for kind, measured in level.by_kind.items())
     return [
         ("available", wording.share(overall.share), f"of the time; {kinds}" if kinds else "no operations"),
-        ("outage without a majority", wording.span(no_majority_ns), "forced by the faults"),
-        ("outage with a majority", wording.span(avoidable_ns), "a better protocol could avoid it"),
+        ("forced outage", wording.span(no_majority_ns), "no majority could communicate"),
+        ("avoidable outage", wording.span(avoidable_ns), "a majority could communicate"),
     ]
 
 

@@ -36,4 +36,5 @@ INK = "#1f2937"
 QUIET = "#6b7280"
 LETTER_COLOURS = ("#0072b2", "#b93c0b", "#7e3f98", "#6b6100")
 GRID = "#e5e7eb"
+LEADER = "#f0e442"
 OUTAGE = "#b93c0b"

@@ -11,7 +11,9 @@ Rules
 import io
 import math
 import textwrap
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from itertools import groupby
 from typing import Any
 
 import matplotlib.style
@@ -28,14 +30,14 @@ from PIL import Image
 from harness.record.availability import Availability
 from harness.record.periods import Period
 from harness.record.results import FaultResult
-from harness.record.rows import UNPLANNED
 from harness.record.service_level import ServiceLevel
-from reports.lanes import Lane, event_lanes, fault_lanes, shaded
+from reports.lanes import LETTER_SHARE, Bar, Lane, labelled_end_ns, node_lanes, shaded, timeline_lanes
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
 from reports.palette import (
     DEVICE_COLOURS,
     GRID,
     INK,
+    LEADER,
     OUTAGE,
     OUTCOME_COLOURS,
     OUTCOME_MARKERS,
@@ -51,12 +53,15 @@ DPI = 110
 COLOURS = 256
 WIDTH_INCHES = 11.0
 MAX_RECOVERY_ROWS = 30
+_BELOW_WITH_LEGEND = 0.85
+_BAND_ALPHA = 0.14
 _DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
 _OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
 _BAR_LABEL: dict[str, Any] = {"va": "center", "fontsize": 8, "color": INK}
 _AVAILABLE: dict[str, Any] = {"facecolor": OUTCOME_COLOURS["ok"]}
 _FORCED: dict[str, Any] = {"facecolor": "white", "edgecolor": INK, "hatch": "////"}
 _AVOIDABLE: dict[str, Any] = {"facecolor": OUTCOME_COLOURS["info"]}
+_COMPACT_LEGEND: dict[str, Any] = {"handlelength": 1.3, "columnspacing": 1.4, "handletextpad": 0.5}
 STYLE: dict[str, Any] = {
     "font.family": "DejaVu Sans",
     "font.size": 9.5,
@@ -82,31 +87,33 @@ STYLE: dict[str, Any] = {
 
 
 def timeline_png(model: RunModel) -> bytes:
-    """Fault lanes, latency of every operation by outcome, throughput and availability over one time axis."""
-    lanes = fault_lanes(model.all_faults, model.duration_ns)
+    """The nodes' lanes, latency of every operation by outcome, throughput and availability over one time axis."""
+    lanes = timeline_lanes(model)
     with matplotlib.style.context(["default", STYLE]):
-        events = event_lanes(model)
-        lane_height = 0.5 + 0.24 * max(1, len(lanes) + len(events))
-        figure, panels = figure_with_header(model, (lane_height, 2.9, 1.5, 0.7), shared=True)
-        faults, latency, throughput, availability = panels
-        _draw_lanes(faults, lanes, events)
-        _draw_events(faults, events, len(lanes), model.duration_ns)
+        heights = (0.1 + 0.2 * max(2, len(lanes)), 2.6, 1.3, 0.75)
+        figure, panels = figure_with_header(model, heights, shared=True, below=_BELOW_WITH_LEGEND)
+        nodes, latency, throughput, availability = panels
+        _draw_lanes(nodes, lanes, model)
         _draw_scatter(latency, model)
         _draw_throughput(throughput, model)
         _draw_availability_strip(availability, model)
         for panel in (latency, throughput):
             _shade(panel, lanes)
+        _band_legend(figure, lanes)
         _time_axis(availability, model)
         return png_bytes(figure)
 
 
 def latency_png(model: RunModel) -> bytes:
     """Latency quantiles of successful operations over time, and their distribution over the whole run."""
-    lanes = fault_lanes(model.all_faults, model.duration_ns)
+    lanes = node_lanes(model)
     with matplotlib.style.context(["default", STYLE]):
-        figure, (over_time, distribution) = figure_with_header(model, (2.6, 2.4), shared=False)
+        figure, (over_time, distribution) = figure_with_header(
+            model, (2.6, 2.4), shared=False, below=_BELOW_WITH_LEGEND
+        )
         _draw_quantiles(over_time, model)
         _shade(over_time, lanes)
+        _band_legend(figure, lanes)
         _time_axis(over_time, model)
         _draw_distribution(distribution, model)
         return png_bytes(figure)
@@ -140,7 +147,7 @@ def figure_with_header(
     sentence = model.results.sentence if model.results else "No verdict: results.json is missing."
     lines = textwrap.wrap(ascii_shown(sentence.replace("`", ""), 440), 118)
     header = 0.92 + 0.2 * len(lines)
-    gaps = 0.22 if shared else 0.62
+    gaps = 0.3 if shared else 0.62
     total = header + sum(heights) + gaps * (len(heights) - 1) + below
     figure = Figure(figsize=(WIDTH_INCHES, total), dpi=DPI, facecolor="white")
     FigureCanvasAgg(figure)
@@ -191,47 +198,57 @@ def _time_axis(panel: Axes, model: RunModel) -> None:
     panel.set_xlabel("time since the run began (s)")
 
 
-def _draw_events(panel: Axes, events: list[Lane], first_row: int, duration_ns: int) -> None:
-    for row, lane in enumerate(events, first_row):
-        panel.axhline(row, color=GRID, linewidth=0.8, zorder=0)
-        if lane.device != "leader":
-            times = [bar.begin_ns / 1e9 for bar in lane.bars]
-            panel.vlines(times, row - 0.31, row + 0.31, color=OUTAGE if lane.device == "alarm" else INK, linewidth=1.5)
-            continue
-        for bar in lane.bars:
-            length_ns = bar.end_ns - bar.begin_ns
-            name = ascii_shown(" ".join(bar.targets), 12)
-            panel.barh(row, length_ns / 1e9, left=bar.begin_ns / 1e9, height=0.62, color="#cfe5f3", edgecolor="white")
-            name_fits = length_ns / duration_ns > 0.01 * (len(name) + 0.5)  # a letter takes 1 % of the axis
-            if name_fits:
-                panel.text((bar.begin_ns + length_ns / 2) / 1e9, row, name, ha="center", **_BAR_LABEL)
-
-
-def _draw_lanes(panel: Axes, lanes: list[Lane], events: list[Lane]) -> None:
-    rows = [*lanes, *events]
+def _draw_lanes(panel: Axes, lanes: list[Lane], model: RunModel) -> None:
+    labels = _lane_names([lane.kind for lane in lanes])
     panel.grid(False)
-    panel.spines[["bottom", "left"]].set_visible(False)
-    panel.set_ylim(max(1, len(rows)) - 0.4, -0.6)
-    panel.set_yticks(range(len(rows)), _lane_names([lane.kind for lane in rows]))
+    panel.spines["left"].set_visible(False)
+    panel.set_ylim(max(1, len(lanes)) - 0.5, -0.55)
+    panel.set_yticks(range(len(lanes)), labels)
     panel.tick_params(axis="y", length=0)
-    for index, lane in enumerate(lanes):
-        panel.axhline(index, color=GRID, linewidth=0.8, zorder=0)
-        for bar in lane.bars:
-            begin = bar.begin_ns / 1e9
-            width = max(bar.end_ns - bar.begin_ns, 1) / 1e9
-            colour = DEVICE_COLOURS[bar.device]
-            fill: dict[str, Any] = {"color": colour} if bar.landed else {"color": "white", "hatch": "////"}
-            panel.barh(index, width, left=begin, height=0.62, edgecolor=colour, linewidth=0.8, **fill)
-    if not rows:
-        _empty(panel, "no faults")
-        return
-    devices = sorted({lane.device for lane in lanes})
-    handles = [Patch(color=DEVICE_COLOURS[name], label=f"{name} faults") for name in devices]
-    missed = sum(not bar.landed for lane in lanes for bar in lane.bars)
-    if missed:
-        handles.append(Patch(facecolor="white", edgecolor=QUIET, hatch="////", label=f"no effect ({missed})"))
-    total = sum(bar.fault != UNPLANNED for lane in lanes for bar in lane.bars)
-    _legend(panel, handles, f"{count(total, 'fault')}")
+    for row, lane in enumerate(lanes):
+        if labels[row]:
+            panel.axhline(row - 0.5, xmin=-0.04, color=QUIET, linewidth=0.5, clip_on=False)
+        for (category, landed), bars in groupby(sorted(lane.bars, key=_look), key=_look):
+            periods = _in_seconds((bar.begin_ns, bar.end_ns) for bar in bars)
+            # The outline keeps a bar without a length visible.
+            panel.broken_barh(periods, (row - 0.35, 0.7), linewidth=0.9, **_bar_style(category, landed))
+        if lane.device in ("leader", "faults"):
+            _label_bars(panel, row, lane.bars, model.duration_ns)
+    looks = sorted({_look(bar) for lane in lanes for bar in lane.bars})
+    handles = [
+        Patch(label=f"{category} faults" if category in DEVICE_COLOURS else category, **_bar_style(category, landed))
+        for category, landed in looks
+        if landed and (category in DEVICE_COLOURS or category == "leader")
+    ]
+    if not all(landed for _, landed in looks):
+        handles.append(Patch(label="no effect", **_bar_style("other", landed=False)))
+    _legend(panel, handles, count(len(model.faults), "fault"))
+
+
+def _look(bar: Bar) -> tuple[str, bool]:
+    return bar.device, bar.landed
+
+
+def _bar_style(category: str, landed: bool) -> dict[str, Any]:
+    if category == "forced":
+        return _FORCED
+    colour = (DEVICE_COLOURS | {"leader": LEADER, "event": INK, "alarm": OUTAGE})[category]
+    if not landed:
+        return {"facecolor": "white", "edgecolor": colour, "linestyle": "--"}
+    return {"facecolor": colour, "edgecolor": colour}
+
+
+def _label_bars(panel: Axes, row: int, bars: Sequence[Bar], duration_ns: int) -> None:
+    """Write each bar's name inside it, or else after it if there is room."""
+    next_begins_ns = [*(bar.begin_ns for bar in bars[1:]), duration_ns]
+    for bar, next_begin_ns in zip(bars, next_begins_ns, strict=False):
+        end_ns = labelled_end_ns(bar, LETTER_SHARE * duration_ns)
+        write = partial(panel.text, y=row + 0.03, s=ascii_shown(bar.kind, 16), va="center", fontsize=7)
+        if end_ns == bar.end_ns:
+            colour = "white" if bar.is_fault and bar.landed else INK
+            write((bar.begin_ns + bar.end_ns) / 2e9, ha="center", color=colour)
+        elif bar.is_fault and end_ns <= next_begin_ns:
+            write((bar.end_ns + 0.002 * duration_ns) / 1e9, color=INK)
 
 
 def _draw_scatter(panel: Axes, model: RunModel) -> None:
@@ -366,9 +383,9 @@ def _draw_successes(panel: Axes, model: RunModel, kind: str) -> None:
     panel.set_ylim(0, 1.05 * max(1.0, rate.max()))
     level = model.service_level
     measured = level.by_kind[kind]
-    for periods, style in zip(level.blame(measured), (_FORCED, _AVOIDABLE), strict=True):
+    for periods, style in zip(level.blame(measured), (_FORCED, _AVOIDABLE | {"alpha": 0.45}), strict=True):
         whole_height = panel.get_xaxis_transform()
-        panel.broken_barh(_in_seconds(periods), (0, 1), transform=whole_height, linewidth=0, zorder=3, **style)
+        panel.broken_barh(_in_seconds(periods), (0, 1), transform=whole_height, linewidth=0, zorder=1, **style)
     title = f"{kind}: available {share(measured.share)} of the time"
     if measured.outages:
         title += f", longest outage {_ascii_span(measured.longest_outage_ns)}"
@@ -409,7 +426,7 @@ def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:
 
 
 def _lane_names(kinds: list[str]) -> list[str]:
-    """A kind is named at its first lane; further lanes, for overlapping faults, have no label."""
+    """Only the first row of a node has a label."""
     previous_kinds = [None, *kinds]
     return [
         "" if kind == previous else ascii_shown(kind, 14) for previous, kind in zip(previous_kinds, kinds, strict=False)
@@ -425,7 +442,16 @@ def _shade(panel: Axes, lanes: list[Lane]) -> None:
     """Shade the periods with faults, once per fault category, so that overlapping faults are not darker."""
     for name, spans in shaded(lanes).items():
         for begin, end in spans:
-            panel.axvspan(begin / 1e9, end / 1e9, color=DEVICE_COLOURS[name], alpha=0.11, linewidth=0, zorder=0.5)
+            panel.axvspan(
+                begin / 1e9, end / 1e9, color=DEVICE_COLOURS[name], alpha=_BAND_ALPHA, linewidth=0, zorder=0.5
+            )
+
+
+def _band_legend(figure: Figure, lanes: list[Lane]) -> None:
+    bands = [Patch(color=DEVICE_COLOURS[name], alpha=_BAND_ALPHA, label=f"{name} faults") for name in shaded(lanes)]
+    if bands:
+        caption = Patch(visible=False, label="Shaded bands mark the time under")
+        figure.legend(handles=[caption, *bands], loc="lower right", ncols=len(bands) + 1, **_COMPACT_LEGEND)
 
 
 def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
@@ -440,9 +466,7 @@ def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
             bbox_to_anchor=(1.0, 1.0),
             ncols=len(handles),
             borderaxespad=0.15,
-            handlelength=1.3,
-            columnspacing=1.4,
-            handletextpad=0.5,
+            **_COMPACT_LEGEND,
         )
 
 

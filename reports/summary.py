@@ -12,12 +12,12 @@ from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, FaultResult, Results, Verdict, Violation
 from reports import failure
+from reports.evidence import evidence_text
 from reports.explanation import event_lines, lead_sentences
 from reports.log_warnings import frequency
 from reports.model import RunModel, run_time
 from reports.page import headline, reproduce
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
-from reports.tables import evidence_text
 from reports.wording import count, instant, printed, shown, span
 
 MAX_BYTES = 60_000
@@ -135,7 +135,7 @@ def _fault_row(fault: FaultResult) -> tuple[str, ...]:
         instant(fault.begin_ns),
         "yes" if fault.landed else "**no**",
         "not healed" if fault.end_ns is None else span(fault.first_ok_after_heal_ns),
-        code(evidence_text(fault.evidence, 100), 110),
+        text(evidence_text(fault.evidence, MAX_BYTES), 240),
     )
 
 

@@ -11,6 +11,7 @@ from harness.record.results import CheckResult, FaultResult
 from harness.record.rows import UNPLANNED
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
+from reports.evidence import evidence_text as evidence_text
 from reports.model import OUTCOMES, RunModel
 from reports.wording import count, joined, shown, span
 
@@ -89,24 +90,6 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
         outage = _longest_outage(model, fault)
         rows.append(FaultRow(fault, evidence_text(fault.evidence), outage, recovered))
     return rows
-
-
-def evidence_text(evidence: dict[str, Any], limit: int = 400) -> str:
-    """``dropped 412, restarted p0``; nested evidence is put in brackets."""
-    parts = []
-    for name, value in evidence.items():
-        if isinstance(value, dict):
-            text = f"({evidence_text(value, limit)})"
-        elif isinstance(value, list) and all(isinstance(item, str | int) for item in value):
-            text = joined([shown(item, 24) for item in value[:8]])
-            if len(value) > 8:
-                text += " …"
-        elif isinstance(value, int) and not isinstance(value, bool):
-            text = span(value) if name.endswith("_ns") else f"{value:,}"
-        else:
-            text = shown(value, 100)
-        parts.append(f"{shown(name, 40).replace('_', ' ')} {text}")
-    return shown(", ".join(parts), limit) if parts else "none"
 
 
 def _longest_outage(model: RunModel, fault: FaultResult) -> str:

@@ -20,9 +20,11 @@ from harness.record.availability import Availability
 from harness.record.periods import Period
 from harness.record.rows import client_name
 from harness.record.service_level import ServiceLevel
-from reports.lanes import Bar, Lane, event_lanes, fault_lanes, shaded
+from reports.evidence import evidence_text
+from reports.lanes import Bar, Lane, shaded, timeline_lanes
 from reports.model import OUTCOMES, RunModel
 from reports.statistics import windowed_quantiles
+from reports.tables import MAX_FAULTS
 from reports.wording import joined, shown
 
 MAX_POINTS = 24_000
@@ -71,7 +73,7 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
 
     Times in ``points`` are in units of ``unit_us``, which is 1 µs unless the run is longer than 71 minutes.
     """
-    lanes = fault_lanes(model.all_faults, model.duration_ns)
+    lanes = timeline_lanes(model)
     level = model.service_level
     return {
         "duration_us": model.duration_ns / 1e3,
@@ -81,7 +83,8 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
         "throughput": {outcome: _rounded(model.throughput(outcome), 2) for outcome in OUTCOMES},
         "windows": len(model.availability.tried),
         "availability": [_availability_data(kind, measured, level) for kind, measured in level.rows().items()],
-        "lanes": [_lane_data(lane) for lane in (*lanes, *event_lanes(model))],
+        "lanes": [_lane_data(lane) for lane in lanes],
+        "evidence": {fault.index: evidence_text(fault.evidence, 200) for fault in model.faults[:MAX_FAULTS]},
         "shaded": {name: _in_microseconds(spans) for name, spans in shaded(lanes).items()},
     }
 
@@ -143,7 +146,8 @@ def _bar_data(bar: Bar) -> dict[str, Any]:
     begin = bar.begin_ns // 1000
     end = bar.end_ns // 1000
     targets = joined([shown(name, 16) for name in bar.targets[:8]])
-    return {"fault": bar.fault, "begin": begin, "end": end, "landed": bar.landed, "targets": targets}
+    names = {"kind": shown(bar.kind, 24), "device": bar.device, "targets": targets}
+    return {"fault": bar.fault, "begin": begin, "end": end, "landed": bar.landed} | names
 
 
 def _base64_column(values: npt.NDArray[Any], kind: type[np.unsignedinteger[Any]]) -> str:

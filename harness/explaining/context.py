@@ -6,6 +6,7 @@ from harness.explaining.evidence import Evidence
 from harness.explaining.quoting import log_text
 from harness.explaining.subject import Subject
 from harness.record.explanation import Event
+from nemesis.describe import parameters_in_words
 
 _ARMED_FAULTS = ("sync_error", "io_error")
 _STOPPING_FAULTS = ("kill", "power", "terminate")
@@ -53,15 +54,7 @@ def _parameters(fault: InjectedFault, subject: Subject) -> str:
     planned = subject.plan.faults
     if not 0 <= fault.index < len(planned) or fault.kind in ("action", "partition", "surge"):
         return ""
-    parts = []
-    for name, value in planned[fault.index].params.items():
-        if name == "jitter_ns" or str(value).startswith("@"):  # a role such as @follower2 tells a reader nothing
-            continue
-        if name.endswith("_ns") and isinstance(value, int):
-            parts.append(f"{name.removesuffix('_ns')} {value / 1e9:g} s")
-        else:
-            parts.append(f"{name} {value}")
-    return ", ".join(parts)
+    return parameters_in_words(planned[fault.index])
 
 
 def add_restarts(subject: Subject, evidence: Evidence, clues: Clues) -> None:

@@ -149,10 +149,12 @@
     const middles = begins.map((begin) => Math.min(begin + width / 2, duration));
     const words = { ok: "succeeded", fail: "failed", info: "unknown" };
     const stateWords = { available: "available", forced: "outage without a majority", avoidable: "outage with a majority" };
-    const bars = data.lanes.flatMap((lane, row) => lane.bars.map((bar) => ({
-      ...bar, kind: lane.kind, device: lane.device, row, begin: bar.begin / 1e6, end: bar.end / 1e6,
+    const bars = data.lanes.flatMap((lane, row) => lane.bars.map((bar, place) => ({
+      ...bar, row, next: (lane.bars[place + 1]?.begin ?? data.duration_us) / 1e6, begin: bar.begin / 1e6, end: bar.end / 1e6,
     })));
-    const isFault = (bar) => !["leader", "event", "alarm"].includes(bar.device);
+    const isFault = (bar) => !["leader", "forced", "event", "alarm"].includes(bar.device);
+    const leaderColour = "#f0e442";
+    const startsGroup = (row) => row === 0 || data.lanes[row - 1].kind !== data.lanes[row].kind;
     const axisWidth = 92;
     const readout = find("#readout");
     const holder = find("#panels");
@@ -255,22 +257,14 @@
     });
 
     const makers = {
-      lanes: (element) => new uPlot(options(Math.max(1, data.lanes.length) * 24 + 8, valueAxis(
-        () => data.lanes.map((lane, row) => (row && data.lanes[row - 1].kind === lane.kind ? "" : lane.kind)),
+      lanes: (element) => new uPlot(options(Math.max(1, data.lanes.length) * 20 + 16, valueAxis(
+        () => data.lanes.map((lane, row) => (startsGroup(row) ? lane.kind : "")),
         { splits: () => data.lanes.map((_, row) => -row - 0.5), grid: { show: false }, gap: 4 },
       ), {
         plain: true,
         scales: { y: { range: () => [-Math.max(1, data.lanes.length), 0] } },
         series: [{}, { paths: () => null, points: { show: false } }],
-        hooks: { draw: [(chart) => {
-          for (const bar of bars) {
-            const rect = box(chart, bar.begin, bar.end, -bar.row - 0.84, -bar.row - 0.16);
-            if (!isFault(bar)) { drawEvent(chart, bar, rect); continue; }
-            if (rect[2] <= 0) continue;
-            if (bar.landed) { chart.ctx.fillStyle = colours[bar.device]; chart.ctx.fillRect(...rect); }
-            else hatched(chart.ctx, rect, colours[bar.device]);
-          }
-        }] },
+        hooks: { draw: [drawLanes] },
       }), [[0, duration], [0, 0]], element),
 
       points: (element) => new uPlot(options(250, latencyAxis(), {
@@ -320,21 +314,58 @@
       }), [[0, duration], [0, 0]], element),
     };
 
-    /* A leadership is a bar with the node's name; a log line or a violation is a stroke. */
-    function drawEvent(chart, bar, [x, y, wide, high]) {
+    function drawLanes(chart) {
       const context = chart.ctx;
-      const ratio = devicePixelRatio || 1;
-      if (bar.end < chart.scales.x.min || bar.begin > chart.scales.x.max) return;
       context.save();
-      context.fillStyle = { leader: colours.ok, alarm: colours.alarm, event: colours.ink }[bar.device];
-      if (bar.device === "leader") context.fillRect(x, y, Math.max(1, wide - ratio), high);
-      else context.fillRect(x - ratio, y, 2 * ratio, high);
-      context.font = `600 ${11 * ratio}px sans-serif`;
-      if (bar.device === "leader" && context.measureText(bar.targets).width + 6 * ratio < wide) {
-        Object.assign(context, { fillStyle: colours.card, textAlign: "left", textBaseline: "middle" });
-        context.fillText(bar.targets, x + 3 * ratio, y + high / 2 + ratio);
+      context.fillStyle = colours.quiet;
+      data.lanes.forEach((_, row) => {
+        if (startsGroup(row)) context.fillRect(0, chart.valToPos(-row, "y", true), chart.bbox.left + chart.bbox.width, 0.6);
+      });
+      for (const bar of bars) {
+        if (bar.end < chart.scales.x.min || bar.begin > chart.scales.x.max) continue;
+        const room = box(chart, bar.end, bar.next, -1, 0)[2];
+        drawBar(context, bar, box(chart, bar.begin, bar.end, -bar.row - 0.88, -bar.row - 0.14), room);
       }
       context.restore();
+    }
+
+    /* A fault or a leadership is a bar with its name in it, or in the `room` after it; a log line or a violation is a stroke. */
+    function drawBar(context, bar, [x, y, wide, high], room) {
+      const ratio = devicePixelRatio || 1;
+      const rect = [x, y, Math.max(2 * ratio, wide - ratio), high];
+      if (bar.device === "forced") { hatched(context, rect, colours.ink); return; }
+      const colour = { leader: leaderColour, event: colours.ink }[bar.device] || colours[bar.device];
+      context.fillStyle = context.strokeStyle = colour;
+      context.setLineDash(bar.landed ? [] : [3 * ratio, 2 * ratio]);
+      if (bar.landed) context.fillRect(...rect); else context.strokeRect(...rect);
+      context.setLineDash([]);
+      Object.assign(context, { font: `${10 * ratio}px sans-serif`, textAlign: "left", textBaseline: "middle" });
+      const needed = context.measureText(bar.kind).width + 4 * ratio;
+      const middle = y + high / 2 + ratio / 2;
+      if (needed <= wide) {
+        const onFault = bar.landed ? colours.card : colours.quiet;
+        context.fillStyle = bar.device === "leader" ? "#1f2937" : onFault;
+        context.fillText(bar.kind, x + 2 * ratio, middle);
+      } else if (isFault(bar) && needed <= room) {
+        context.fillStyle = colours.ink;
+        context.fillText(bar.kind, x + wide + 2 * ratio, middle);
+      }
+    }
+
+    function fillLegends() {
+      const entry = (text, classes, colour) => {
+        const item = Object.assign(document.createElement("li"), { className: classes, textContent: text });
+        if (colour) item.style.setProperty("--swatch", colour);
+        return item;
+      };
+      const faults = (classes) => Object.keys(data.shaded).map((device) => entry(`${device} faults`, classes, `var(--${device})`));
+      const lanes = find("[data-legend=lanes]");
+      if (bars.some((bar) => bar.device === "leader")) lanes.append(entry("leader", "swatch", leaderColour));
+      lanes.append(...faults("swatch"));
+      if (bars.some((bar) => !bar.landed)) lanes.append(entry("fault without effect", "swatch no-effect"));
+      if (bars.some((bar) => bar.device === "forced")) lanes.append(entry("no majority could communicate", "swatch forced"));
+      const bands = faults("swatch faint");
+      if (bands.length) find("[data-legend=bands]").append(entry("Shaded bands below mark the time under", "quiet"), ...bands);
     }
 
     function drawPoints(chart) {
@@ -395,16 +426,21 @@
       readout.setAttribute("aria-live", "off");
       const near = chart.root.parentElement.dataset.panel === "points" ? nearestPoint(chart) : -1;
       pointed = chart.posToVal(chart.cursor.left, "x");
-      say(pointed, near);
+      const inLanes = chart.root.parentElement.dataset.panel === "lanes";
+      say(pointed, near, inLanes ? Math.floor(-chart.posToVal(chart.cursor.top, "y")) : -1);
     }
 
-    function say(time, near) {
+    function say(time, near, row = -1) {
       const at = Math.max(0, Math.min(windows - 1, Math.floor(time / width)));
       const parts = [["time", `${time.toFixed(3)} s`]];
       const on = bars.filter((bar) => isFault(bar) && bar.begin <= time && time <= bar.end).map((bar) => `${bar.kind} ${bar.targets}${bar.landed ? "" : " (no effect)"}`);
-      parts.push(["faults", on.join(", ") || "none"]);
+      parts.push(["faults", [...new Set(on)].join(", ") || "none"]);
+      const leaders = bars.filter((bar) => bar.device === "leader" && bar.begin <= time && time <= bar.end);
+      if (leaders.length) parts.push(["leader", leaders.map((bar) => bar.targets).join(", ")]);
       const slack = (charts[0].scales.x.max - charts[0].scales.x.min) / 200;
-      const marks = bars.filter((bar) => !isFault(bar) && bar.begin - slack <= time && time <= bar.end + slack);
+      const nearby = bars.filter((bar) => bar.begin - slack <= time && time <= bar.end + slack);
+      const marks = nearby.filter((bar) => !isFault(bar) && bar.device !== "leader");
+      const fault = nearby.find((bar) => bar.row === row && isFault(bar) && bar.fault in data.evidence);
       if (marks.length) parts.push(["events", [...new Set(marks.map((bar) => `${bar.kind} ${bar.targets}`))].slice(0, 6).join(", ")]);
       parts.push(["p50 · p95 · p99", `${["p50", "p95", "p99"].map((name) => number(data.quantiles[name][at])).join(" · ")} ms`]);
       parts.push(["per second", ["ok", "fail", "info"].map((name) => `${number(data.throughput[name][at])} ${words[name]}`).join(" · ")]);
@@ -416,6 +452,7 @@
         parts.push(["operation", `${points.functions[pointFunction[near]]} ${points.keys[pointKey[near]]}, ${number(pointLatency[near])} ms, `
           + `${words[points.outcomes[pointOutcome[near]]]} (client ${points.clients[pointClient[near]]}, operation ${pointSeq[near]})`]);
       }
+      if (fault) parts.splice(2, parts.length, [`fault ${fault.fault}`, data.evidence[fault.fault]]);
       readout.replaceChildren(...parts.flatMap(([name, value], place) => {
         const strong = document.createElement("b");
         strong.textContent = value;
@@ -455,6 +492,7 @@
     }
 
     find("#live").hidden = false;
+    fillLegends();
     build();
     find("#static").hidden = true;
     all("[data-zoom]").forEach((button) => button.addEventListener("click", () => zoom(button.dataset.zoom)));

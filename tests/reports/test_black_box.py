@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from harness.commands import events
 from harness.record.results import Violation
 from reports.agreement import log_grids
-from reports.lanes import event_lanes
+from reports.lanes import event_lanes, node_lanes
 from reports.loading import load
 from reports.log_view import MAX_LINES, log_view
 from reports.model import RunModel
@@ -48,8 +48,11 @@ def test_the_timeline_has_leaders_log_events_and_the_violation(model: RunModel) 
     lanes = {
         lane.kind: [(bar.targets[0], bar.begin_ns / 1e9, bar.end_ns / 1e9) for bar in lane.bars]
         for lane in event_lanes(model)
+        if lane.device != "forced"
     }
-    assert lanes["leader"] == [("n2", 0, 4.2), ("n1", 5.2, 24)]
+    leading = [lane for lane in node_lanes(model) if lane.device == "leader"]
+    terms = [(lane.kind, bar.begin_ns / 1e9, bar.end_ns / 1e9) for lane in leading for bar in lane.bars]
+    assert terms == [("n1", 5.2, 24), ("n2", 0, 4.2)]
     assert lanes["elected"] == [("n1", 5.1, 5.1)]
     assert lanes["violation"][0][1] == 6.01
 

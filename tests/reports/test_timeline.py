@@ -84,11 +84,10 @@ def test_final_power_cut_is_drawn_but_not_counted_as_a_fault(make_run: MakeRun) 
     model = load(run)
     assert [fault.kind for fault in model.final_faults] == ["final power"] and len(model.faults) == 5
     data = timeline_data(model, sample(model))
-    assert data["lanes"][-1] == {
-        "kind": "final power",
-        "device": "process",
-        "bars": [{"fault": -1, "begin": 3_500_000, "end": 3_700_000, "landed": True, "targets": "a0, a1 and a2"}],
-    }
+    drawn = [(lane["kind"], bar) for lane in data["lanes"] for bar in lane["bars"] if bar["kind"] == "final power"]
+    assert [(node, bar["begin"], bar["end"]) for node, bar in drawn] == [
+        (node, 3_500_000, 3_700_000) for node in ("a0", "a1", "a2")
+    ]
 
 
 def test_overlapping_faults_are_merged_into_one_shaded_interval() -> None:

@@ -89,15 +89,19 @@ def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:
     """Describe up to ``limit`` faults with their times, and count the rest."""
     parts = [_with_times(fault) for fault in faults[:limit]]
     if len(faults) > limit:
-        rest = _count_by_kind(faults[limit:])
+        rest = _count_by_kind(faults[limit:], described=faults[:limit])
         parts.append(f"also {rest}" if parts else rest)
     return "; ".join(parts)
 
 
-def _count_by_kind(faults: Sequence[InjectedFault]) -> str:
-    """For example, ``the kill, 2 × delay and the final power cut``."""
-    counts = Counter(map(_kind_name, faults))
-    return listed([f"the {name}" if count == 1 else f"{count} × {name}" for name, count in counts.items()])
+def _count_by_kind(faults: Sequence[InjectedFault], described: Sequence[InjectedFault] = ()) -> str:
+    """For example, ``the kill, 2 × delay and the final power cut``; ``another kill`` if one is ``described``."""
+    repeated = set(map(_kind_name, described))
+    parts = []
+    for name, count in Counter(map(_kind_name, faults)).items():
+        article = "another" if name in repeated else "the"
+        parts.append(f"{article} {name}" if count == 1 else f"{count} × {name}")
+    return listed(parts)
 
 
 def _kind_name(fault: InjectedFault) -> str:

@@ -1,0 +1,57 @@
+"""One simulated run with a known outage: results, page and regression gate must agree on it."""
+
+import pytest
+
+from harness.paxos.measure import measure_simulated
+from harness.paxos.simulated_run import write_simulated_run
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, SECOND, Plan, Workload
+from reports.lanes import timeline_lanes
+from reports.loading import load
+
+RATE = 100
+PAUSE = Fault("pause", "agent:r0,r1", at_ns=700 * MILLISECOND, duration_ns=900 * MILLISECOND)
+PLAN = Plan(
+    duration_ns=2 * SECOND,
+    settle_ns=SECOND // 2,
+    final_power_cut=False,
+    workload=Workload(clients=2, rate=RATE, mix={"write": 1.0}),
+    faults=(PAUSE,),
+)
+
+
+@pytest.fixture(scope="module")
+def model(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("paused")
+    write_simulated_run(PLAN, directory)
+    return load(directory)
+
+
+def test_pause_of_a_majority_is_a_forced_outage(model):
+    metrics = model.results.metrics
+    assert metrics["no_majority_outage_ns"] == pytest.approx(PAUSE.duration_ns, abs=20 * MILLISECOND)
+    assert 0 < metrics["avoidable_outage_ns"] == metrics["outage_ns"] - metrics["no_majority_outage_ns"]
+
+
+def test_due_operations_match_the_rate_although_many_never_started(model):
+    metrics = model.results.metrics
+    assert metrics["operations_unstarted"] > 40
+    assert metrics["operations_due"] == pytest.approx(2 * RATE, rel=0.06)
+
+
+def test_page_and_gate_have_the_figures_of_the_results(model):
+    metrics = model.results.metrics
+    expected = (metrics["operations_due"], metrics["operations_served"], metrics["outage_ns"])
+    level = model.service_level
+    figures = measure_simulated(PLAN).figures
+    assert (level.due, level.served, level.overall.outage_ns) == expected
+    assert (figures.due, figures.served, figures.outage_ns) == expected
+    assert level.blame_ns(level.overall) == (metrics["no_majority_outage_ns"], metrics["avoidable_outage_ns"])
+
+
+def test_each_node_has_a_lane_with_its_faults_and_terms(model):
+    lanes = timeline_lanes(model)
+    assert list(dict.fromkeys(lane.kind for lane in lanes)) == ["r0", "r1", "r2", "no majority"]
+    assert [lane.kind for lane in lanes for bar in lane.bars if bar.kind == "pause"] == ["r0", "r1"]
+    elected = {item.agent for item in model.protocol if item.event.kind == "leader"}
+    assert {lane.kind for lane in lanes if lane.device == "leader"} == elected != set()
