@@ -4,27 +4,26 @@ The clients do the probing (``harness/clients/verifier.py``). This module starts
 turns the clients' report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
 """
 
-import re
 from collections.abc import Collection
 from typing import Literal, cast
 
 import msgspec
 
+from nemesis.damage import may_stop_service
 from nemesis.deadline import Deadline
-from nemesis.faults.clients import DONE, ClientHost
+from nemesis.evidence import took_effect
+from nemesis.faults.clients import ClientHost
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import SECOND
 from nemesis.port import Evidence
+from nemesis.removed_nodes import RemovedNodes
 
 PASSED = "passed"
 FAILED = "failed"
 SKIPPED = "skipped"
+TIMED_OUT = "timed_out"
+"""In the evidence of a skipped verification: it was not cancelled, but its timeout proved nothing."""
 
-REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
-"""Matches actions that take a node out of service, so it need not serve clients.
-
-Actions with an undo action count too.
-"""
 MAX_TCP_BACKOFF_NS = 120 * SECOND
 STREAM = "stream"
 """In place of a kind of operation: an open watch has not delivered a change."""
@@ -43,7 +42,7 @@ class Order(msgspec.Struct, frozen=True):
     damaged: list[int]
     """Nodes that lost their data. They may refuse to serve."""
     hit: dict[str, list[int]]
-    """Fault kind -> the nodes that faults of this kind have targeted so far."""
+    """Fault kind -> the nodes that faults of this kind have affected so far."""
     first_fault_ns: int | None
     cut_ns: dict[int, int] = {}
     """Node -> the end of the latest fault that may have broken the connections of its clients."""
@@ -68,8 +67,9 @@ class Verification:
 
     def __init__(self, nodes: Nodes, limit_ns: int) -> None:
         self.default_limit_ns = limit_ns
-        self.undoes: dict[str, str] = {}
-        """Operator action -> the action that it undoes."""
+        self.removed = RemovedNodes()
+        self.is_strict = False
+        """Whether late undos count, and faults without effect do not. Older plans replay without that."""
         self.running = False
         self.failed = False
         """Whether a verification has timed out.
@@ -82,12 +82,10 @@ class Verification:
         """The latest order that the clients were sent."""
         self._hit: dict[str, list[int]] = {}
         self._first_fault_ns: int | None = None
-        self._removed: set[tuple[str, int]] = set()
-        """(action, node) that may have taken the node out of service."""
         self._cut_ns: dict[int, int] = {}
         self._stage = ("", 0)
         """The stage of the latest report, and its progress."""
-        self._began_ns = self._limit_ns = 0
+        self._began_ns = self._limit_ns = self._backoff_ns = 0
         self._deadline: Deadline
         self._retransmitted_by_ns = 0
         """TCP doubles its wait after each loss.
@@ -98,7 +96,8 @@ class Verification:
     def note_fault(self, active: Active) -> None:
         """Call this when a fault has ended. It affects which nodes must serve, and how soon."""
         kind = active.fault.kind
-        self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
+        if not self.is_strict or took_effect(kind, active.names, active.evidence):
+            self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
             self._first_fault_ns = active.begun_ns
         if kind in ("partition", "drop"):
@@ -106,7 +105,7 @@ class Verification:
             backoff_ns = min(now_ns - active.begun_ns, MAX_TCP_BACKOFF_NS)
             self._retransmitted_by_ns = max(self._retransmitted_by_ns, now_ns + backoff_ns)
         if "outcomes" in active.evidence:
-            self._note_action(active)
+            self.removed.note_action(active)
         self._cut_ns |= dict.fromkeys(self._disconnected_by(active), self._nodes.backend.now_ns())
 
     def _disconnected_by(self, active: Active) -> list[int]:
@@ -117,29 +116,16 @@ class Verification:
             return [view.id for view in self._nodes.backend.agents()]
         return active.targets if kind in CLOSES_CONNECTIONS else []
 
-    def _note_action(self, active: Active) -> None:
-        """Track the nodes that an operator action removes from service, or brings back."""
-        action = str(active.params.get("name", ""))
-        for node, outcome in zip(active.targets, active.evidence["outcomes"].values(), strict=False):
-            if outcome == DONE and action in self.undoes:
-                self._removed.discard((self.undoes[action], node))
-            if self._may_remove_node(action):  # whatever its outcome: a failed action may have had its effect
-                self._removed.add((action, node))
-
-    def _may_remove_node(self, action: str) -> bool:
-        """Guess from the action's name, and from whether another action undoes it."""
-        has_undo = action in self.undoes.values()
-        if has_undo and not action.startswith(("add", "create")):
-            return True
-        is_undo = action in self.undoes
-        return not is_undo and REMOVES_NODE.search(action) is not None
-
     def exited(self) -> list[int]:
         """The nodes that should be serving and whose disks are intact, but that are down."""
+        self._note_outcomes()
         return [node for node in self._in_service(up=False) if node not in self._nodes.damaged]
 
+    def _note_outcomes(self) -> None:
+        self.removed.note_outcomes(self._host.client_report().get("actions", {}), late_undos=self.is_strict)
+
     def _in_service(self, *, up: bool) -> list[int]:
-        removed = {node for _, node in self._removed}
+        removed = self.removed.current()
         return [view.id for view in self._nodes.backend.agents() if view.up == up and view.id not in removed]
 
     def start(self, targets: Collection[int], limit_ns: int = 0) -> None:
@@ -148,8 +134,9 @@ class Verification:
         ``limit_ns`` is the timeout for each stage: operations succeed, then state digests agree.
         """
         self._began_ns = self._nodes.backend.now_ns()
-        backoff_ns = max(0, self._retransmitted_by_ns - self._began_ns)
-        self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns + backoff_ns
+        self._backoff_ns = 0 if limit_ns > 0 else max(0, self._retransmitted_by_ns - self._began_ns)
+        self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns + self._backoff_ns
+        self._note_outcomes()
         self.running = True
         self._stage = ("operations", 0)
         self._deadline = Deadline(self._nodes.backend, self._limit_ns)
@@ -165,6 +152,7 @@ class Verification:
         """Return the evidence once the verification is over, and None before that."""
         report = self._report()
         if report.stage == "done":
+            self.removed.note_verified(self._nodes.backend.now_ns())
             return self._finish(PASSED, report)
         down = self._in_service(up=False)
         if not set(down).isdisjoint(self._order.nodes):
@@ -179,7 +167,7 @@ class Verification:
 
     def _time_out(self, report: Report, down: list[int]) -> Evidence:
         """End a verification whose time is up. It is skipped if that proves nothing against the system."""
-        if report.digests.get("stable") or (report.missing and not down):
+        if report.digests.get("stable") or (report.missing and not self._explains_outage(down)):
             self.failed = True
             if starvation := self._deadline.starvation():
                 return self.cancel("the machine was overloaded") | starvation
@@ -192,7 +180,15 @@ class Verification:
             why = "the watched key could not be changed"
         else:
             why = "the load sent too few operations"
-        return self._finish(SKIPPED, report) | {"why": why}
+        return self._finish(SKIPPED, report) | {"why": why, TIMED_OUT: True}
+
+    def _explains_outage(self, down: list[int]) -> bool:
+        """The others must serve if only a damaged minority is down. Any other node is restarted, and verified later."""
+        if not down:
+            return False
+        members = len(down) + len(self._in_service(up=True))
+        damaged = self._nodes.damaged
+        return not damaged.issuperset(down) or may_stop_service(len(damaged), members)
 
     def cancel(self, why: str) -> Evidence:
         if not self.running:
@@ -208,4 +204,10 @@ class Verification:
         if outcome != PASSED:
             self._host.send_to_clients("end_verify")
         times = {"took_ns": self._nodes.backend.now_ns() - self._began_ns, "limit_ns": self._limit_ns}
-        return {"outcome": outcome, "missing": report.missing, "digests": report.digests} | times
+        evidence = {"outcome": outcome, "missing": report.missing, "digests": report.digests} | times
+        if self._backoff_ns:
+            evidence["backoff_ns"] = self._backoff_ns
+        if removed := self.removed.current():
+            names = {view.id: view.name for view in self._nodes.backend.agents()}
+            evidence["removed"] = {names[node]: action for node, action in removed.items()}
+        return evidence

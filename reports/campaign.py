@@ -10,6 +10,7 @@ from harness.findings.finding import Finding, moved_to
 from harness.plugins.registry import DEFAULT
 from harness.record.campaign_database import RESULT, is_running, read_document
 from harness.record.campaign_verdict import FINISHED, KILLED, RUNNING, campaign_sentence, campaign_verdict
+from harness.record.excuses import Excuse
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.strategy_totals import StrategyTotals as Strategy
@@ -17,6 +18,7 @@ from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
 from nemesis.strategies.names import descriptive
 from reports import line_coverage
+from reports.caveats import caveats_of
 from reports.findings import current_explanation, description, missing_explanation, write_summaries
 from reports.sites import reached
 from reports.templating import render, write_page
@@ -87,6 +89,9 @@ class Campaign(msgspec.Struct, frozen=True):
     more_mismatches: int = 0
     by_strategy: tuple[Strategy, ...] | None = None
     """None in campaigns of earlier releases, which have these totals only in their rows."""
+    excused: tuple[Excuse, ...] = ()
+    not_tried: tuple[str, ...] = ()
+    refused_calls: tuple[str, ...] = ()
 
     @property
     def verdict(self) -> str:
@@ -152,6 +157,7 @@ def write_campaign_page(directory: Path) -> Path:
         "verdict": campaign.verdict,
         "clusters": [_cluster_row(directory, campaign, cluster) for cluster in clusters],
         "findings": [_finding_row(directory, finding) for finding in findings[:MAX_CLUSTERS]],
+        "caveats": caveats_of(campaign),
         "log_warnings": campaign.log_warnings,
         "strategies": sorted(totals, key=_most_used_first),
         "refresh_s": REFRESH_S if campaign.phase == RUNNING else 0,

@@ -12,11 +12,13 @@ from harness.files import write_atomically
 from harness.findings.finding import FIXED, NEW, NOT_CONFIRMED, NOT_SHRUNK, Finding, moved_to
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
+from reports import caveats
 from reports.explanation import abridged
 from reports.failure import explain_command
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.summary import (
     MAX_ANNOTATIONS,
+    caveat_blocks,
     code,
     explanation_blocks,
     prose,
@@ -31,11 +33,9 @@ MAX_WHOLE_EXPLANATIONS = 3
 """In summary.md, whose size is limited, further findings get only the headline and the summary."""
 
 
-class Outcome(Protocol):
+class Outcome(caveats.Outcome, Protocol):
     """The part of a campaign that these files show."""
 
-    @property
-    def verdict(self) -> str: ...
     @property
     def sentence(self) -> str: ...
     @property
@@ -133,6 +133,7 @@ def _markdown_blocks(campaign: Outcome, directory: Path) -> Iterator[str]:
         yield f"- **{finding.label}** {prose(finding.title, 300)} {prose(description(finding), 1500)}"
     for name in campaign.absent:
         yield f"- **known, but not seen** {text(name, 300)}"
+    yield from caveat_blocks(caveats.caveats_of(campaign))
     yield from warning_blocks(campaign.log_warnings)
 
 

@@ -20,6 +20,7 @@ from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
 from reports.agreement import log_grids, slots
 from reports.baseline import compare_runs
+from reports.caveats import caveats_of
 from reports.explanation_drawing import Drawing
 from reports.failure import explain_command, explained, summarize_failure
 from reports.leaders import leaders
@@ -94,6 +95,7 @@ def report_html(
         "model": model,
         "results": model.results,
         "verdict": str(model.verdict or "NONE"),
+        "caveats": caveats_of(model.results) if model.results else None,
         "cause": cause,
         "trail": try_build("explanation", lambda: Drawing(cause.explanation) if cause else None),
         "explain_command": explain_command(model.directory) if findings and model.plan else "",

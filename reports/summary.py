@@ -12,6 +12,7 @@ from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, FaultResult, Results, Verdict, Violation
 from reports import failure
+from reports.caveats import Caveats, caveats_of
 from reports.evidence import evidence_text
 from reports.explanation import event_lines, lead_sentences
 from reports.log_warnings import frequency
@@ -81,6 +82,7 @@ def _blocks(model: RunModel) -> Iterator[str]:
     yield f"## {VERDICT_SIGNS[verdict]} {VERDICT_WORDS[verdict]}: {text(model.name, 60)}, seed {model.seed}"
     if results:
         yield from _outcome(model, results)
+        yield from caveat_blocks(caveats_of(results))
     else:
         yield text("results.json is missing or damaged: the run was not checked.", 600)
     if results and results.interrupted:
@@ -102,6 +104,16 @@ def _blocks(model: RunModel) -> Iterator[str]:
         yield "### Warnings\n\n" + "\n".join(f"- {text(warning, 300)}" for warning in model.warnings[:20])
     if results and (command := failure.next_command(results, model.directory)):
         yield f"Next: {code(command, 600)}"
+
+
+def caveat_blocks(caveats: Caveats) -> Iterator[str]:
+    if caveats.refused:
+        yield f"**Refused or ignored by the harness:** {text(caveats.refused, 600)}"
+    if caveats.not_tried:
+        yield f"**Faults not tried:** {text(caveats.not_tried, 1200)}"
+    if caveats.excused:
+        rows = (f"- {code(row.rule, 60)} {row.frequency}: {prose(row.example, 300)}" for row in caveats.excused)
+        yield "**Excused:**\n\n" + "\n".join(rows)
 
 
 def _outcome(model: RunModel, results: Results) -> Iterator[str]:

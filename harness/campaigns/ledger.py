@@ -144,6 +144,9 @@ class Ledger:
             abandoned=self.abandoned,
             changed_files=state.changed_files,
             more_mismatches=self._more_mismatches,
+            excused=state.excused,
+            not_tried=state.not_tried or (),
+            refused_calls=tuple(sorted(state.refused_calls)),
             by_strategy=list(state.strategy_totals.values()),
         )
 

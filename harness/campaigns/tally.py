@@ -12,6 +12,7 @@ from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tasks import RunRow, Task
 from harness.findings.finding import Finding
 from harness.record.campaign_verdict import FINISHED, campaign_sentence, campaign_verdict
+from harness.record.excuses import Excuse, added_up
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
 from harness.record.strategy_totals import StrategyTotals
@@ -95,6 +96,12 @@ class CampaignResult(msgspec.Struct):
     """The totals of each strategy."""
     changed_files: tuple[str, ...] = ()
     """The first few files of the build that changed on the host. The campaign went on with their pinned copies."""
+    excused: tuple[Excuse, ...] = ()
+    """What the runs let pass: each has a ``rule``, its ``count`` and ``runs``, and an ``example`` with its ``seed``."""
+    not_tried: tuple[str, ...] = ()
+    """The kinds of fault, and variants such as ``power/torn``, that took effect in no run."""
+    refused_calls: tuple[str, ...] = ()
+    """The programs' calls that the harness refused or ignored in some run."""
 
     @property
     def verdict(self) -> Verdict:
@@ -160,6 +167,9 @@ class CampaignState:
         self.situations: Counter[str] = Counter(dict.fromkeys(coverage_points, 0))
         self.untested: set[str] = set()
         self.runtime_notes: set[str] = set()
+        self.excused: tuple[Excuse, ...] = ()
+        self.not_tried: tuple[str, ...] | None = None
+        self.refused_calls: set[str] = set()
         self.first: dict[str, FinishedTask] = {}
         """The first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
         self.strategy_totals: dict[str, StrategyTotals] = {}
@@ -197,6 +207,7 @@ class CampaignState:
         self.situations.update(dict.fromkeys(row.missed, 0) | dict.fromkeys(row.situations, 1))
         self.untested.update(row.untested)
         self.runtime_notes.update(row.runtime_notes)
+        self._add_caveats(row)
         if row.warnings is not None:
             self.log_warnings = self.log_warnings.merge(row.warnings)
         one = f"{row.strategy}/{row.seed}/{row.digest}".encode()
@@ -208,3 +219,11 @@ class CampaignState:
             self.undecided[row.undecided] += 1
         if row.rule or row.undecided:
             self.first.setdefault(row.rule or row.undecided, FinishedTask(task, row.stored()))
+
+    def _add_caveats(self, row: RunRow) -> None:
+        self.excused = added_up([*self.excused, *row.excused])
+        self.refused_calls.update(row.refused_calls)
+        if self.not_tried is None:
+            self.not_tried = row.not_tried
+        elif row.not_tried is not None:
+            self.not_tried = tuple(name for name in self.not_tried if name in row.not_tried)

@@ -23,7 +23,9 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.campaigns.memory import learned_in, remembering
+from harness.checkers.not_tried import not_tried
 from harness.errors import HarnessFault, UserError
+from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Verdict
 from harness.reproducing.backend_choice import search_backend
@@ -94,6 +96,10 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     runtime_notes: tuple[str, ...] = ()
     programs: dict[str, str] = {}
     """Path -> SHA-256 of the programs that the run executed, and of the files that they loaded."""
+    excused: tuple[Excuse, ...] = ()
+    not_tried: tuple[str, ...] | None = None
+    """None if the task ended without a run."""
+    refused_calls: tuple[str, ...] = ()
 
     def stored(self) -> RunRow:
         return replace(
@@ -110,6 +116,9 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             attempt=None,
             warnings=None,
             programs={},
+            excused=(),
+            not_tried=None,
+            refused_calls=(),
         )
 
 
@@ -132,6 +141,8 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
     began_s = _processor_s()
     with nullcontext() if runner.in_memory else remembering(task.memory):
         attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
+    if attempt.not_tried is None:  # without a record, every planned fault counts
+        attempt = replace(attempt, not_tried=not_tried(plan, plan.faults))
     learned = learned_in(Path(attempt.directory)) if task.memory and attempt.directory else b""
     if attempt.directory and attempt.verdict is Verdict.PASS:
         shutil.rmtree(attempt.directory, ignore_errors=True)
@@ -173,6 +184,9 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         warnings=attempt.warnings,
         runtime_notes=attempt.runtime_notes,
         programs=attempt.programs,
+        excused=tuple(replace(excuse, seed=plan.seed) for excuse in attempt.excused),
+        not_tried=attempt.not_tried,
+        refused_calls=attempt.refused_calls,
     )
 
 

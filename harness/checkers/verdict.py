@@ -11,17 +11,19 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers import not_tested
+from harness.checkers import not_tested, refused_calls
 from harness.checkers.blackbox import failovers
+from harness.checkers.blackbox.facts import final_fault
 from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
+from harness.checkers.not_tried import not_tried
 from harness.checkers.recorded import availability, evidence
 from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
-from harness.record.excuses import in_one_run
+from harness.record.excuses import in_one_run, voiding
 from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
@@ -35,6 +37,7 @@ from harness.record.results import (
 )
 from harness.record.rows import RecordedRun
 from harness.systems.resolve import system_title
+from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 
@@ -65,7 +68,8 @@ def assemble(
     ``world`` is the backend's name in results.json; ``reproduce`` is the replay command.
     """
     case = Case(RecordedRun(directory), plan)
-    checks = list(check_case(case))
+    refused = refused_calls.refused_in(case, environment)
+    checks = refused_calls.without_consequences(case, check_case(case), refused)
     steps, evidence_check = _check_evidence(case)
     checks.append(evidence_check)
     faults = [step for step in steps if step.kind != VERIFY]
@@ -81,6 +85,8 @@ def assemble(
     summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted)
     if verdict is Verdict.PASS:
         summary += availability.mention(checks) + not_tested.mention(checks, missing)
+    elif verdict is Verdict.FAIL:
+        summary = refused_calls.mention(refused) + summary
     return Results(
         schema_version=SCHEMA_VERSION,
         name=plan.name,
@@ -105,8 +111,17 @@ def assemble(
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
+        not_tried=not_tried(plan, _effective_faults(case, faults), unavailable=missing),
+        refused_calls=refused,
         files={name: about for name, about in FILES.items() if (directory / name).exists()},
     )
+
+
+def _effective_faults(case: Case, faults: Sequence[FaultResult]) -> list[Fault]:
+    effective = [case.plan.faults[fault.index] for fault in faults if fault.landed]
+    if final := final_fault(case):
+        effective.append(Fault(final.begin.kind))
+    return effective
 
 
 def _check_evidence(case: Case) -> tuple[list[FaultResult], CheckResult]:
@@ -161,6 +176,9 @@ def sentence(
     violation = leading_violation(worst_checks)
     if violation is not None and violation.anomaly:
         return ("Interrupted; " if interrupted else "") + violation.sentence.rstrip(".") + "."
+    excuse = voiding(excuse for check in worst_checks for excuse in check.excused)
+    if verdict is Verdict.INCONCLUSIVE and excuse and not interrupted:  # it is why the other checks saw too little
+        return f"{excuse.example[0].upper()}{excuse.example[1:]}."
     first = worst_checks[0]
     others = "" if len(worst_checks) == 1 else f" ({', '.join(check.name for check in worst_checks[1:])} too)"
     begin = {

@@ -8,11 +8,13 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from harness.clients.caller import describe_exception
 from harness.masking import cut
 from harness.systems.awaiting import awaited
 from harness.systems.find import describe_error
+from harness.systems.hooks import undoing_actions
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.clients import DONE, RUNNING
 
@@ -20,7 +22,16 @@ FIRST_RETRY_S = 0.05
 LONGEST_RETRY_S = 0.5
 
 
+class _Call(NamedTuple):
+    key: str
+    action: str
+    node: str
+    thread: threading.Thread
+
+
 class Actions:
+    """An action and its undo never overlap on a node: the later one waits until the earlier one has returned."""
+
     def __init__(self, system: System, cluster: Cluster) -> None:
         self._system = system
         self._cluster = cluster
@@ -29,12 +40,23 @@ class Actions:
 
         It is running, done, or the error that the action raised.
         """
+        self._undoes = undoing_actions(system)
+        self._calls: list[_Call] = []
 
     def begin(self, key: str, action: str, node: Node) -> None:
+        self._calls = [call for call in self._calls if self.outcomes[call.key] == RUNNING]
+        opposites = [call for call in self._calls if call.node == node.name and self._are_opposite(action, call.action)]
         self.outcomes[key] = RUNNING
-        threading.Thread(target=self._perform, args=(key, action, node), name=action, daemon=True).start()
+        thread = threading.Thread(target=self._perform, args=(key, action, node, opposites), name=action, daemon=True)
+        self._calls.append(_Call(key, action, node.name, thread))
+        thread.start()
 
-    def _perform(self, key: str, action: str, node: Node) -> None:
+    def _are_opposite(self, action: str, other: str) -> bool:
+        return self._undoes.get(action) == other or self._undoes.get(other) == action
+
+    def _perform(self, key: str, action: str, node: Node, opposites: list[_Call]) -> None:
+        for call in opposites:
+            call.thread.join()
         try:
             awaited(getattr(self._system, action)(node, self._cluster))
             self.outcomes[key] = DONE

@@ -12,8 +12,10 @@ from harness.commands.output import MAX_SENTENCE, print_headline, print_styled, 
 from harness.commands.progress_views import pace
 from harness.commands.run_output import (
     coverage_lines,
+    print_excuses,
     print_explain_command,
     print_explanation,
+    print_limits,
     print_log_warnings,
     print_next,
     print_note,
@@ -21,6 +23,7 @@ from harness.commands.run_output import (
 from harness.commands.wrapping import wrapped
 from harness.findings.finding import NEW, NOT_CONFIRMED
 from nemesis.strategies.names import descriptive
+from reports.caveats import caveats_of
 from reports.explanation import abridged
 from reports.findings import current_explanation, description, headline, missing_explanation
 from reports.wording import count, printed, shown
@@ -50,6 +53,9 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
             for finding in result.findings
         ],
         "absent": result.absent,
+        "not_tried": result.not_tried,
+        "excused": result.excused,
+        "refused_calls": result.refused_calls,
         "log_warnings": result.log_warnings,
         "clusters": [
             {
@@ -76,6 +82,8 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
 def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     print_warnings(warnings)
     print_headline(result.verdict, result.sentence)
+    caveats = caveats_of(result)
+    print_limits(caveats)
     next_command = next((finding.command for finding in result.findings if finding.status == NEW), "")
     _print_findings(result, next_command)
     mean_processor_s = result.processor_s / max(1, result.runs + result.reruns)
@@ -93,6 +101,7 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     if result.changed_files:
         more = f" and {count(len(result.changed_files) - 1, 'other file')}" if result.changed_files[1:] else ""
         print_note(f"changed meanwhile: {result.changed_files[0]}{more}; these results are for the earlier build")
+    print_excuses(caveats)
     print_log_warnings(result.log_warnings)
     for group in result.undecided:
         click.echo(f"  {group.count:5} × {group.rule}")

@@ -12,6 +12,7 @@ from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict
 from reports import failure
+from reports.caveats import Caveats, caveats_of
 from reports.explanation import NOTE, explanation_lines
 from reports.line_coverage import summary_line
 from reports.log_warnings import terminal_lines
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from harness.reproducing.replay import Try
 
 PIPED_NAME_COLUMNS = 24
+MAX_EXAMPLE = 220
 
 
 def summary(results: Results, directory: Path) -> dict[str, Any]:
@@ -38,6 +40,9 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "interrupted": results.interrupted,
         "checks": {check.name: check.verdict for check in results.checks},
         "not_tested": results.not_tested,
+        "not_tried": results.not_tried,
+        "excused": results.excused,
+        "refused_calls": results.refused_calls,
         "violations": [
             {"check": check.name, "rule": violation.rule, "sentence": violation.sentence}
             for check in results.checks
@@ -54,6 +59,8 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
     """Print the verdict, the failure or else each check, and the paths and commands for the next step."""
     print_headline(results.verdict, printed(failure.verdict_sentence(results), MAX_SENTENCE))
+    caveats = caveats_of(results)
+    print_limits(caveats)
     failed = failure.summarize_failure(results)
     if failed:
         _print_failure(failed, results)
@@ -61,6 +68,7 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         _print_folded_checks(results.checks)
     else:  # scripts expect a line for each check
         _print_checks(results.checks, only_rules=failed is not None)
+    print_excuses(caveats)
     for line in coverage_lines(directory):
         print_note(line)
     print_log_warnings(results.warnings)
@@ -108,6 +116,21 @@ def print_next(command: str) -> None:
 
 def print_note(text: str) -> None:
     click.echo(wrapped("  ", printed(text, MAX_SENTENCE), hang=2))
+
+
+def print_limits(caveats: Caveats) -> None:
+    """What the harness did not do. It belongs directly below the verdict."""
+    if caveats.refused:
+        print_note(f"refused or ignored by the harness: {caveats.refused}")
+    if caveats.not_tried:
+        print_note(f"faults not tried: {caveats.not_tried}")
+
+
+def print_excuses(caveats: Caveats) -> None:
+    if caveats.excused:
+        print_note("excused:")
+    for row in caveats.excused:
+        click.echo(wrapped("    ", printed(f"{row.frequency}  {row.rule}: {row.example}", MAX_EXAMPLE), hang=2))
 
 
 def print_log_warnings(warnings: LogWarnings) -> None:

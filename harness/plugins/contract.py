@@ -57,6 +57,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether deterministic runs happen in memory and start no programs."""
     has_planted_bugs: bool = False
     sends_malformed_requests: bool = False
+    inapplicable_faults: tuple[str, ...] = ()
+    """Devices, kinds and variants of fault that its systems cannot have, and that a pass does not list as untried."""
     history_model: str | None = None
     """The model that an exported history names. None means the workload's model."""
 

@@ -16,6 +16,8 @@ class Rule(NamedTuple):
     """What is let pass."""
     only_if: str
     """The evidence that the excuse needs."""
+    is_inconclusive: bool = False
+    """Whether the run is then INCONCLUSIVE. Otherwise it can pass."""
 
 
 RULES = {
@@ -57,7 +59,7 @@ RULES = {
     ),
     "outage/removed-node": Rule(
         "a node that serves nothing in a verification",
-        "an operator action [may have removed it](#operator-actions), and has not been undone",
+        "an operator action may have removed it, and has not been undone",
     ),
     "outage/read-only": Rule(
         "no successful write after the final heal",
@@ -73,20 +75,24 @@ RULES = {
         "could not be changed, or the state digests kept changing",
     ),
     "outage/damaged-majority": Rule(
-        "an outage; the run is INCONCLUSIVE",
+        "an outage",
         "faults have damaged the files of half the nodes or more, or of any node if `failover_s` is 0",
+        is_inconclusive=True,
     ),
     "outage/overload": Rule(
-        "an outage; the run is INCONCLUSIVE",
-        "the history shows that [requests came faster than they were served](#overload)",
+        "an outage",
+        "the history shows that requests came faster than they were served",
+        is_inconclusive=True,
     ),
     "outage/starved": Rule(
-        "an outage; the run is INCONCLUSIVE",
+        "an outage",
         "in real time, other programs kept the nodes from the processor",
+        is_inconclusive=True,
     ),
     "outage/refused-call": Rule(
-        "an outage, or replicas that do not converge; the run is INCONCLUSIVE",
-        "the harness [refused a way to communicate](#refused-calls), such as multicast",
+        "an outage, or replicas that do not converge",
+        "the harness refused a way to communicate, such as multicast, and no value has reached another node",
+        is_inconclusive=True,
     ),
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",
@@ -120,6 +126,11 @@ class Excuse(msgspec.Struct, frozen=True):
     """In how many runs of a campaign."""
     seed: int | None = None
     """In a campaign: the run that the example is from."""
+
+
+def voiding(excuses: Iterable[Excuse]) -> Excuse | None:
+    """The first excuse that leaves a run without a verdict. Its example says why."""
+    return next((excuse for excuse in excuses if RULES[excuse.rule].is_inconclusive), None)
 
 
 def in_one_run(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:

@@ -182,6 +182,10 @@ class Results(msgspec.Struct, frozen=True):
     """The exceptions and error messages that nodes logged under faults. They do not change the verdict."""
     excused: tuple[Excuse, ...] = ()
     """What the checks let pass although it looked like a bug, by rule."""
+    not_tried: tuple[str, ...] = ()
+    """The kinds of fault, and variants such as ``power/torn``, that were available but did not take effect."""
+    refused_calls: tuple[str, ...] = ()
+    """The programs' calls that the harness refused or ignored."""
 
     @property
     def violations(self) -> list[Violation]:

@@ -20,8 +20,8 @@ from harness.systems.resolve import system_of
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.removed_nodes import REMOVES_NODE
 from nemesis.reproducer import Packs, Reproducer
-from nemesis.verification import REMOVES_NODE
 
 BACKEND = "virtual"
 VERIFY_NS = 500 * MILLISECOND

@@ -136,6 +136,9 @@ class RecordedRunner:
             warnings=results.warnings,
             runtime_notes=tuple(results.environment.get("runtime_notes", ())),
             unchecked=_unchecked(results),
+            excused=results.excused,
+            not_tried=results.not_tried,
+            refused_calls=results.refused_calls,
             programs=opened_in(results.environment),
             lines=msgspec.convert(results.environment.get("source_lines", ()), tuple[SourceLine, ...]),
         )

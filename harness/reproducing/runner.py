@@ -18,6 +18,7 @@ from harness.backends.registry import BACKENDS
 from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, is_same, is_similar
 from harness.plugins.registry import plugin_deployed_as
+from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Results, Verdict, Violation
 from nemesis.plan import Plan
@@ -99,6 +100,10 @@ class Attempt(msgspec.Struct, frozen=True):
     runtime_notes: tuple[str, ...] = ()
     programs: dict[str, str] = {}
     """Path -> SHA-256 of the programs that the run executed, and of the files that they loaded."""
+    excused: tuple[Excuse, ...] = ()
+    not_tried: tuple[str, ...] | None = None
+    """None if the run was not recorded."""
+    refused_calls: tuple[str, ...] = ()
 
     @property
     def failures(self) -> tuple[Failure, ...]:

@@ -86,7 +86,8 @@ class BlackBoxProcedure:
         """How long the workload lets a healthy system refuse all requests."""
         self._has_finale = False
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
-        run.scheduler.verification.undoes = undoing_actions(self._system)
+        run.scheduler.verification.removed.undoes = undoing_actions(self._system)
+        run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
 
     @staticmethod
     def validate(plan: Plan) -> None:

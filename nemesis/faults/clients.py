@@ -37,11 +37,16 @@ def _host(nodes: Nodes) -> ClientHost:
     return nodes.backend
 
 
+def action_key(fault: int, node: int) -> str:
+    """The key of an action's outcome in the clients' report."""
+    return f"{fault}/{node}"
+
+
 class RunAction(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
-            host.send_to_clients(f"act {active.index}/{node} {active.params['name']} {node}")
+            host.send_to_clients(f"act {action_key(active.index, node)} {active.params['name']} {node}")
         return {}
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -49,7 +54,7 @@ class RunAction(Steps):
             return {}
         reported = _host(nodes).client_report().get("actions", {})
         outcomes = {
-            name: reported.get(f"{active.index}/{node}", RUNNING)
+            name: reported.get(action_key(active.index, node), RUNNING)
             for node, name in zip(active.targets, active.names, strict=True)
         }
         failed = {name: outcome for name, outcome in outcomes.items() if outcome not in (RUNNING, DONE)}

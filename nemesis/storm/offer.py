@@ -4,8 +4,8 @@ import re
 
 import msgspec
 
+from nemesis.removed_nodes import REMOVES_NODE
 from nemesis.triggers import SAID
-from nemesis.verification import REMOVES_NODE
 
 _ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
 

@@ -32,6 +32,7 @@ from harness.backends.boxes.disk.plain_folder import STORE
 from harness.backends.boxes.disk.server import OPERATIONS
 from harness.backends.boxes.disks import Disks
 from harness.backends.boxes.folders import Folders
+from harness.backends.boxes.group_traffic import undelivered_kinds
 from harness.backends.boxes.host import BoxHost
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
@@ -480,7 +481,10 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return super().links_so_far(fault) if fault in self._links_on else {}
 
     def network(self) -> Evidence:
-        return super().network() if abilities().has_network else {}
+        if not abilities().has_network:
+            return {}
+        undelivered = undelivered_kinds(node.victim.process.pid for node in self._nodes if node.victim is not None)
+        return super().network() | ({"refused_calls": undelivered} if undelivered else {})
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         self._check_supported(kind)

@@ -33,6 +33,9 @@ MTU_BYTES = 65_000
 QUEUE_PACKETS = 10_000
 """The length of the switch's queue. The kernel's default of 500 would drop packets on a busy machine."""
 
+_GROUP_ADDRESSES = ("224.0.0.0", 3)
+"""Multicast and 255.255.255.255. The hub drops such packets, but with a route the box counts them for the verdict."""
+
 _DETOUR_TABLE = 77
 # A packet that the switch writes back must match its rule first, or it would enter the detour again.
 _BACK_PRIORITY = 10
@@ -120,6 +123,7 @@ def make_box(address: str, peers: Collection[str] = ()) -> int:
         for network in _networks(peers):
             if network != _network_of(address):
                 netlink.add_route(network, NETWORK_BITS, DEVICE)
+        netlink.add_route(*_GROUP_ADDRESSES, DEVICE)
         return box
     finally:
         enter(hub, Space.NETWORK)

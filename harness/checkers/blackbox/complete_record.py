@@ -4,6 +4,7 @@ from collections import Counter
 
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
+from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Verdict
 
 NAME = "record"
@@ -25,4 +26,15 @@ def check(case: Case) -> CheckResult:
         )
     summary = f"{len(case.calls):,} operations, {types['ok']:,} succeeded"
     coverage = all_of(len(case.calls), "operations")
-    return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage)
+    return CheckResult(
+        NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage, excused=_unknown_outcomes(case)
+    )
+
+
+def _unknown_outcomes(case: Case) -> tuple[Excuse, ...]:
+    """The other checks accept either outcome of these operations."""
+    errors = Counter(call.error or "no answer" for call in case.calls if call.type == "info")
+    if not errors:
+        return ()
+    [(error, times)] = errors.most_common(1)
+    return (Excuse("unknown/operation", f"{times:,} ended in `{error}`", errors.total()),)

@@ -61,7 +61,7 @@ def lasting_damage(case: Case, name: str, time_ns: int) -> DiskFault | None:
 
     A node may read a damaged file at any later time. An emptied disk holds no such surprise once the node works again.
     """
-    for fault in reversed(damages(case, name, time_ns)):
+    for fault in damages(case, name, time_ns):
         if fault.kind != "wipe" or time_ns <= _first_write_ns(case, node_of(name), fault.end_ns) + REACTION_NS:
             return fault
     return None

@@ -12,17 +12,16 @@ Rules
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 
 An outage that the harness has caused is no violation, and makes the check inconclusive: the nodes were starved of the
-processor, or the files of a majority were damaged.
+processor, the load swamped them, or the files of a majority were damaged.
 """
 
 from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from harness.checkers.blackbox import disk_faults
+from harness.checkers.blackbox import disk_faults, excused_outages
 from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
 from harness.checkers.blackbox.facts import (
-    declared,
     final_fault,
     last_reads,
     left_broken,
@@ -30,6 +29,7 @@ from harness.checkers.blackbox.facts import (
     unreadable_answers,
     verifications,
 )
+from harness.checkers.blackbox.overload import overload
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import listed, seconds
@@ -77,27 +77,31 @@ def check(case: Case) -> CheckResult:
     outages = [*stuck, *_no_progress(case, bound_s), *lost, *_stalled_consumers(case, bound_s)]
     violations = list(_exits(case))
     doubts = list(_starvation(case))
-    for outage in outages:
-        if excuse := _caused_by_harness(case, outage):
-            doubts.append(excuse)
-        else:
-            violations.append(outage)
-    excused += in_one_run(doubts)
+    first_outage_ns = min((outage.time_ns for outage in outages), default=0)
+    cause = _caused_by_harness(case, first_outage_ns) if outages else None
+    if cause:
+        doubts.append(cause)
+    else:
+        violations += outages
+    excused += [*excused_outages.excuses(case), *doubts]
     doubt = doubts[0].example if doubts else _slow_consumers(case)
     if doubt and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT, excused=in_one_run(excused))
     coverage = _coverage(case, case.healed_ns)
-    summary = _summary(case, coverage, bound_s)
+    summary = _summary(case, coverage, bound_s, {excuse.rule for excuse in excused})
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage, excused)
 
 
-def _caused_by_harness(case: Case, outage: Violation) -> Excuse | None:
-    if damaged := disk_faults.damaged_majority(case, outage.time_ns):
+def _caused_by_harness(case: Case, time_ns: int) -> Excuse | None:
+    """The first outage decides, because nothing shows that the system has recovered from it before the later ones."""
+    if damaged := disk_faults.damaged_majority(case, time_ns):
         text = (
             f"the system stopped serving after faults had damaged the files of {listed(damaged)}, "
             "which it need not survive; damage fewer nodes, or add nodes with --nodes"
         )
         return Excuse("outage/damaged-majority", text)
+    if text := overload(case, time_ns):
+        return Excuse("outage/overload", text)
     return None
 
 
@@ -119,16 +123,18 @@ def _slow_consumers(case: Case) -> str:
     return f"the consumers advanced too slowly to reach the end ({backlogs[0]}); raise recovery_s"
 
 
-def _summary(case: Case, coverage: Coverage, bound_s: float) -> str:
+def _summary(case: Case, coverage: Coverage, bound_s: float, excuses: set[str]) -> str:
     back = "every node was" if coverage.checked == coverage.total else f"{coverage} were"
+    if "outage/damaged-node" in excuses:
+        back = "every undamaged node was"
     summary = f"every client was served and {back} back within {bound_s:g} s"
     final = [row.evidence for row in verifications(case) if not row.is_planned]
     skipped = [evidence["why"] for evidence in final if "why" in evidence]
     if skipped:
         summary += f"; not every kind of operation was verified, because {skipped[0]}"
     elif final:
-        excused = any(row.kind in declared(case).read_only_after for row in case.faults)
-        summary = f"{'reads' if excused else 'every kind of operation'} succeeded again, {summary}"
+        kinds = "reads" if "outage/read-only" in excuses else "every kind of operation"
+        summary = f"{kinds} succeeded again, {summary}"
     if notes(case, "consumers"):
         summary += "; every consumer reached the end"
     return summary
@@ -161,6 +167,7 @@ def _exits(case: Case) -> Iterable[Violation]:
     A disk fault can excuse an exit. So can ``expected_errors``, which must match the bug line if there is one.
     """
     assert case.healed_ns is not None
+    heal = "a majority was healed" if left_broken(case) else "the last fault"
     seen: set[str] = set()
     for row in notes(case, "exit"):
         name = row.targets[0]
@@ -172,7 +179,7 @@ def _exits(case: Case) -> Iterable[Violation]:
             seen.add(name)
             output = printed.strip().splitlines()
             last = f"; its last line was `{output[-1].strip()}`" if output else ""
-            how = f"after printing `{bug}`" if bug else f"after the last fault{last}"
+            how = f"after printing `{bug}`" if bug else f"after {heal}{last}"
             text = f"{name} exited with code {row.evidence.get('code')} {how}"
             yield Violation("recovery/node-ended", text, row.time_ns, agents=(name,), details={"said": output})
 

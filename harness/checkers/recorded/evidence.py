@@ -11,6 +11,7 @@ only if there is a bug (``triggers.SIMULATOR_ONLY``).
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
+from collections.abc import Iterator
 from typing import Any
 
 from msgspec.structs import replace
@@ -18,6 +19,7 @@ from msgspec.structs import replace
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.plugins.registry import plugin_for
+from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.record.rows import UNPLANNED, FaultEvent, joint_evidence
 from nemesis.describe import describe
@@ -196,7 +198,17 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     operations = "1 operation" if stats["ok_inside"] == 1 else f"{stats['ok_inside']:,} operations"
     summary = f"{_describe_effects(faults)}; {operations} succeeded during faults (summed per fault)"
     coverage = Coverage(stats["landed"], len(faults), "faults")
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
+    excused = in_one_run(_excuses(faults))
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage, excused=excused)
+
+
+def _excuses(faults: tuple[FaultResult, ...]) -> Iterator[Excuse]:
+    for fault in faults:
+        if not fault.landed:
+            why = "other faults masked it" if "overshadowed_by" in fault.evidence else _why_no_effect(fault)
+            yield Excuse("fault/no-effect", f"fault {fault.index} ({fault.kind}): {why}")
+        for node, error in fault.evidence.get("raised", {}).items():
+            yield Excuse("unknown/action", f"fault {fault.index} on {node} raised `{error}`")
 
 
 def _describe_effects(faults: tuple[FaultResult, ...]) -> str:

@@ -30,6 +30,7 @@ from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQu
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
+from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import RANK, CheckResult, Coverage, Verdict
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import ModelOperation, as_operation
@@ -44,6 +45,8 @@ NOT_SIMULATED = "``witness`` compares the same results with the agreed log, in a
 def check(case: Case) -> CheckResult:
     results = [check_history(case, history, model) for history, model in histories_of(_excusing_corruption(case))]
     worst = max(results, key=lambda result: RANK[result.verdict])
+    wrong = (call for call in case.calls if call.index in case.excused)
+    worst = replace(worst, excused=in_one_run(Excuse("paxos/corrupted-memory", call.name) for call in wrong))
     if len(results) == 1:
         return worst
     parts = [result.coverage for result in results if result.coverage]

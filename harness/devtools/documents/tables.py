@@ -55,8 +55,11 @@ def fault_parameters() -> str:
 
 
 def excuses() -> str:
-    rows = ((f"`{name}`", rule.what, rule.only_if) for name, rule in RULES.items())
-    return markdown_table(("excuse", "lets pass", "only if"), rows)
+    rows = (
+        (f"`{name}`", rule.what, rule.only_if, "INCONCLUSIVE" if rule.is_inconclusive else "PASS")
+        for name, rule in RULES.items()
+    )
+    return markdown_table(("excuse", "for", "only if", "at best"), rows)
 
 
 def targets() -> str:

@@ -25,6 +25,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
+from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "crashes"
@@ -38,14 +39,15 @@ _RULES = {"LogCorrupted": "log-corrupted", "StorageFault": "storage", "ProtocolV
 
 def check(case: Case) -> CheckResult:
     violations: list[Violation] = []
-    planned = 0
+    excuses: list[Excuse] = []
     for name, incarnation, row in _error_exits(case):
         kind = row.extra["type"]
         if kind in _CAUSES and _broken_by_plan(case, name, row.time_ns, kind):
-            planned += 1
+            excuses.append(Excuse("paxos/damaged-disk", f"{name} stopped with {kind}: {row.extra['error']}"))
         elif kind != "StorageFault" or case.deterministic:
             sentence = f"{name} (incarnation {incarnation}) crashed: {kind}: {row.extra['error']}"
             violations.append(Violation(f"crash/{_RULES.get(kind, kind)}", sentence, row.time_ns, agents=(name,)))
+    planned = len(excuses)
     outside = failed_disks(case) + killed_by_others(case)
     stats: dict[str, Any] = {"by_planned_disk_faults": planned}
     if outside and not violations:
@@ -59,7 +61,7 @@ def check(case: Case) -> CheckResult:
         )
     summary = "no node exited on its own" + (f", except {planned} after planned disk faults" if planned else "")
     coverage = all_of(len(case.roster.names), "nodes")
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage, excuses)
 
 
 def failed_disks(case: Case) -> list[str]:

@@ -1,11 +1,12 @@
 """UDP in virtual time. Link faults apply to each datagram separately, so it can be lost, duplicated or reordered.
 
-Not modelled: broadcast, multicast, and ancillary data on a send.
+Not modelled: broadcast and multicast, which are recorded as refused calls, and ancillary data on a send.
 """
 
 from __future__ import annotations
 
 import errno
+import ipaddress
 import socket
 import struct
 from collections.abc import Callable
@@ -57,6 +58,7 @@ class UdpSocket(InetSocket):
         return 0, self._queued_bytes
 
     def connect(self, thread: Thread, fd: int, address: Address) -> Result:
+        self._note_if_group("connect", address[0])
         self.route(address[0])
         self.remote = destination(address)
         if not self.local_port:
@@ -64,6 +66,15 @@ class UdpSocket(InetSocket):
         remote_ip, _ = self.remote
         self.local = (self.source_for(remote_ip), self.local_port)
         return 0
+
+    def _note_if_group(self, call: str, ip: str) -> None:
+        """There is no route to a multicast or broadcast address, so the call is about to fail."""
+        if ip in self.network.machines or ip.startswith("127."):
+            return
+        if ipaddress.ip_address(ip).is_multicast:
+            self.machine.refused[f"{call} (multicast)"] = self.machine.non_print_calls
+        elif ip.endswith(".255"):
+            self.machine.refused[f"{call} (broadcast)"] = self.machine.non_print_calls
 
     def disconnect(self, thread: Thread, fd: int) -> None:
         _, requested_port = self.requested
@@ -106,6 +117,7 @@ class UdpSocket(InetSocket):
         machine = self.machine
         network = self.network
         scheduler = self.machine.scheduler
+        self._note_if_group("sendto", ip)
         target = self.route(ip)
         if not self.local_port:
             self.bind(self.local)

@@ -43,6 +43,7 @@ class Run:
         self.history: list[Operation] = []
         self.rows: list[FaultEvent] = []
         self.faults: list[Fault] = []
+        self.timing = Plan().timing
         (directory / "logs").mkdir(parents=True)
         self.note(-3, NOTE, **msgspec.to_builtins(declared_by(load(self.system))))
         self.note(-1, "workload", name="test", model=model, init=None)
@@ -87,7 +88,11 @@ class Run:
 
     def case(self) -> Case:
         plan = Plan(
-            cluster=Cluster(deployment="system"), system=self.system, faults=tuple(self.faults), duration_ns=20 * 10**9
+            cluster=Cluster(deployment="system"),
+            system=self.system,
+            faults=tuple(self.faults),
+            duration_ns=20 * 10**9,
+            timing=self.timing,
         )
         for path in self.directory.glob("*/*.rows"):
             path.unlink()

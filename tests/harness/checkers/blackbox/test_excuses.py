@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from harness.record.excuses import RULES, Excuse, added_up
 from harness.record.results import Verdict
 from nemesis.deadline import STARVED
+from nemesis.plan import Timing
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 EDGES = []
@@ -206,6 +207,60 @@ def starvation_must_be_measured(run, evidence):
     run.note(20.9, "settled", every_client_progressed=False, **evidence)
 
 
+def swamped(run, latencies_s, start=0):
+    """Some requests are served after these times, and all later ones time out."""
+    run.history.clear()
+    run.timing = Timing(operation_timeout_ns=2 * 10**9)
+    for latency_s in latencies_s:
+        run.op(start, "n1", "read")
+        run.history[-1] = replace(run.history[-1], time_ns=ns(start + latency_s))
+    for at in range(1, 20):
+        fails(run, at + 0.5, "timeout", "info", "n1")
+    run.note(20.9, "settled", every_client_progressed=False)
+
+
+@edge("outage/overload", "recovery/no-progress", (0.01, 0.6, 1.2), (0.01, 0.02, 0.03))
+def server_that_was_quick_and_then_hung_is_not_overloaded(run, latencies_s):
+    swamped(run, latencies_s)
+
+
+@edge("outage/overload", "recovery/no-progress", (0.6, 1.2, 1.8), (0.6, 0.61, 1.8))
+def overload_under_faults_needs_a_server_that_cannot_keep_up(run, latencies_s):
+    run.fault("pause", 0.5, 1, "n1")
+    swamped(run, latencies_s)
+
+
+def gossip(run, refused="multicast", must_converge=True):
+    """n2 never learns what was added at n1."""
+    run.note(-0.5, "workload", name="test", model="set", init=None, must_converge=must_converge)
+    run.note(24, "network", refused_calls=[refused])
+    run.op(1, "n1", "add", "v1")
+    run.op(22, "n1", "read", result=["v1"])
+    run.op(22, "n2", "read", result=[])
+
+
+@edge("outage/refused-call", "durability/lost-write", "sendto (broadcast)", "io_uring_setup")
+def refused_probe_for_a_feature_explains_nothing(run, refused):
+    gossip(run, refused)
+
+
+@edge("outage/refused-call", "durability/lost-write", True, False)
+def refused_call_does_not_excuse_wrong_reads_of_a_linearizable_system(run, must_converge):
+    gossip(run, must_converge=must_converge)
+
+
+@edge("outage/refused-call", "durability/lost-write", [], ["v1"])
+def refused_call_explains_nothing_if_the_nodes_reach_each_other(run, seen_at_n3):
+    gossip(run)
+    run.op(22, "n3", "read", result=seen_at_n3)
+
+
+@edge("unknown/operation", "linearizability/aborted-read", "info", "fail")
+def only_a_write_with_an_unknown_outcome_may_appear(run, outcome):
+    run.op(1, "n1", "write", "v1", outcome=outcome)
+    run.op(22, "n1", "read", result="v1")
+
+
 @pytest.mark.parametrize(("excuse", "broken", "scenario", "within", "beyond", "system"), EDGES)
 def test_excuse_is_listed_within_its_edge_and_refused_beyond_it(
     tmp_path, excuse, broken, scenario, within, beyond, system
@@ -215,12 +270,75 @@ def test_excuse_is_listed_within_its_edge_and_refused_beyond_it(
     results = run.results()
     assert results.violations == []
     assert excuse in [one.rule for one in results.excused]
-    if "INCONCLUSIVE" in RULES[excuse].what:
-        assert run.check("recovery").verdict is Verdict.INCONCLUSIVE
+    if RULES[excuse].is_inconclusive:
+        assert results.verdict is Verdict.INCONCLUSIVE
+        assert any(one.example[1:] in results.sentence for one in results.excused if one.rule == excuse)
 
     run = Run(tmp_path / "beyond", system)
     scenario(run, beyond)
     assert broken in [violation.rule for violation in run.results().violations]
+
+
+LISTED = [
+    ("outage/unverified", {"outcome": "skipped", "why": "n2 stayed down", "timed_out": True}, {"timed_out": False}),
+    ("outage/tcp-backoff", {"took_s": 3, "limit_ns": 9 * 10**9, "backoff_ns": 7 * 10**9}, {"took_s": 2}),
+    ("outage/removed-node", {"removed": {"n2": "remove"}}, {"removed": {"n3": "remove"}}),
+]
+"""The run itself enforces these edges; see tests/nemesis/test_verification.py."""
+
+
+@pytest.mark.parametrize(("excuse", "needed", "not_needed"), LISTED)
+def test_leniency_of_a_verification_is_listed_only_if_it_was_needed(tmp_path, excuse, needed, not_needed):
+    for name, evidence, expected in (("a", needed, [excuse]), ("b", needed | not_needed, [])):
+        run = Run(tmp_path / name)
+        run.op(9.5, "n3", "read")
+        verification(run, 10, **evidence)
+        assert [one.rule for one in run.results().excused] == expected
+
+
+@pytest.mark.parametrize(
+    ("kind", "last", "listed"), [("disk_full", "read", 1), ("disk_full", "write", 0), ("kill", "read", 0)]
+)
+def test_staying_read_only_is_listed(tmp_path, kind, last, listed):
+    run = Run(tmp_path, "read_only_after = ('disk_full',)")
+    run.fault(kind, 2, 3, "n2")
+    run.op(20.5, "n1", last, "v1")
+    assert [one.rule for one in run.check("recovery").excused] == listed * ["outage/read-only"]
+
+
+@pytest.mark.parametrize(
+    ("evidence", "scenario", "excuses"),
+    [
+        ({"raised": {"n2": "TimeoutError"}}, "", ["unknown/action"]),
+        ({"given_up": {"n2": "NameError"}}, "1: action", ["fault/no-effect"]),
+        ({"given_up": {"n2": "NameError"}}, "", None),
+    ],
+)
+def test_fault_must_take_effect_unless_it_was_generated(tmp_path, evidence, scenario, excuses):
+    run = Run(tmp_path)
+    run.fault("pause", 1, 2, "n3")
+    run.op(1.5, "n1", "read")
+    run.fault("action", 3, 4, "n2")
+    run.rows[-1].evidence.update(evidence)
+    run.faults[-1] = replace(run.faults[-1], scenario=scenario)
+    check = run.check("evidence")
+    assert check.verdict is (Verdict.PASS if excuses else Verdict.INCONCLUSIVE)
+    assert [one.rule for one in check.excused] == (excuses or [])
+
+
+def test_every_excuse_is_tested():
+    """Those of the built-in Paxos are in tests/harness/paxos/checkers."""
+    tested = {case.values[0] for case in EDGES} | {excuse for excuse, *_ in LISTED}
+    tested |= {"outage/read-only", "unknown/action", "fault/no-effect"}
+    assert tested == {rule for rule in RULES if not rule.startswith("paxos/")}
+
+
+def test_failure_names_a_refused_way_to_communicate_first(tmp_path):
+    run = Run(tmp_path)
+    gossip(run, must_converge=False)
+    results = run.results()
+    assert results.verdict is Verdict.FAIL
+    assert results.sentence.startswith("The harness does not support multicast")
 
 
 def test_damaged_majority_does_not_excuse_wrong_data(tmp_path):

@@ -50,6 +50,7 @@ def test_planned_disk_fault_excuses_the_exit_of_the_affected_node(good: Any, typ
     result = crashes.check(good.case())
     assert result.verdict is Verdict.PASS
     assert result.stats["by_planned_disk_faults"] == 1
+    assert [excuse.rule for excuse in result.excused] == ["paxos/damaged-disk"]
 
 
 @pytest.mark.parametrize(("kind", "target"), [("corrupt", "r0"), ("power", "r1"), ("disk_full", "r1")])

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.memory_damage import excused_calls
 from harness.record.rows import FaultEvent
 
@@ -18,3 +19,4 @@ def test_lease_read_is_excused_only_for_the_damaged_value_and_node(builder, log_
     if log_grows:
         builder.operate(1, "write", "other", "c")
     assert bool(excused_calls(builder.case())) == excused
+    assert [one.rule for one in linearizable.check(builder.case()).excused] == excused * ["paxos/corrupted-memory"]

@@ -1,0 +1,40 @@
+"""The kinds of fault that a run did not try, so that a PASS says what it does not cover.
+
+An entry is a kind, such as ``power``, or a variant, such as ``power/scattered``. If a kind was not tried, its variants
+are listed too. So what a campaign has not tried is the intersection of its runs' lists.
+"""
+
+from collections.abc import Collection, Iterable, Iterator
+
+from harness.plugins.registry import plugin_for
+from nemesis.faults import KINDS, Fault, fault_params
+from nemesis.faults.kind import Kind
+from nemesis.faults.verify import VERIFY
+from nemesis.plan import Plan
+
+VARIANT_PARAMETERS = ("unsynced", "damage", "shape")
+"""Each value of these parameters exposes bugs that the others cannot."""
+SAME_AS_KILL = "kept"
+"""A power cut that keeps all data is no variant of its own."""
+
+
+def not_tried(plan: Plan, effective: Iterable[Fault], unavailable: Collection[str] = ()) -> tuple[str, ...]:
+    """``effective``: the faults that took effect. ``unavailable``: the kinds that are reported as not tested."""
+    tried = {name for fault in effective for name in _names(fault)}
+    inapplicable = {*plugin_for(plan).inapplicable_faults, *unavailable, VERIFY}
+    if plan.cluster.nodes == 1:
+        inapplicable.add("link")
+    kinds = (kind for kind in KINDS.values() if inapplicable.isdisjoint((kind.name, kind.device)))
+    possible = (name for kind in kinds for name in (kind.name, *_variants(kind)))
+    return tuple(name for name in possible if name not in tried and name not in inapplicable)
+
+
+def _names(fault: Fault) -> Iterator[str]:
+    yield fault.kind
+    params = fault_params(fault)
+    yield from (f"{fault.kind}/{params[name]}" for name in VARIANT_PARAMETERS if name in params)
+
+
+def _variants(kind: Kind) -> list[str]:
+    specs = (kind.params[name] for name in VARIANT_PARAMETERS if name in kind.params)
+    return [f"{kind.name}/{value}" for spec in specs for value in spec.choices if value != SAME_AS_KILL]
