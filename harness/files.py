@@ -1,25 +1,72 @@
-"""Atomic writes, full disks, and the directory of the user's caches."""
+"""Atomic and durable writes, kinds of disks and directories, and the directory of the user's caches."""
 
+import errno
 import os
+import re
 import tempfile
+from collections.abc import Collection
 from pathlib import Path
 
 LEAST_FREE_BYTES = 256 << 10
 """With less space than this, a disk counts as full."""
+_NETWORK_FILE_SYSTEM = re.compile(
+    r"nfs4?|cifs|smb\w*|9p|virtiofs|vboxsf|ceph|afs|lustre|gpfs|beegfs|gfs2|ocfs2"
+    r"|fuse\.(sshfs|glusterfs|ceph-fuse|s3fs|gcsfuse|rclone|juicefs|grpcfuse)"
+)
 _SHARED = ("/tmp", "/var/tmp", "/home", "/opt", "/srv", "/mnt", "/usr/local", "/usr/src")
 
 
-def write_atomically(path: Path, data: bytes) -> None:
+def write_atomically(path: Path, data: bytes, *, sync: bool = False) -> None:
     """Replace a file so that readers see the old or the new content.
 
-    This holds even if several processes write it or one is killed.
+    This holds even if several processes write it or one is killed. With ``sync`` it holds after a power cut too.
     """
     scratch = path.with_name(f"{path.name}.{os.getpid()}.tmp")
     try:
         scratch.write_bytes(data)
+        if sync:
+            sync_path(scratch)
         scratch.replace(path)
+        if sync:
+            sync_path(path.parent)
     finally:
         scratch.unlink(missing_ok=True)
+
+
+def sync_path(path: Path) -> None:
+    """Make a file's content or a directory's names durable, if it exists and its file system can. Raises OSError."""
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
+    except (FileNotFoundError, PermissionError):
+        return
+    try:
+        os.fsync(descriptor)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOTSUP, errno.EROFS):
+            raise
+    finally:
+        os.close(descriptor)
+
+
+def sync_tree(top: Path, skipped: Collection[str] = ()) -> None:
+    """Make a directory durable, with all below it except the directories called ``skipped``. Raises OSError."""
+    for parent, directories, names in os.walk(top):
+        directories[:] = [name for name in directories if name not in skipped]
+        for file in (Path(parent, name) for name in names):
+            if not file.is_symlink() and file.is_file():
+                sync_path(file)
+        sync_path(Path(parent))
+    sync_path(top.parent)
+
+
+def is_on_network(directory: Path) -> bool:
+    """Whether the directory is on a file system that other machines may share."""
+    import psutil  # it takes long to import, and few commands get here
+
+    resolved = directory.resolve()
+    mounts = [mount for mount in psutil.disk_partitions(all=True) if resolved.is_relative_to(mount.mountpoint)]
+    innermost = max(reversed(mounts), key=lambda mount: len(mount.mountpoint), default=None)
+    return innermost is not None and bool(_NETWORK_FILE_SYSTEM.fullmatch(innermost.fstype))
 
 
 def is_disk_full(directory: Path) -> bool:

@@ -15,7 +15,7 @@ from harness.campaigns.earlier import EarlierCampaign, load_earlier
 from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
 from harness.masking import concealed_arguments
-from harness.record.search_files import Search
+from harness.record.search_files import Search, read_search
 from harness.systems.find import DEFAULT_SYSTEM
 
 
@@ -43,11 +43,13 @@ def starting_point(
     memory = CampaignMemory() if earlier is None else earlier.memory
     search = memory.search
     if earlier is not None:
+        for loss in earlier.losses:
+            listener.note(loss)
         inherited = _inherited(search, system, known, options) if inherit_options else {}
         if system is None and inherit_options and not search.system and "plan" not in inherited | options:
-            raise UserError(
-                f"--continue {resume}: that campaign was started with a system object; pass the system again"
-            )
+            is_lost = read_search(earlier.directory) is None
+            why = "has lost the name of its system" if is_lost else "was started with a system object"
+            raise UserError(f"--continue {resume}: that campaign {why}; pass the system again")
         seed = options.get("seed", search.next_seed)
         spelled = f", with {_command_line(inherited)}" if inherited else ""
         listener.note(f"continuing {earlier.directory} at seed {seed}{spelled}")

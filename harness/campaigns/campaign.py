@@ -289,6 +289,7 @@ def _explain_first_failure(runner: Runner, result: CampaignResult, observer: Obs
 def _finish(ledger: Ledger, result: CampaignResult, *, has_error: bool) -> None:
     store = ledger.store
     store.clear_scratch(keep_records=has_error)  # on a full disk, this may make room for the commit
+    store.sync_all_with_next_commit()
     ledger.commit(result)
     store.export_documents()
     store.export_logs()

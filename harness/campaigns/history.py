@@ -131,7 +131,9 @@ class Retester:
 
     def retest(self, finding: Finding, others: Sequence[Signature], limit_s: float) -> tuple[PlanRetest, bool]:
         """Returns the worst outcome of the finding's plans, and whether there was time for all of them."""
-        outcome = PlanRetest("", sentence="Its plan was not copied with the campaign, so it cannot be retested.")
+        outcome = PlanRetest(
+            "", sentence="Its plan is damaged or was not copied with the campaign, so it cannot be retested."
+        )
         if not finding.directory:
             return outcome, True
         ends_s = time.monotonic() + limit_s
@@ -170,5 +172,5 @@ def _keep_for_shrinking(finding: Finding, plan: Plan, attempt: Attempt) -> str:
     """A finding that is not shrunk yet needs a plan that fails on this build."""
     if not finding.plan and attempt.showing(finding.symptoms[0]):
         with suppress(OSError):
-            write_atomically(Path(finding.directory, BEST_PLAN), encode_plan(replace(plan, reproducer=None)))
+            write_atomically(Path(finding.directory, BEST_PLAN), encode_plan(replace(plan, reproducer=None)), sync=True)
     return ""

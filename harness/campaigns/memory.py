@@ -7,7 +7,7 @@ concrete faults, so its plan replays without the memory.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -18,6 +18,7 @@ from harness.errors import UserError
 from harness.lines import coverage
 from harness.lines.coverage import Coverage, read_coverage
 from harness.lines.moved import surviving_sites
+from harness.record.campaign_database import is_campaign
 from harness.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, step_spacing, thinned
 from harness.runs.scheduling import known_sites
 from nemesis.sites import CODE
@@ -64,17 +65,21 @@ class CampaignMemory:
         """Empty if the coverage has changed. It is large, and most runs add nothing to it."""
 
     @classmethod
-    def load(cls, directory: Path) -> CampaignMemory:
-        """Raises UserError if the directory holds no search that can be continued."""
+    def load(cls, directory: Path, note_loss: Callable[[str], None] = lambda _: None) -> CampaignMemory:
+        """Raises UserError if the directory holds no campaign. ``note_loss`` hears of each part that is unreadable."""
         search, sites = read_search(directory), read_sites(directory)
-        if sites is None and search is not None and not any(step.episodes for step in search.progress):
-            sites = Memory()  # that campaign has learned no sites
-        if search is None or sites is None:
-            missing = SEARCH if search is None else SITES
+        if search is None and not is_campaign(directory):
             raise UserError(
-                f"--continue {directory}: {missing} is missing or damaged; name the directory of a "
+                f"--continue {directory}: {SEARCH} is missing or damaged; name the directory of a "
                 "campaign, such as store/campaign/latest"
             )
+        if search is None:
+            note_loss(f"{SEARCH} is missing or damaged, so the options and the next seed of that campaign are unknown")
+            search = Search()
+        if sites is None:
+            if any(step.episodes for step in search.progress):
+                note_loss(f"{SITES} is missing or damaged, so the search learns the program's sites again")
+            sites = Memory()
         memory = cls(search)
         # The bugs that the earlier campaign avoided may be fixed by now.
         memory.sites = msgspec.structs.replace(sites, avoided=[], repeats={})

@@ -101,4 +101,4 @@ def _starting_point(job: ShrinkJob, runner: Runner, scratch: Path) -> tuple[Plan
 def _save_best(job: ShrinkJob, plan: Plan, runs: int) -> None:
     if job.best_plan:
         with suppress(OSError):
-            write_atomically(Path(job.best_plan), encode_plan(plan))
+            write_atomically(Path(job.best_plan), encode_plan(plan), sync=True)

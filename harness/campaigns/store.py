@@ -1,7 +1,8 @@
 """A campaign's directory: its database, and the run directories of a few runs that did not pass.
 
-A run is kept before the commit that refers to it, and deleted only after the commit that drops it. So whenever the
-campaign is killed, its database describes files that exist. What cannot be written is tried again with each commit.
+A run is kept and synced before the commit that refers to it, and deleted only after the synced commit that drops it.
+So whenever the campaign is killed or loses power, its database describes files that exist. What cannot be written is
+tried again with each commit.
 """
 
 import re
@@ -19,7 +20,7 @@ from msgspec.structs import replace
 from harness.campaigns.tasks import RunRow, Task, unpack
 from harness.campaigns.views import SCRATCH
 from harness.errors import HarnessFault, UserError, writing_to
-from harness.files import is_disk_full
+from harness.files import is_disk_full, sync_path, sync_tree
 from harness.findings.finding import SYMPTOM_FILE, Finding, moved_to
 from harness.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts
 from harness.record.results import SHRUNK_RUN, read_results, write_results
@@ -36,6 +37,10 @@ from nemesis.reproducer import Symptom
 
 KEPT_IN_REAL_TIME = 5
 """How many failed runs are kept for each rule. A deterministic backend keeps one, since seeds reproduce the others."""
+NEW_PARENTS = 3
+"""A campaign may have added names to store/campaign, to the store, and to the directory that holds it."""
+DISKS = "data"
+"""The nodes' disks in a run. They can be large, and a replay makes them again, so they are neither synced nor copied."""
 
 
 class CampaignStore:
@@ -53,6 +58,9 @@ class CampaignStore:
         self._kept: set[Path] = set()
         self._inherited: set[Path] = set()
         self._unwritten: dict[Path, Callable[[], object]] = {}
+        self._unsynced: set[Path] = set()
+        """The runs that have changed since the last commit."""
+        self._must_sync = True
         self._released: list[str] = []
         self._appended: dict[str, bytearray] = {}
         latest = self.directory.with_name(LATEST)
@@ -72,9 +80,13 @@ class CampaignStore:
         return is_disk_full(self.directory)
 
     def become_latest(self) -> None:
-        with deferred_interrupts():
+        """Call this after a synced commit. The next campaign would delete one that still seems to be starting."""
+        with deferred_interrupts(), writing_to(self.directory):
             (self.directory / STARTING).unlink()
+            sync_tree(self.directory, skipped=(SCRATCH, DISKS))
             link_latest(self.directory.parent, self.directory)
+            for parent in self.directory.resolve().parents[:NEW_PARENTS]:
+                sync_path(parent)
 
     def restore_latest(self) -> None:
         if self._previous is not None:
@@ -86,17 +98,30 @@ class CampaignStore:
         self._appended.setdefault(log, bytearray()).extend(lines)
 
     def commit(self, documents: Mapping[str, bytes], *, sync: bool = False) -> bool:
-        """Commit the documents and all that was appended. Returns whether that succeeded."""
+        """Commit the documents and all that was appended. Returns whether that succeeded.
+
+        The first commit is synced, and so is one with ``sync`` or after a run was kept or released.
+        """
         for path in list(self._unwritten):
             self._write(path, self._unwritten[path])
         appended = {log: bytes(lines) for log, lines in self._appended.items()}
         with deferred_interrupts(), self._noting_errors("the campaign's results"):
-            self._database.commit(documents, appended, sync=sync)
+            has_changed_runs = bool(self._unsynced or self._released)
+            for run in self._unsynced:
+                sync_tree(run, skipped=[DISKS])
+            self._database.commit(documents, appended, sync=sync or self._must_sync or has_changed_runs)
+            self._must_sync = False
+            self._unsynced.clear()
             self._appended.clear()
             while self._released:
                 discard_record(self._released.pop())
             return True
         return False
+
+    def sync_all_with_next_commit(self) -> None:
+        """Include all runs again, since their results and explanations may have been rewritten."""
+        self._unsynced |= self._kept | self._inherited
+        self._must_sync = True
 
     def export_documents(self) -> None:
         with self._noting_errors("campaign.json and the search's memory"):
@@ -149,6 +174,7 @@ class CampaignStore:
 
     def keep_shrunk(self, run: Path, result: ShrinkResult, archive: bytes) -> str:
         """Store a shrunk plan beside the run that it came from. Returns its file, or "" if it could not be written."""
+        self._unsynced.add(run)
         with self._noting_errors(f"{run.name}/{SHRUNK_RUN}"):
             plan_file, _ = write_shrunk(result, run)
             record = Attempt("", "", directory=extracted(archive, self.scratch)) if archive else None
@@ -166,6 +192,7 @@ class CampaignStore:
             copy = self.directory / run.name
             if copy not in self._inherited:
                 self._inherited.add(copy)
+                self._unsynced.add(copy)
                 with writing_to(copy):
                     _copy_run(run, copy)
         return moved_to(finding, self.directory)
@@ -179,6 +206,7 @@ class CampaignStore:
             del self._unwritten[path]
             self._problems.pop(str(path.relative_to(self.directory)), None)
         self._kept.discard(run)
+        self._unsynced.discard(run)
         self._released.append(directory)
 
     def _keep_run(self, task: Task, row: RunRow, kept: Path) -> None:
@@ -208,6 +236,7 @@ class CampaignStore:
 
     def _write(self, path: Path, write: Callable[[], object]) -> None:
         self._unwritten[path] = write
+        self._unsynced.add(self.directory / path.relative_to(self.directory).parts[0])
         with self._noting_errors(str(path.relative_to(self.directory))):
             write()
             del self._unwritten[path]
@@ -222,10 +251,42 @@ class CampaignStore:
 
 
 def _copy_run(run: Path, copy: Path) -> None:
-    """The nodes' disks are left out. The pages are too, because their commands name the old directory."""
-    shutil.copytree(run, copy, symlinks=True, ignore=shutil.ignore_patterns("data", "report.html", "*.tmp"))
+    """The nodes' disks and unreadable files are left out. The pages are too: their commands name the old directory."""
+    is_unwanted = shutil.ignore_patterns(DISKS, "report.html", "*.tmp")
+
+    def ignored(parent: str, names: list[str]) -> set[str]:
+        unwanted = is_unwanted(parent, names)
+        return unwanted | {name for name in names if name not in unwanted and not _is_readable(Path(parent, name))}
+
+    shutil.copytree(run, copy, symlinks=True, ignore=ignored)
     for directory in (copy, copy / SHRUNK_RUN):
-        with suppress(UserError, FileNotFoundError):
-            results = read_results(directory)
-            command = shlex.join([*shlex.split(results.reproduce)[:-1], str(directory / "plan.json")])
-            write_results(directory, replace(results, reproduce=command))
+        with suppress(FileNotFoundError):
+            _move_results(directory)
+
+
+def _is_readable(path: Path) -> bool:
+    try:
+        if path.is_symlink():
+            return True
+        if path.is_dir():
+            list(path.iterdir())
+            return True
+        if not path.is_file():
+            return False
+        with path.open("rb") as file:
+            while file.read(1 << 20):
+                pass
+    except OSError:
+        return False
+    return True
+
+
+def _move_results(run: Path) -> None:
+    """Make the results name their new directory. Damaged ones are removed, so that `torture report` makes them anew."""
+    try:
+        results = read_results(run)
+    except UserError:
+        (run / "results.json").unlink()
+        return
+    command = shlex.join([*shlex.split(results.reproduce)[:-1], str(run / "plan.json")])
+    write_results(run, replace(results, reproduce=command))

@@ -65,7 +65,7 @@ def add_known(path: Path, entry: Known) -> bool:
     extended = newline.join(lines) + newline
     _parsed(extended, path)
     with writing_to(path):
-        write_atomically(path, extended.encode())
+        write_atomically(path, extended.encode(), sync=True)
     return True
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
-from harness.files import write_atomically
+from harness.files import is_on_network, write_atomically
 
 DATABASE = "campaign.sqlite"
 RESULT = "campaign.json"
@@ -63,10 +63,12 @@ class CampaignDatabase:
             raise
 
     def _create(self) -> None:
+        # The index of a write-ahead log is shared memory, which a network file system does not keep coherent.
+        journal_mode = "TRUNCATE" if is_on_network(self._directory) else "WAL"
         with _as_os_error(self._directory):
             self._connection = sqlite3.connect(self._directory / DATABASE)
             try:
-                self._connection.execute("PRAGMA journal_mode = WAL")
+                self._connection.execute(f"PRAGMA journal_mode = {journal_mode}")
                 self._connection.execute("PRAGMA synchronous = NORMAL")
                 self._connection.executescript(_SCHEMA)
             except sqlite3.Error:
@@ -148,6 +150,16 @@ def read_document(directory: Path, name: str) -> bytes:
         for (content,) in connection.execute("SELECT content FROM documents WHERE name = ?", (name,)):
             return bytes(content)
     return (directory / name).read_bytes()
+
+
+def why_database_is_unreadable(directory: Path) -> str:
+    """Empty if its documents can be read."""
+    try:
+        with _reading(directory) as connection:
+            connection.execute("SELECT name, content FROM documents").fetchall()
+    except OSError as error:
+        return error.strerror or str(error)
+    return ""
 
 
 def export_views(directory: Path, replaced: Mapping[str, bytes]) -> None:

@@ -14,7 +14,7 @@ from nemesis.plan import Plan, encode_plan
 
 def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
     """Write the plan atomically, since it is rewritten after every improvement."""
-    write_atomically(path := directory / SHRUNK_PLAN, encode_plan(plan))
+    write_atomically(path := directory / SHRUNK_PLAN, encode_plan(plan), sync=True)
     return path
 
 
