@@ -83,7 +83,9 @@ class CampaignStore:
         """Call this after a synced commit. The next campaign would delete one that still seems to be starting."""
         with deferred_interrupts(), writing_to(self.directory):
             (self.directory / STARTING).unlink()
-            sync_tree(self.directory, skipped=(SCRATCH, DISKS))
+            # Not the whole tree: closing a descriptor of the database would drop the locks of its connection.
+            sync_path(self.directory / "env.json")
+            sync_path(self.directory)
             link_latest(self.directory.parent, self.directory)
             for parent in self.directory.resolve().parents[:NEW_PARENTS]:
                 sync_path(parent)

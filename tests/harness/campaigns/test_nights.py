@@ -204,7 +204,7 @@ def test_finding_is_announced_only_when_a_full_disk_has_let_it_be_committed(tmp_
     refused = []
 
     def commit_or_refuse(self, documents, appended, *, sync=False):
-        if sync and len(refused) < 2:
+        if sync and appended and len(refused) < 2:
             refused.append(True)
             raise OSError(errno.ENOSPC, "No space left on device")
         commit(self, documents, appended, sync=sync)

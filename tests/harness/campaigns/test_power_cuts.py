@@ -1,6 +1,7 @@
 """A finding survives a power cut, and a damaged file does not keep a campaign from being continued."""
 
 import json
+import os
 import shutil
 import sqlite3
 from contextlib import closing
@@ -27,14 +28,8 @@ def _model_stores_the_shrunk_runs(monkeypatch):
 
 
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
-@pytest.mark.parametrize(
-    "unsynced",
-    [
-        pytest.param("lost", marks=pytest.mark.slow),
-        pytest.param("torn", marks=pytest.mark.nightly),
-        pytest.param("scattered", marks=pytest.mark.nightly),
-    ],
-)
+@pytest.mark.nightly
+@pytest.mark.parametrize("unsynced", ["lost", "torn", "scattered"])
 def test_announced_findings_survive_power_cuts_on_the_modelled_disk(tmp_path, unsynced):
     cut = {"kind": "power", "target": "agent:n1", "duration": "100ms", "params": {"unsynced": unsynced}}
     (tmp_path / "plan.json").write_text(json.dumps({"duration": "2s", "faults": [cut | {"at": "1s"}]}))
@@ -43,6 +38,21 @@ def test_announced_findings_survive_power_cuts_on_the_modelled_disk(tmp_path, un
     results = execute(plan, tmp_path, backend="virtual", report=False).results
     assert results.verdict is Verdict.PASS, results.sentence
     assert next(check for check in results.checks if check.name == "durability").coverage.checked >= 2
+
+
+def test_run_of_a_finding_is_synced_before_the_finding_is_announced(tmp_path, monkeypatch):
+    synced = set()
+    monkeypatch.setattr("os.fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    announced = []
+
+    def progress(state):
+        for finding in state.findings:
+            run = Path(finding.directory)
+            needed = [run / "plan.json", Path(finding.plan or run), *run.parents[:3]]
+            announced.append([path for path in needed if path.stat().st_ino not in synced])
+
+    night(tmp_path, BugModel("full"), FAILING, progress=progress)
+    assert announced and not any(announced)
 
 
 def empty(file):
