@@ -19,6 +19,7 @@ from harness.checkers.linearizability.choice import (
     make_model,
     malformed_transaction,
 )
+from harness.checkers.linearizability.containers import Counter
 from harness.checkers.linearizability.history import History, show
 from harness.checkers.linearizability.lost_write import as_lost_write
 from harness.checkers.linearizability.models import CasRegister, Model, MultiRegister, Register
@@ -30,6 +31,7 @@ from harness.histories import faults
 from harness.histories.events import Nothing
 from harness.histories.interpretation import legal_interpretations, nil_read_as_unknown, unify_numbers_and_strings
 from harness.histories.reader import Stream
+from harness.histories.value_types import with_expected_types, wrong_type_violation
 from harness.record.results import CheckResult
 
 _WITHOUT_INITIAL_VALUE = (
@@ -95,6 +97,9 @@ def check_history(
     model = known_model or make_model(name, init_of(name, options.init, history), options.level)
     _expect_options_fit(options, name, model)
     _expect_supported(history, name, model)
+    history = with_expected_types(history, model)
+    if wrong_type := wrong_type_violation(history, model):
+        return to_check_result(wrong_type, history, model)
 
     history, result = _check_leniently(history, model, options, jepsen=origin.is_jepsen)
     if guessed and model.consistency not in WEAK:
@@ -168,10 +173,6 @@ def _expect_supported(history: History, name: str, model: Model) -> None:
             f"operation {malformed.index}: the model multi-register expects the value [[f key value], …] "
             f"with r, w or append as f, found {show(malformed)}"
         )
-    if isinstance(model, CasRegister):
-        for op in history.ops:
-            if op.f == "cas" and not (isinstance(op.value, tuple) and len(op.value) == 2):
-                raise ValueError(f"operation {op.index}: a cas needs the value [expected new], found {show(op)}")
 
 
 def _nothing_to_check(history: History, model: str) -> CheckResult:
@@ -188,8 +189,8 @@ def _nothing_to_check(history: History, model: str) -> CheckResult:
 def _retry_nil_as_unknown(
     history: History, model: Model, strict: Result, options: CheckOptions
 ) -> tuple[History, Result]:
-    """Check an illegal register history again as Knossos does: a read of nil means that the value is unknown."""
-    if type(model) not in (Register, CasRegister) or model.consistency in WEAK:
+    """Check an illegal register or counter history again as Knossos does: a read of nil means that the value is unknown."""
+    if type(model) not in (Register, CasRegister, Counter) or model.consistency in WEAK:
         return history, strict
     nil_reads = sum(op.f == "read" and op.result is None and not op.pending for op in history.ops)
     if not nil_reads:

@@ -9,7 +9,7 @@ from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.containers import Counter
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
 from harness.checkers.linearizability.models import MODELS, Model
-from harness.checkers.linearizability.models.fields import field, is_map, without_colon
+from harness.checkers.linearizability.models.fields import field, is_map, number, without_colon
 from harness.checkers.linearizability.models.locks import fence
 from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import is_transaction
@@ -78,8 +78,9 @@ def _guess_container(history: History, ops: list[Op], used: set[str]) -> str:
     if used <= {"read", "add"}:
         if history.told_model:
             return history.told_model
-        reads_numbers = results and all(isinstance(result, (int, float)) for result in results)
-        return "counter" if reads_numbers else "set"
+        reads_numbers = any(isinstance(number(result), (int, float)) for result in results)
+        reads_collections = any(isinstance(result, (tuple, frozenset)) for result in results)
+        return "counter" if reads_numbers and not reads_collections else "set"
     reads_texts = results and all(isinstance(result, str) for result in results)
     if used <= {"read", "write", "append"} and reads_texts:
         return "text"
@@ -132,7 +133,7 @@ def _kind_of_lock(ops: list[Op]) -> str:
 
 def _is_log_transaction(op: Op) -> bool:
     return isinstance(op.value, tuple) and any(
-        isinstance(step, tuple) and without_colon(step[0]) in _LOG_FUNCTIONS for step in op.value
+        isinstance(step, tuple) and step and without_colon(step[0]) in _LOG_FUNCTIONS for step in op.value
     )
 
 
@@ -181,6 +182,8 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
         raise ValueError(f"the model {name} needs a known initial value; --init any works with {supported}")
     if init == ANY:
         init = UNKNOWN
+    elif init is not None and model.initial and not model.initial.fits(init):
+        raise ValueError(f"--init {init}: the model {name} needs {model.initial.name}")
     instance = model() if init is None else model(init)
     if level in consistency_levels.LEVELS:
         instance.consistency = consistency_levels.LEVELS[level]

@@ -8,6 +8,7 @@ import bisect
 from collections.abc import Callable, Sequence
 from typing import Any, ClassVar
 
+from harness.checkers.linearizability import shapes
 from harness.checkers.linearizability.counting import check_counter
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, by_key, freeze
 from harness.checkers.linearizability.registers import diverge
@@ -23,6 +24,8 @@ class AppendList(Model):
     keyed = True
     uses_process = False
     functions = frozenset({"read", "append"})
+    results: ClassVar = {"read": shapes.optional(shapes.LIST), "append": shapes.optional(shapes.LENGTH)}
+    initial = shapes.LIST
 
     def __init__(self, init: Any = ()) -> None:
         self.init = freeze(init) if init is not None else ()
@@ -52,6 +55,8 @@ class SetModel(Model):
     about = "a set: add, read (all of it)"
     uses_process = False
     functions = frozenset({"read", "add"})
+    results: ClassVar = {"read": shapes.optional(shapes.COLLECTION)}
+    initial = shapes.COLLECTION
     keyed = True
 
     init: frozenset[Any]
@@ -89,7 +94,10 @@ class SetModel(Model):
 
 
 class Counter(Model):
-    """A number with signed additions and reads. ``inc`` and ``dec`` default to 1, and may return the new value."""
+    """A number with signed additions and reads. ``inc`` and ``dec`` default to 1, and may return the new value.
+
+    A read of nil has found no value, which counts as 0.
+    """
 
     name = "counter"
     about = "a number: add, inc, dec (by a number or one), inc-and-get, dec-and-get, read"
@@ -97,6 +105,9 @@ class Counter(Model):
     functions = frozenset({"read", "add", "inc", "dec", "inc-and-get", "dec-and-get"})
     keyed = True
     signs: ClassVar = {"add": 1, "inc": 1, "inc-and-get": 1, "dec": -1, "dec-and-get": -1}
+    arguments: ClassVar = dict.fromkeys(signs, shapes.optional(shapes.NUMBER))
+    results: ClassVar = dict.fromkeys(functions, shapes.optional(shapes.NUMBER))
+    initial = shapes.NUMBER
 
     def __init__(self, init: Any = 0) -> None:
         self.init = init or 0
@@ -137,7 +148,7 @@ class Counter(Model):
             return Illegal(f"cannot return {op.result!r}: it changes the counter from {state} to {new}")
         if op.f != "read":
             return Illegal(f"a counter does not support the function {op.f!r}")
-        if op.result is UNKNOWN or op.result == state:
+        if op.result is UNKNOWN or (op.result or 0) == state:
             return state
         return Illegal(f"cannot read {op.result!r} from a counter of {state}")
 

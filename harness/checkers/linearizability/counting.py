@@ -76,7 +76,7 @@ def check_counter(changes: Sequence[tuple[Op, Any]], reads: Sequence[Op], first:
     sign = -1 if any(amount < 0 for _, amount in changes) else 1  # mirrors a shrinking counter into a growing one
     bounds = _Bounds([(op, sign * amount) for op, amount in changes])
     completed = (op for op in reads if op.result is not UNKNOWN and not op.pending)
-    readings = [_Reading(sign * (op.result - first), op) for op in completed]
+    readings = [_Reading(sign * ((op.result or 0) - first), op) for op in completed]
     sizes = {abs(amount) for _, amount in changes if amount}
     common_size = min(sizes) if len(sizes) == 1 else None
 

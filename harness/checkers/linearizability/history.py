@@ -127,7 +127,7 @@ def show(op: Op) -> str:
         argument = f" {show_value(expected)} to {show_value(new)}"
     if op.pending:
         result = " (no answer)"
-    elif op.f == "cas" and isinstance(op.result, tuple):
+    elif op.f == "cas" and isinstance(op.result, tuple) and len(op.result) == 2:
         result = "" if op.result[0] else f" (failed, found {show_value(op.result[1])})"
     elif op.f != "read" and op.result in (None, UNKNOWN):
         result = ""

@@ -6,9 +6,9 @@ the search tries ``step`` on orders of the operations. A *pending* operation got
 
 from collections import Counter as Counts
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
-from harness.checkers.linearizability import queues
+from harness.checkers.linearizability import queues, shapes
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, freeze, show_value
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.sequential import Illegal, Model
@@ -18,6 +18,8 @@ class _Queue(Model):
     queries = frozenset()
     uses_process = False
     functions = frozenset({"enqueue", "dequeue", "drain"})
+    results: ClassVar = {"drain": shapes.optional(shapes.COLLECTION)}
+    initial = shapes.LIST
     keyed = True
 
 

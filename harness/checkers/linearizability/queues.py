@@ -190,7 +190,7 @@ def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
     dequeued = {op.result: op for op in ops if op.f == "dequeue" and op.result is not None}
     for drain in (op for op in ops if op.f == "drain"):
         latest: Op | None = None
-        for value in drain.result or ():
+        for value in _removed_values(drain):
             if latest is not None and enqueued[value].ret < latest.call:
                 return _out_of_order(enqueued[value], latest, drain, drain)
             if latest is None or enqueued[value].call > latest.call:

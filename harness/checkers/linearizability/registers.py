@@ -5,10 +5,11 @@ settles it: nothing (``UNKNOWN``), or the values that it cannot be (``Not``).
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
 import msgspec
 
+from harness.checkers.linearizability import shapes
 from harness.checkers.linearizability.history import UNKNOWN, Op, freeze, show_value
 from harness.checkers.linearizability.sequential import Illegal, Model
 from harness.checkers.model import LIST_BOUND
@@ -34,6 +35,8 @@ class CasRegister(Model):
     overwrites = frozenset({"write", "delete"})
     uses_process = False
     functions = frozenset({"read", "write", "cas", "delete"})
+    arguments: ClassVar = {"cas": shapes.SWAP}
+    results: ClassVar = {"cas": shapes.SWAP_OUTCOME}
     allows_unknown_init = True
 
     def __init__(self, init: Any = None) -> None:
@@ -92,6 +95,7 @@ class KeyValue(CasRegister):
     name = "kv"
     about = "key-value store: read, write, cas, delete; append on separate keys"
     functions = frozenset({"read", "write", "cas", "delete", "append"})
+    results: ClassVar = {"cas": shapes.SWAP_OUTCOME, "append": shapes.optional(shapes.LENGTH)}
 
     def step(self, state: Any, op: Op) -> Any:
         if op.f == "append":
@@ -117,6 +121,8 @@ class VersionedRegister(Model):
     keyed = True
     uses_process = False
     functions = frozenset({"read", "write", "cas"})
+    arguments: ClassVar = {"write": shapes.VERSIONED, "cas": shapes.VERSIONED_SWAP}
+    results: ClassVar = {"read": shapes.optional(shapes.VERSIONED)}
     init = (0, None)
 
     def __init__(self, init: Any = None) -> None:
@@ -165,6 +171,7 @@ class Text(Model):
     overwrites = frozenset({"write"})
     uses_process = False
     functions = frozenset({"read", "write", "append"})
+    results: ClassVar = {"read": shapes.optional(shapes.TEXT), "append": shapes.optional(shapes.LENGTH)}
 
     def __init__(self, init: Any = None) -> None:
         self.init = "" if init is None else str(init)

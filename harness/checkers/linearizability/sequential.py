@@ -1,10 +1,11 @@
 """The base class of sequential models: how an object behaves when operations run one at a time."""
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any, ClassVar
 
 from harness.checkers.linearizability.history import History, Op, show_value
 from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.shapes import Shape
 from harness.consistency_levels import LINEARIZABLE
 
 State = Hashable
@@ -32,6 +33,12 @@ class Model:
     """Functions, such as a write, that are legal in every state and whose effect does not depend on it."""
     functions: ClassVar[frozenset[str]] = frozenset()
     """The supported functions; empty means any."""
+    arguments: ClassVar[Mapping[str, Shape]] = {}
+    """Function -> the type of its argument. A history file with another type is refused."""
+    results: ClassVar[Mapping[str, Shape]] = {}
+    """Function -> the type of its result. In a history file, another type is a violation."""
+    initial: ClassVar[Shape | None] = None
+    """The type of an initial value that the user gives."""
     allows_unknown_init: ClassVar[bool] = False
     """Whether ``init`` may be UNKNOWN, so that the first results reveal it."""
     uses_process: ClassVar[bool] = True

@@ -2,6 +2,7 @@
 
 from typing import Any, NamedTuple
 
+from harness.checkers.linearizability import shapes
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import field, is_map, number, without_colon
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
@@ -38,8 +39,10 @@ def transfer(op: Op) -> tuple[str, str, Any]:
         source = field(op.value, "from", "source")
         target = field(op.value, "to", "target")
         amount = field(op.value, "amount")
-    if source is None or target is None or amount is None:
-        raise ValueError(f"operation {op.index}: a transfer needs from, to and amount, found {show_value(op.value)}")
+    if source is None or target is None or not shapes.is_number(number(amount)):
+        raise ValueError(
+            f"operation {op.index}: a transfer needs from, to and amount (a number), found {show_value(op.value)}"
+        )
     return without_colon(source), without_colon(target), number(amount)
 
 

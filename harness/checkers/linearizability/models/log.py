@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from harness.checkers.linearizability import shapes
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import is_map, number, without_colon
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
@@ -60,7 +61,7 @@ class Log(InvariantModel):
     functions = frozenset({"send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"})
 
     def unreadable(self, op: Op) -> str:
-        if op.f == "poll" and not isinstance(op.result, tuple | None):
+        if op.f == "poll" and op.result is not None and not _steps(op.result) and not _are_pairs(op.result):
             return "poll must return a list of [offset, value]"
         if op.f == "send" and op.result != op.value and not isinstance(number(op.result), int | tuple | None):
             return "send must return its offset as an integer"
@@ -191,6 +192,10 @@ def _steps(value: Any) -> list[tuple[Any, ...]]:
     return [step for step in items if isinstance(step, tuple) and step and without_colon(step[0]) in ("send", "poll")]
 
 
+def _are_pairs(value: Any) -> bool:
+    return isinstance(value, tuple) and all(map(shapes.is_pair, value))
+
+
 def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
     """(log, offset or None, value) of every value that an operation sends.
 
@@ -205,7 +210,7 @@ def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
         keyed = op.key is None and isinstance(op.value, tuple) and len(op.value) == 2
         key, value = op.value if keyed else (op.key, op.value)
         yield key, offset, value
-    for _, key, value, *_ in (step for step in steps if without_colon(step[0]) == "send"):
+    for _, key, value, *_ in (step for step in steps if without_colon(step[0]) == "send" and len(step) > 2):
         if answered and isinstance(value, tuple) and len(value) == 2:
             yield key, value[0], value[1]
         else:
@@ -217,14 +222,14 @@ def _polls(op: Op) -> Iterator[tuple[Any, Polled]]:
     if op.pending or op.result in (None, UNKNOWN):
         return
     steps = _steps(op.result)
-    if op.f == "poll" and not steps and isinstance(op.result, tuple):
+    if op.f == "poll" and not steps and _are_pairs(op.result):
         if op.key is None and op.result and all(is_map(records) for _, records in op.result):
             yield from op.result  # {"a": [[0 5]]}
         else:
             yield op.key, tuple((number(offset), value) for offset, value in op.result)
     for step in steps:
-        if without_colon(step[0]) == "poll" and len(step) > 1 and isinstance(step[1], tuple):
-            yield from ((key, records) for key, records in step[1] if records)
+        if without_colon(step[0]) == "poll" and len(step) > 1 and _are_pairs(step[1]):
+            yield from ((key, records) for key, records in step[1] if records and _are_pairs(records))
 
 
 def _sent(ops: list[Op]) -> dict[tuple[Any, Any], Op]:

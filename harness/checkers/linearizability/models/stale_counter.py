@@ -19,6 +19,9 @@ class StaleCounter(InvariantModel):
     name = "stale-counter"
     about = "an eventually consistent counter: each client's final read must return the sum"
     functions = Counter.functions
+    arguments = Counter.arguments
+    results = Counter.results
+    initial = Counter.initial
     keyed = True
 
     def __init__(self, init: Any = 0) -> None:
@@ -38,7 +41,7 @@ class StaleCounter(InvariantModel):
                 if op.result is UNKNOWN or op.call <= ended or op.call < (history.final_from or op.call):
                     continue
                 last_reads += 1
-                if op.result not in possible:
+                if (op.result or 0) not in possible:
                     more = f" (and {len(pending)} changes had no answer)" if pending else ""
                     why = f"after the last change it read {op.result}, but the acknowledged changes sum to {total}"
                     raise RuleViolation("wrong-sum", why + more, op, key=key)

@@ -6,6 +6,7 @@ is *lost* if, in addition, no read that is concurrent with or later than that re
 
 from typing import Any
 
+from harness.checkers.linearizability.containers import SetModel
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, show_value
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
@@ -14,6 +15,7 @@ class StaleSet(InvariantModel):
     name = "stale-set"
     about = "a set: add, read (all of it); reads may be stale, but no element is lost (also for broadcasts)"
     functions = frozenset({"read", "add"})
+    results = SetModel.results
     keyed = True
 
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
