@@ -16,21 +16,23 @@ STARTS = "It starts in an empty directory, without your project and your variabl
 NEEDS_SECRETS = "It starts in an empty directory, but only with the variables and files that are not included."
 
 
-def publish(run: Path, added: Sequence[Path], out: Path, with_images: bool, with_trial: bool) -> Bundle:
-    """Raises UserError, and leaves no file, if the bundle does not start."""
+def publish(run: Path, added: Sequence[Path], out: Path, with_images: bool, with_trial: bool, shrunk: Path) -> Bundle:
+    """``shrunk``: the run's shrunk plan, if that exists. Raises UserError, and leaves no file, if the bundle does not start."""
     with writing_to(out, "--out"):
         scratch = tempfile.TemporaryDirectory(dir=out.parent, prefix=".bundle-")
     with scratch:
         draft = Path(scratch.name, out.name)
-        bundle = _write_and_try(run, list(added), draft, with_images, with_trial)
+        bundle = _write_and_try(run, shrunk, list(added), draft, with_images, with_trial)
         with writing_to(out, "--out"):
             draft.replace(out)
     return replace(bundle, file=str(out))
 
 
-def _write_and_try(run: Path, added: list[Path], draft: Path, with_images: bool, with_trial: bool) -> Bundle:
+def _write_and_try(
+    run: Path, shrunk: Path, added: list[Path], draft: Path, with_images: bool, with_trial: bool
+) -> Bundle:
     for rounds_left in reversed(range(ROUNDS_MAX)):
-        writer = BundleWriter(run, added)
+        writer = BundleWriter(run, added, shrunk)
         bundle = writer.write(draft, with_images)
         result = _try(writer, draft, with_images) if with_trial else ""
         if isinstance(result, str):

@@ -32,7 +32,7 @@ from harness.files import is_shared_directory
 from harness.masking import PLACEHOLDER, Mask, looks_secret
 from harness.record.explanation import FILE as EXPLANATION
 from harness.record.explanation import Explanation, find_explanation
-from harness.record.results import read_results
+from harness.record.results import SHRUNK_PLAN, read_results
 from harness.record.store import read_environment
 from harness.runs.bundle_file import FILES, MANIFEST, PLANS, VERSION, Manifest
 from harness.runs.opened_files import opened_in
@@ -82,12 +82,13 @@ def _restore_values(usage: Usage, recorded: Mapping[str, str]) -> dict[str, str]
 class BundleWriter:
     """Collects a run's plans, results and the user's files, and writes them as a ZIP file without secrets.
 
-    ``added``: more files and directories to include. Raises UserError.
+    ``added``: more files and directories to include. ``shrunk``: the shrunk plan, if it is not in the run. Raises UserError.
     """
 
-    def __init__(self, run: Path, added: Sequence[Path]) -> None:
+    def __init__(self, run: Path, added: Sequence[Path], shrunk: Path | None = None) -> None:
         self._run = run
-        self._plans = {name: load_plan(run / name) for name in PLANS if (run / name).is_file()}
+        files = {name: run / name for name in PLANS} | {SHRUNK_PLAN: shrunk or run / SHRUNK_PLAN}
+        self._plans = {name: load_plan(file) for name, file in files.items() if file.is_file()}
         plan = next(iter(self._plans.values()))  # PLANS lists the shrunk plan first
         system = plan.system or SystemUsed("")  # the built-in Paxos has no system file
         self._smallest_plan = plan

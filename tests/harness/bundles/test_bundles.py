@@ -22,7 +22,8 @@ from harness.runs.plan_file import read_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.runs.variables import HIDDEN, variables_of_run
 from harness.systems.find import named
-from nemesis.plan import Plan
+from nemesis.plan import Plan, Plant, encode_plan
+from nemesis.reproducer import Reproducer, Symptom
 from tests.reports.explanations import lost_write
 
 SECRETS = {"STORE_SEED": "sh3ll-va1ue", "CLI_TOKEN": "t0ken-in-argv"}
@@ -252,3 +253,18 @@ def test_bad_bundle_is_refused_and_leaves_nothing(tmp_path, monkeypatch, entries
     with pytest.raises(UserError, match=message):
         read_plan(Path("bad.zip"))
     assert [file.name for file in tmp_path.rglob("*") if file.is_file()] == ["bad.zip"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("target", ["bug/shrunk.json", "bug", "alone.json"])
+def test_shrunk_plan_is_bundled_without_its_original_run(tmp_path, target):
+    shape = Plan(duration_ns=200_000_000, settle_ns=700_000_000, mutant=Plant("A03"))
+    plan = replace(shape, reproducer=Reproducer((Symptom("some/rule", "wrong data"),), "simulator"))
+    if target == "alone.json":
+        Path(target).write_bytes(encode_plan(plan))
+    else:
+        execute(shape, tmp_path, backend="simulator", directory=tmp_path / "bug/shrunk", report=False)
+        Path("bug/shrunk.json").write_bytes(encode_plan(plan))
+    bundle = harness.bundle(target)
+    assert {"shrunk.json", "plan.json", "results.json"} <= set(bundle.contents)
+    assert read_plan(Path(bundle.file)).reproducer == plan.reproducer
