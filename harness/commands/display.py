@@ -1,7 +1,7 @@
 """Shows progress on standard error: a frame that is redrawn in place on a terminal, and otherwise plain lines.
 
 A thread does the drawing, so the clock keeps running while a command computes or waits. Commands print as usual: the
-frame is erased before any text is written, and drawn again below it.
+frame is erased before any text is written, and drawn again below it. A background job shows no progress.
 
 rich renders the frame, but ``rich.live`` does not place it. That class erases a frame by counting its lines, which goes
 wrong after a resize or a child process's output. Here the cursor rests at the start of the frame, so erasing everything
@@ -48,6 +48,14 @@ class View(Protocol):
 
 def can_redraw(stream: TextIO | None) -> bool:
     return stream is not None and stream.isatty() and os.environ.get("TERM", "").lower() not in ("dumb", "unknown")
+
+
+def _is_in_background() -> bool:
+    """Whether another job has the terminal, as after `torture simulate &`. `fg` and `bg` can change that at any time."""
+    try:
+        return os.tcgetpgrp(sys.stderr.fileno()) not in (0, os.getpgrp())
+    except (OSError, ValueError):  # it is not the controlling terminal, so there are no jobs
+        return False
 
 
 class Display:
@@ -151,6 +159,8 @@ class Display:
             return
         if not self._is_live:
             self.log(view)
+        elif _is_in_background():
+            self._is_drawn = False
         elif view is not self._idle or self._is_drawn or time.monotonic() - self._written_s >= IDLE_AFTER_S:
             self._draw(view)
 
@@ -176,8 +186,9 @@ class Display:
         return capture.get().rstrip("\n").split("\n")
 
     def _erase(self) -> None:
-        if self._is_drawn:
-            self._is_drawn = False
+        was_drawn = self._is_drawn
+        self._is_drawn = False
+        if was_drawn and not _is_in_background():  # the shell may have put its prompt there
             _control(_ERASE_BELOW)
 
     def _suspend(self, number: int, frame: FrameType | None) -> None:

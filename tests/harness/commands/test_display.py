@@ -145,3 +145,26 @@ def test_json_is_all_that_a_pipe_receives(tmp_path):
     command = torture("simulate", "--runs", "2", "--jobs", "1", "--json")
     done = subprocess.run(command, cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=True)
     assert json.loads(done.stdout)["runs"] == 2
+
+
+BACKGROUND_JOB = """
+import os, signal, subprocess, sys, time
+signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+reading, writing = os.pipe()
+job = subprocess.Popen([sys.executable, "-c", sys.argv[1], str(reading)], pass_fds=[reading], process_group=0)
+os.write(writing, b"show the detail\\nprint started\\n")
+input()
+print("prompt$ ", end="", flush=True)
+time.sleep(0.3)
+print("fg")
+os.tcsetpgrp(0, job.pid)
+job.wait()
+"""
+
+
+def test_background_job_draws_nothing_until_it_gets_the_terminal():
+    with Screen([sys.executable, "-c", BACKGROUND_JOB, PROGRAM]) as screen:
+        screen.wait_for("started")
+        screen.type("\n")
+        assert "prompt$ fg\ncounting" in screen.wait_for("counting", "the detail")
+        assert b"\x1b" not in screen.output.partition(b"fg")[0]
