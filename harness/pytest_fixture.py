@@ -74,6 +74,7 @@ class Torture:
     """The fixture: call it, or its method ``simulate``, with a system. It fails the test unless the verdict is PASS."""
 
     def __init__(self, request: pytest.FixtureRequest) -> None:
+        self._request = request
         self._node = request.node
         self._config = request.config
         marker = request.node.get_closest_marker("torture")
@@ -133,7 +134,7 @@ class Torture:
             listed = "".join(f"new      {finding.title}: {finding.command}\n" for finding in new)
             failed = RunResult(Path(new[0].directory))
             self._assert_passed(key, failed, f"{campaign.sentence}; see {campaign.report}\n{listed}")
-        self._node.user_properties.append(("torture_report", str(campaign.report)))
+        self._record_report(campaign.report)
         if campaign.verdict != "PASS":
             _fail(f"{campaign.verdict}: {campaign.sentence}\n\nreport   {campaign.report}")
         return campaign
@@ -211,8 +212,17 @@ class Torture:
         passes += 1
         self._cache.set(key, [plan, passes] if passes < PASSES_TO_FORGET else None)
 
+    def _record_report(self, report: Path | str) -> None:
+        """The schema of pytest's default format, xunit2, allows properties only on the test suite."""
+        writes_xml = self._config.getoption("xmlpath", None)
+        if writes_xml and self._config.getini("junit_family") == "xunit2":
+            record = self._request.getfixturevalue("record_testsuite_property")
+            record(f"torture_report[{self._node.nodeid}]", str(report))
+        else:
+            self._node.user_properties.append(("torture_report", str(report)))
+
     def _assert_passed(self, key: str, result: RunResult, before: str = "", *, explain: bool = False) -> None:
-        self._node.user_properties.append(("torture_report", str(result.directory / "report.html")))
+        self._record_report(result.directory / "report.html")
         if result.verdict == "FAIL" and self._cache is not None:
             self._cache.set(key, [str(result.directory / "plan.json"), 0])
         if result.verdict == "FAIL" and explain:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Any
+from xml.etree import ElementTree
 
 import pytest
 
@@ -60,6 +61,17 @@ def test_violation_is_reported_as_a_test_failure(pytester: pytest.Pytester, runs
     assert f"{runs.broken}/report.html" in (pytester.path / "junit.xml").read_text()
     system = f"{pytester.path / 'my_store.py'} --slow"
     assert runs.called == [{"faults": "kill", "duration": "2s", "system": system}]
+
+
+@pytest.mark.parametrize(("family", "owner"), [("xunit2", "testsuite"), ("legacy", "testcase")])
+def test_report_is_a_property_where_the_schema_allows_one(
+    pytester: pytest.Pytester, runs: Runs, family: str, owner: str
+) -> None:
+    runs.fail = False
+    run(pytester, "--junitxml=junit.xml", "-o", f"junit_family={family}").assert_outcomes(passed=1)
+    root = ElementTree.parse(pytester.path / "junit.xml").getroot()
+    assert [element.tag for element in root.findall(".//properties/..")] == [owner]
+    assert [one.get("value") for one in root.iter("property")] == [f"{runs.whole}/report.html"]
 
 
 @pytest.mark.slow
