@@ -1,26 +1,33 @@
 """Count failovers. This check never fails a run, but the summary of a passing run says if no failover happened.
 
 The harness polls the system's ``leader()``, and writes a note (``facts.py``) whose targets are the nodes that it
-names. A failover is a note with a new node. Without such notes, ``write_stalls.py`` infers failovers from the history.
+names. A failover is a note with a new node. Without such notes, it is another node that logs an event such as
+``elected``. Without that too, ``write_stalls.py`` infers failovers from the history.
 """
 
+import re
 import statistics
 from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import pairwise
 
-from harness.checkers.blackbox.facts import final_fault, note, notes, restarts
+from harness.checkers.blackbox.facts import declared, final_fault, note, notes, restarts
 from harness.checkers.blackbox.write_stalls import partial_outages
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.record.results import CheckResult, Coverage, Verdict
-from harness.record.rows import NO_NODE, FaultEvent
+from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 
 NAME = "failover"
 ABOUT = "The faults made another node take over from the leader."
 NO_FAILOVER = "no failover happened"
+_ELECTED = re.compile(
+    r"(?i)(.*[ _-])?(?<!not.)(?<!lost.)(elected|promoted)"
+    r"|((became|become|new|is|now)[ _-]?)?(leader|primary|master)"
+)
+"""The name of a log event that only a new leader logs, unlike `election started` or `leader lost`."""
 
 
 def check(case: Case) -> CheckResult | None:
@@ -28,19 +35,35 @@ def check(case: Case) -> CheckResult | None:
     has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
     if not has_faults or len(case.roster.names) < 2:
         return None
-    if not leaders:
+    changes = _changes(case, leaders or _logged_leaders(case))
+    if not leaders and not changes:
         return _without_leader(case)
-    changes = [
-        (old, new)
-        for old, new in pairwise(leaders)
-        if new.time_ns > case.started_ns and set(new.targets) - set(old.targets)
-    ]
     measured_ns = (_failover_ns(case, old, new) for old, new in changes)
     times_ns = [took_ns for took_ns in measured_ns if took_ns is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
     summary = f"{_counted(len(changes))}{took}" if changes else _why_no_failover(case, leaders[-1])
     return _result(case, summary, len(changes), median_ns)
+
+
+def _changes(case: Case, leaders: Sequence[FaultEvent]) -> list[tuple[FaultEvent, FaultEvent]]:
+    return [
+        (old, new)
+        for old, new in pairwise(leaders)
+        if new.time_ns > case.started_ns and set(new.targets) - set(old.targets)
+    ]
+
+
+def _election_events(case: Case) -> dict[str, str]:
+    return {name: pattern for name, pattern in declared(case).log_events.items() if _ELECTED.fullmatch(name)}
+
+
+def _logged_leaders(case: Case) -> list[FaultEvent]:
+    """A note like those of ``leader()`` for each line with which a node announces that it leads."""
+    lines = [line for pattern in _election_events(case).values() for line, _ in case.logs.search(pattern)]
+    rows = [FaultEvent(case.started_ns + line.time_ns, "note", UNPLANNED, "leader", (line.node,), {}) for line in lines]
+    until_ns = case.healed_ns or case.ended_ns
+    return sorted((row for row in rows if row.time_ns <= until_ns), key=lambda row: row.time_ns)
 
 
 def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> CheckResult:
@@ -67,6 +90,13 @@ def _without_leader(case: Case) -> CheckResult:
         summary = f"{NO_FAILOVER}: no fault took a node away from the others; use partition, kill or pause"
     elif expects_none:
         summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
+    elif events := _election_events(case):
+        nodes = sorted({node for row in _logged_leaders(case) for node in row.targets})
+        who = f"only {nodes[0]}" if len(nodes) == 1 else "no new node"
+        summary = (
+            f"no failover was seen during the faults: {who} logged the event {' or '.join(events)}; to wait for a new "
+            "leader, lengthen the faults or raise failover_s in the system file"
+        )
     elif any(outage.served_writes for outage in outages):
         summary = (
             f"no failover was seen: writes never paused and resumed in an outage (the longest took {longest_s:.3g} "

@@ -85,3 +85,17 @@ def test_crash_is_classified_as_during_catch_up_only_until_the_node_serves_a_cli
         run.fault("kill", start, start + 1, "n2")
     run.op(5.5, "n2", "read")
     assert checked(run).stats["reached"]["restart during catch-up"] == 1
+
+
+@pytest.mark.parametrize(
+    ("event", "successor", "count"), [("elected", "n2", 1), ("elected", "n1", 0), ("leader lost", "n2", 0)]
+)
+def test_second_node_that_logs_its_election_is_a_failover(
+    tmp_path: Path, event: str, successor: str, count: int
+) -> None:
+    run = Run(tmp_path, body=f"log_events = {{{event!r}: 'role changed'}}")
+    run.fault("partition", 2, 6, "n1")
+    run.log(-1, "n1", "role changed")
+    run.log(3, successor, "role changed")
+    stats = checked(run).stats
+    assert (stats["failovers"], stats["median_failover_ns"]) == (count, 10**9 if count else None)
