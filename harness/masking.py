@@ -14,6 +14,7 @@ from functools import lru_cache
 from itertools import compress, count
 from typing import Any, NamedTuple
 
+from harness.abridging import ENDING_CHARACTERS, last_words
 from harness.credentials import (
     can_be_secret,
     credentials_in,
@@ -56,8 +57,11 @@ def stand_in(name: str) -> str:
 
 
 def cut(text: str, length: int) -> str:
-    """Shorten a text that is not masked yet. It loses its last word too, which may be the start of a secret."""
-    return text if len(text) <= length else _LAST_WORD.sub("", text[:length]).rstrip()
+    """Shorten an error that is not masked yet to its start and its end. No word is divided, as it may be a secret."""
+    if len(text) <= length + ENDING_CHARACTERS:
+        return text
+    start = _LAST_WORD.sub("", text[:length]).rstrip()
+    return f"{start} … {last_words(text, ENDING_CHARACTERS)}".rstrip()
 
 
 def shell_secrets(used: Collection[str] = ()) -> dict[str, str]:

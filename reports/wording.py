@@ -10,6 +10,7 @@ import unicodedata
 from collections.abc import Sequence
 from typing import Any
 
+from harness.abridging import last_words
 from harness.record.rows import Command, client_name
 
 VALUE_LIMIT = 80
@@ -31,8 +32,13 @@ def shown(value: Any, limit: int = VALUE_LIMIT) -> str:
 
 
 def printed(text: str, limit: int) -> str:
-    """As ``shown``, for a log line or a sentence that quotes one. There a tab is layout, so it becomes spaces."""
-    return shown(text.expandtabs(4), limit)
+    """As ``shown``, for a log line or a sentence that quotes one. It keeps its end, and a tab becomes spaces."""
+    text = text.expandtabs(4)
+    ending = last_words(text, limit // 3) if len(text) > limit else ""
+    if not ending:
+        return shown(text, limit)
+    start = text[: limit - len(ending)]
+    return f"{shown(start, limit)}… {shown(ending, limit)}"
 
 
 def ascii_shown(value: Any, limit: int = VALUE_LIMIT) -> str:

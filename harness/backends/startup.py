@@ -13,6 +13,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
+from harness.abridging import abridged
 from harness.backends.contract import BlackBoxBackend, HasDisks
 from harness.backends.open_files import written_elsewhere
 from harness.backends.output import FIRST_BYTES
@@ -20,7 +21,7 @@ from harness.backends.stray_data import StrayData
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
-from harness.systems.hooks import CLIENT_IS_WRONG, SETUP_IS_WRONG, images_of
+from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, images_of
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
@@ -44,6 +45,7 @@ NO_CONNECTION = re.compile(r"connect|timed? ?out|unreachable|unavailable|blocked
 ERROR_LINES = 200
 """How much of the end of a log is searched for an error."""
 REPORT_S = 5.0
+SETUP_LINES = 5
 FILES_SHOWN = 10
 PERMANENT_FAILURES = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__, ModuleNotFoundError.__name__)
 """A node whose state starts with one of these prefixes will never become ready, so there is no point in waiting."""
@@ -115,10 +117,24 @@ class SetUp:
             return
         self._next_report_s = time.monotonic() + REPORT_S
         waiting = [name for name, state in self.backend.clients.nodes.items() if state not in UP_STATES]
-        error = self._last_error(waiting[0]) if waiting else ""
-        if error:
-            print(f"note: {waiting[0]} is not ready yet; its last error: {error}", file=sys.stderr)
+        note = self._note_about(waiting[0]) if waiting else ""
+        if note:
+            print(f"note: {note}", file=sys.stderr)
             self._next_report_s = math.inf  # one note is enough
+
+    def _note_about(self, node: str) -> str:
+        if self.backend.clients.nodes[node].startswith(SETUP) and (printed := self._output_of_setup()):
+            return f"{SETUP} has not succeeded yet; its last output: {printed[-1]}"
+        error = self._last_error(node)
+        return f"{node} is not ready yet; its last error: {error}" if error else ""
+
+    def _output_of_setup(self) -> list[str]:
+        """The last different lines that ``setup()`` or its children have printed. No client has run before it."""
+        lines = [
+            line.strip() for log in sorted(self.logs.glob("clients-*.log")) for line in last_lines(log, ERROR_LINES)
+        ]
+        newest_first = list(dict.fromkeys(filter(None, reversed(lines))))
+        return [_printable(line) for line in reversed(newest_first[:SETUP_LINES])]
 
     def _last_error(self, node: str, process: str = "") -> str:
         """Return the last line of the node's logs that looks like an error, or ""."""
@@ -154,13 +170,19 @@ class SetUp:
             if state.startswith(PERMANENT_FAILURES):
                 return state
             if state not in UP_STATES:
-                more = self._describe_unreachable(node) if self.backend.nodes_listen else f"; see {self.logs}"
-                error = self._last_error(node)
-                last = f"\n  its last error: {error}{self._advice(error)}" if error else ""
-                return f"{node} was {waited}: {state}{more}{last}"
+                more = self._describe_unreachable(node) if self.backend.nodes_listen else f"\n  see {self.logs}"
+                return f"{node} was {waited}: {state}{self._last_output(node, state)}{more}"
         if not self.backend.clients.nodes:
             return f"{waited}, and no client could connect; see {self.logs}"
         return f"{waited}: every node refuses its clients; see {self.logs}"
+
+    def _last_output(self, node: str, state: str) -> str:
+        """Lines that may say why the node is not ready. While ``setup()`` is at fault, its own come first."""
+        if state.startswith(SETUP) and (printed := self._output_of_setup()):
+            return "\n    ".join([f"\n  the last output of {SETUP}:", *printed])
+        error = self._last_error(node)
+        whose = f"the last error of {node}" if state.startswith(SETUP) else "its last error"
+        return f"\n  {whose}: {error}{self._advice(error)}" if error else ""
 
     def _how_it_ended(self, source: str, how: Evidence) -> str:
         """``source`` is a node or one of its named processes: ``n1`` or ``n1.etcd``."""
@@ -266,4 +288,4 @@ class SetUp:
 
 
 def _printable(line: str) -> str:
-    return "".join(letter if letter.isprintable() else " " for letter in line[:500])
+    return "".join(letter if letter.isprintable() else " " for letter in abridged(line, 500))

@@ -193,7 +193,10 @@ class _Campaign:
         checked = result.runs - sum(group.count for group in result.undecided if group.rule == "ERROR")
         before = f"{checked} runs before that broke no rule, " if checked else ""
         kind = UserError if isinstance(self.error, UserError | BuildChanged) else HarnessFault
-        raise kind(f"{self.error}; {before}see {self._ledger.store.directory}") from self.error
+        directory = self._ledger.store.directory
+        names_its_files = str(directory) in str(self.error)
+        rest = "" if names_its_files and not before else f"; {before}see {directory}"
+        raise kind(f"{self.error}{rest}") from self.error
 
 
 def _peek_at_system(tasks: Iterator[Task], fixed_settings: Sequence[str]) -> tuple[Plan, Iterator[Task]]:

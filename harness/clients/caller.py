@@ -56,7 +56,10 @@ class Caller:
 
 
 def describe_exception(error: BaseException) -> str:
-    return cut(f"{type(error).__name__}: {error}".partition("\n")[0].rstrip(": "), 200)
+    first, _, rest = f"{type(error).__name__}: {error}".partition("\n")
+    if first.rstrip().endswith(":"):  # the reason follows, as in the errors of gRPC
+        first = " ".join([first.rstrip(), *rest.split()])
+    return cut(first.rstrip(": "), 200)
 
 
 def recordable(answer: Any) -> Any:

@@ -4,9 +4,12 @@ import json
 import re
 from contextlib import suppress
 
+from harness.abridging import abridged
+
 QUOTED_CHARACTERS = 130
 QUOTED_BINARY_CHARACTERS = 190
 LOG_CHARACTERS = 190
+LOG_ENDING_CHARACTERS = 70
 TEXT_SHARE = 0.7
 """This includes binary formats that spell out their field names, such as MessagePack."""
 _PRINTABLE = frozenset(range(32, 127)) | frozenset(b"\r\n\t")
@@ -44,7 +47,7 @@ def log_text(line: str) -> str:
             fields = json.loads(text)
             text = " ".join(f"{name}={value}" for name, value in fields.items() if name not in _TIME_FIELDS)
     text = " ".join(text.split())
-    return text if len(text) <= LOG_CHARACTERS else f"{text[:LOG_CHARACTERS]}…"
+    return abridged(text, LOG_CHARACTERS - LOG_ENDING_CHARACTERS, LOG_ENDING_CHARACTERS)
 
 
 def shape(text: str) -> str:

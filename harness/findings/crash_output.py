@@ -9,7 +9,7 @@ import re
 from collections.abc import Sequence
 from functools import cached_property
 
-from harness.findings import stack_traces
+from harness.findings import python_tracebacks, stack_traces
 from harness.findings.error_lines import level_of, without_metadata
 from harness.findings.masking import masked
 from harness.record.log_lines import LogLine, Logs
@@ -19,6 +19,8 @@ REASON_NS = SECOND
 """A reason is looked for this long before a generic line."""
 LAST_WORDS_NS = 100 * MILLISECOND
 CONTEXT_LINES = 300
+QUOTED_CHARACTERS = 200
+"""A violation quotes so much of the start of a line. Of a longer line it adds the end."""
 ROUTINE_COUNT = 2
 """A line without a level is routine, and no reason, if the node has printed it this often before."""
 CAUSED_BY = "Caused by: "
@@ -50,8 +52,6 @@ _RUNTIME_WORDS = re.compile(
 """One bug can strike in any thread."""
 _RUST_STOCK_PANIC = re.compile(r"\.rs:\d+:(\d+): (called `Option::unwrap|assertion `left|explicit panic)")
 """These messages say nothing, and most have no trace. Unlike the line, the column survives edits of the file."""
-_PYTHON_CAUSE = "The above exception was the direct cause"
-_PYTHON_CONTEXT = "During handling of the above exception"
 
 
 class CrashOutput:
@@ -60,7 +60,8 @@ class CrashOutput:
     def __init__(self, lines: Sequence[LogLine], quoted: int) -> None:
         start = max(0, quoted - CONTEXT_LINES)
         self._lines = lines[start : quoted + CONTEXT_LINES]
-        self._texts = [line.text for line in self._lines]
+        self._printed = [line.text for line in self._lines]
+        self._texts = list(map(python_tracebacks.without_margin, self._printed))
         self._quoted = quoted - start
 
     @classmethod
@@ -100,22 +101,12 @@ class CrashOutput:
         return self._place_at(self._root_cause)
 
     def _place_at(self, position: int) -> str:
-        above = stack_traces.place_above(self._texts[:position]) if self._follows_traceback(position) else ""
+        raised = self._raised_at(position)
+        above = stack_traces.place_of(raised) if raised else ""
         return above or stack_traces.place_below(self._texts[position + 1 :])
 
-    def _follows_traceback(self, position: int) -> bool:
-        return any(text.lstrip().startswith('File "') for text in self._indented_above(position))
-
-    def _indented_above(self, position: int) -> list[str]:
-        """The nearest line comes first."""
-        return list(itertools.takewhile(lambda text: text.startswith(" "), reversed(self._texts[:position])))
-
-    def _last_statement(self, position: int) -> str:
-        """The source line that has raised the Python exception at this position, or ""."""
-        if not self._follows_traceback(position):
-            return ""
-        frame = list(itertools.takewhile(lambda text: 'File "' not in text, self._indented_above(position)))
-        return frame[-1].strip() if frame else ""
+    def _raised_at(self, position: int) -> python_tracebacks.Raised | None:
+        return python_tracebacks.raised_at(self._printed, position)
 
     def _text_at(self, position: int) -> str:
         """The line, together with the part of its message that the runtime prints on another line."""
@@ -123,8 +114,8 @@ class CrashOutput:
         below = "".join(self._texts[position + 1 : position + 2]).strip()
         if text.endswith(":") or below.startswith("what():"):
             return f"{text} {below}"
-        if text == "AssertionError" and self._last_statement(position):
-            return f"{text}: {self._last_statement(position)}"
+        if text == "AssertionError" and (raised := self._raised_at(position)) and raised.statement:
+            return f"{text}: {raised.statement}"
         return text
 
     # -- skipping generic lines
@@ -132,7 +123,7 @@ class CrashOutput:
     @cached_property
     def _position(self) -> int:
         """The index of the message."""
-        quoted = self._quoted
+        quoted = python_tracebacks.culprit_around(self._printed, self._quoted)
         text = self._texts[quoted]
         if stack_traces.is_trace_line(text) and level_of(text) != "error":
             return self._reason_before(quoted)
@@ -163,7 +154,7 @@ class CrashOutput:
         return level == "error" or not self._is_routine(position)
 
     def _is_routine(self, position: int) -> bool:
-        text = self._masked_texts[position]
+        text = masked(self._texts[position])
         is_start_up = _START_UP.search(text) and not any(map(_STOP_WORD.fullmatch, _words(text)))
         return bool(is_start_up) or self._masked_texts[:position].count(text) >= ROUTINE_COUNT
 
@@ -177,23 +168,13 @@ class CrashOutput:
     def _root_cause(self) -> int:
         """The index of the innermost exception; that of the message if it wraps none."""
         position = self._position
-        if self._follows_traceback(position):
-            return self._python_cause(position)
+        if raised := self._raised_at(position):
+            return raised.root_cause.position
         below = self._texts[position + 1 :]
         if below[:2] == ["", "Caused by:"]:  # Rust's anyhow lists the causes, one on each line
             return position + 2 + len(list(itertools.takewhile(lambda text: text.startswith(" "), below[2:])))
         trace = itertools.takewhile(lambda text: text.startswith((" ", "\t", CAUSED_BY)), below)
         return max((at for at, text in enumerate(trace, position + 1) if text.startswith(CAUSED_BY)), default=position)
-
-    def _python_cause(self, position: int) -> int:
-        """Python prints the cause first. A handler that fails by mistake, not by `raise`, has a bug of its own."""
-        header = position - len(self._indented_above(position)) - 1
-        cause = header - 4  # an empty line, a notice and another empty line lie between them
-        notice = self._texts[cause + 2] if cause >= 0 else ""
-        was_raised = re.search(r"\braise\b", self._last_statement(position))
-        if notice.startswith(_PYTHON_CAUSE) or (notice.startswith(_PYTHON_CONTEXT) and was_raised):
-            return self._python_cause(cause)
-        return position
 
 
 def is_generic(line: str) -> bool:
@@ -219,4 +200,4 @@ def _masked_message(text: str) -> str:
 def _is_quoted(line: LogLine, quote: str) -> bool:
     """A quote may have been cut. If a line ends in a colon, its quote goes on with the next one."""
     text = line.text.strip()
-    return quote.removesuffix("…") in text or (text.endswith(":") and quote.startswith(text))
+    return quote[:QUOTED_CHARACTERS].removesuffix("…") in text or (text.endswith(":") and quote.startswith(text))

@@ -7,8 +7,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.findings.masking import masked
-from harness.findings.stack_traces import AT_FRAME, PYTHON_FRAME, TRACE_LINES
+from harness.abridging import last_words
+from harness.findings import python_tracebacks
+from harness.findings.masking import LONGEST, masked
+from harness.findings.stack_traces import AT_FRAME
 from harness.record.log_warnings import Kind
 
 HINT = re.compile(
@@ -20,7 +22,9 @@ HINT = re.compile(
 """Every line that ``error_at`` recognizes contains this once it is in lower case."""
 LONGEST_LINE = 1000
 LONGEST_JSON = 20_000
-LONGEST_MESSAGE = 160
+LONGEST_MESSAGE = 120
+REASON_CHARACTERS = 80
+"""A longer message also keeps its end."""
 
 _ERROR_LEVELS = "error|erro|err|fatal|fata|ftl|panic|dpanic|critical|crit|severe|emerg|emer"
 _LEVELS = f"{_ERROR_LEVELS}|warning|warn|wrn|notice|note|info|inf|log|debug|dbg|trace"
@@ -70,7 +74,7 @@ class LoggedError(NamedTuple):
 def error_at(lines: Sequence[str], position: int) -> LoggedError | None:
     """Return the exception or error that begins at this line, if there is one."""
     line = lines[position][:LONGEST_LINE]
-    if line.startswith("Traceback (most recent call last)"):
+    if python_tracebacks.is_header(line):
         return _python_exception(lines, position)
     exception = _EXCEPTION.fullmatch(line)
     if exception:
@@ -112,7 +116,11 @@ def without_metadata(line: str) -> str:
 def _logged(kind: Kind, text: str, position: int, function: str = "") -> LoggedError:
     """Mask the text so that repeats are equal: ``peer 10.0.0.2:80 sent term 7`` becomes ``peer * sent term *``."""
     text = " ".join(text[:LONGEST_LINE].split())
-    message = masked(text)[:LONGEST_MESSAGE]
+    message = masked(text)
+    if len(message) > LONGEST_MESSAGE + REASON_CHARACTERS:
+        # The cut comes after the masking, so that it does not depend on the length of a number.
+        reason = last_words(masked(last_words(text, LONGEST)), REASON_CHARACTERS)
+        message = f"{message[:LONGEST_MESSAGE]}… {reason}".rstrip()
     if function:
         class_and_method = ".".join(function.split(".")[-2:])
         message += f" (in {class_and_method[:LONGEST_MESSAGE]})"
@@ -120,15 +128,12 @@ def _logged(kind: Kind, text: str, position: int, function: str = "") -> LoggedE
 
 
 def _python_exception(lines: Sequence[str], start: int) -> LoggedError | None:
-    """The exception is the first line after the frames that is not indented."""
-    function = ""
-    for position in range(start + 1, min(start + TRACE_LINES, len(lines))):
-        line = lines[position][:LONGEST_LINE]
-        if frame := PYTHON_FRAME.match(line):
-            function = frame["function"]
-        elif line and not line.startswith(" "):
-            return _logged("exception", line, position, function)
-    return None
+    raised = python_tracebacks.first_below(lines, start)
+    if raised is None:
+        return None
+    culprit = raised.culprit
+    function = culprit.frames[-1].function if culprit.frames else ""
+    return _logged("exception", culprit.text, culprit.position, function)
 
 
 def _fields(line: str) -> dict[str, Any]:

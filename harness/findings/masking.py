@@ -23,8 +23,9 @@ _BEFORE_CODE = re.compile(r"(?i)\b(errno|signal|os error)[ =:]{1,2}$")
 """The number of an error or a signal is its name."""
 _BEFORE_SUFFIX = re.compile(r"(\w[.-]|/tmp/)$")
 _TECHNICAL_NAME = re.compile(
-    r"(?i)(u?int|float|[iu])(8|16|32|64)|crc32c?|md5|sha(1|256|512)|utf(8|16)|base64|lz4|ipv[46]|http2|x509"
+    r"(?i)(u?int|float|u)(8|16|32|64)|crc32c?|md5|sha(1|256|512)|utf(8|16)|base64|lz4|ipv[46]|http2"
 )
+"""These are kept. ``i32`` and ``x509`` are not, because the workloads have keys of those names."""
 _HEXADECIMAL = re.compile(r"(?i)(0x)?[\da-f]+")
 _ONE_NUMBER = re.compile(r"(\D*)\d+(\D*)")
 _WILDCARDS = re.compile(r"(?:(?<!\w)-)?\*(?:[\W_]*\*)*")

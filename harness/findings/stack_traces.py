@@ -8,6 +8,8 @@ import itertools
 import re
 from collections.abc import Iterator, Sequence
 
+from harness.findings import python_tracebacks
+
 HEADER_LINES = 12
 """A trace begins within this many lines of its message."""
 TRACE_LINES = 200
@@ -28,10 +30,9 @@ _RUST_RUNTIME = re.compile(r"<*(&(mut )?)?(std|core|alloc|hashbrown|backtrace)(:
 _SANITIZER = re.compile(r"\s+#\d+ (?:0x\w+ in )?(?P<function>[A-Za-z_][\w:~]*)(?P<file>.*)")
 _GLIBC = re.compile(r"(?P<file>\S+)\((?P<function>\w*)\+0x[\da-f]+\) ?\[0x[\da-f]+\]$")
 _C_RUNTIME = re.compile(r"^__|^std::|^_start\b|libsanitizer|compiler-rt|sysdeps/|\blib(c|\w+san|pthread|stdc\+\+)[.-]")
-PYTHON_FRAME = re.compile(r'\s+File "(?P<file>.*)", line \d+,? in (?P<function>\S+)')
 _PYTHON_RUNTIME = re.compile(r"^<frozen |/lib/python3[\d.]*/(?!(site|dist)-packages/)")
 _PYTHON_ANONYMOUS = re.compile(r"<(lambda|genexpr|\w+comp)>")
-_TRACE_TEXT = re.compile(r"\s|$|goroutine \d+ |created by |\[signal |stack backtrace:|Traceback \(most recent")
+_TRACE_TEXT = re.compile(r"\s|$|goroutine \d+ |created by |\[signal |stack backtrace:")
 
 _DECORATION = re.compile(r"\[(\.\.\.|[\da-f]+)\]|::\{+closure(#\d+)?\}+|(\.func\d+)+(\.\d+)*$|lambda\$|\$\d+")
 """Type parameters, the hashes of crates and the numbers of closures, which change with any edit."""
@@ -50,7 +51,8 @@ _HELPER_OWNER = re.compile(r"(?i)\b(\w*logger|zap|zapcore|logrus|[gks]log|zerolo
 
 def is_trace_line(line: str) -> bool:
     """Whether the line is part of a stack trace, or empty."""
-    return any(pattern.match(line[:LONGEST_FRAME]) for pattern in (_TRACE_TEXT, _GO, _GLIBC))
+    patterns = (_TRACE_TEXT, _GO, _GLIBC)
+    return python_tracebacks.is_header(line) or any(pattern.match(line[:LONGEST_FRAME]) for pattern in patterns)
 
 
 def place_below(lines: Sequence[str]) -> str:
@@ -65,10 +67,14 @@ def place_below(lines: Sequence[str]) -> str:
     return _innermost(iter(functions))
 
 
-def place_above(lines: Sequence[str]) -> str:
-    """The place in the traceback that Python prints before a message, or "". ``lines`` end before the message."""
-    indented = itertools.takewhile(lambda line: line.startswith(" "), reversed(lines[-TRACE_LINES:]))
-    return _innermost(function for function in map(_function, indented) if function)
+def place_of(raised: python_tracebacks.Raised) -> str:
+    """The place in the traceback of a Python exception, or ""."""
+    return _innermost(filter(None, map(_python_function, reversed(raised.frames))))
+
+
+def _python_function(frame: python_tracebacks.Frame) -> str:
+    is_runtime = _PYTHON_RUNTIME.search(frame.file) or _PYTHON_ANONYMOUS.match(frame.function)
+    return "" if is_runtime else frame.function
 
 
 def _continues_trace(line: str) -> bool:
@@ -84,9 +90,9 @@ def _innermost(functions: Iterator[str]) -> str:
 def _function(line: str) -> str | None:
     """The function of a frame; "" if it belongs to the runtime, and None if the line is no frame."""
     line = line[:LONGEST_FRAME]
-    if frame := PYTHON_FRAME.match(line):
-        is_runtime = _PYTHON_RUNTIME.search(frame["file"]) or _PYTHON_ANONYMOUS.match(frame["function"])
-    elif frame := _JVM.match(line):
+    if python_frame := python_tracebacks.frame_in(line):  # faulthandler prints these below its message
+        return _python_function(python_frame)
+    if frame := _JVM.match(line):
         is_runtime = _JVM_RUNTIME.match(frame["function"]) or re.match("node:", frame["file"])
     elif frame := _RUST.match(line):
         is_runtime = _RUST_RUNTIME.match(frame["function"])

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.findings.crash_output import CrashOutput
+from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.findings.former_spelling import former_crash, former_message, without_random_names
 from harness.findings.masking import collapsed, masked
 from harness.record.log_lines import Logs
@@ -45,6 +45,7 @@ VERSION = 2
 LAST_ERROR = "last_error"
 """In a crash's details: the line that looks most like an error, if the sentence quotes a more specific one."""
 
+_KEY_LIKE_NAME = re.compile(r"(?<![^\W_])(i(8|16|32|64)|x509)(?![^\W_])")
 _SHORT_HEX = re.compile(r"\b(?!db|fd)[a-f]{1,2}\b")
 _PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
 """The program's message in a violation's sentence, such as "n1 printed `log not found` at 3.2 s"."""
@@ -156,7 +157,7 @@ def is_similar(one: Symptom, other: Symptom, *, wildcards: bool = False) -> bool
         return False
     for own, others in _comparable_spellings(one, other):
         same_place = own.place == others.place or not own.place or not others.place  # a trace may have been cut off
-        same_message = _without_short_hex(own.message) == _without_short_hex(others.message)
+        same_message = _comparable(own.message) == _comparable(others.message)
         if same_place and (same_message or (wildcards and _fits(own.message, others.message))):
             return True
     return False
@@ -185,9 +186,14 @@ def _fits(pattern: str, message: str) -> bool:
     return fnmatch.fnmatchcase(message, only_stars)
 
 
-def _without_short_hex(message: str) -> str:
-    """A small hexadecimal number may have no digit. It stays in the stored message, because it may be a word."""
-    return collapsed(_SHORT_HEX.sub("*", message))
+def _comparable(message: str) -> str:
+    """The message without what stored symptoms may have, and other runs of the same bug may lack.
+
+    A small hexadecimal number may have no digit; it is stored, because it may be a word. Earlier releases kept the
+    margin of an exception group, and the keys that look like technical names.
+    """
+    message = _KEY_LIKE_NAME.sub("*", message.removeprefix("| "))
+    return collapsed(_SHORT_HEX.sub("*", message)).removeprefix("* ")
 
 
 def is_same(one: Symptom, other: Symptom, *, wildcards: bool = False) -> bool:
@@ -255,6 +261,8 @@ def _crash(violation: Violation, logs: Logs | None) -> Symptom:
     silent = Spelling(place=ended[0] if ended else "")
     if not quote:
         return _spelled(violation, CRASH, silent, silent)
+    if len(quote) > QUOTED_CHARACTERS:  # stored symptoms were made from its start alone
+        quote = f"{quote[:QUOTED_CHARACTERS]}…"
     output = CrashOutput.find(logs, violation.agents, quote, violation.time_ns) if logs else None
     spelling = Spelling(output.message, output.place) if output else Spelling(masked(quote.removeprefix("panic: ")))
     if silent.place.startswith("died") and not _ERROR_WORD.search(quote):

@@ -46,7 +46,7 @@ LAYERS = (
     {"harness.own_files", "harness.images", "harness.compose", "harness.masking"},
     {"harness.secret_files", "harness.secret_spellings"},
     {"harness.credentials"},
-    {"harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
+    {"harness.abridging", "harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
     {"nemesis", "paxos_impl"},
     {"harness.ipc", "paxos_impl.ipc"},
     {"harness.plugins"},

@@ -86,7 +86,7 @@ def test_basic_authentication_is_masked(user):
 
 
 def test_secret_survives_no_cut_of_the_harness(tmp_path):
-    assert cut("refused the login xyzzy-1", 22) == "refused the login"
+    assert cut(f"refused the login xyzzy-1 {'xyzzy' * 40} it has expired", 22) == "refused the login … it has expired"
     log = OutputLog(tmp_path / "log", {}, 0, lambda: 0)
     log.mask = Mask({"xyzzy-plugh": "A"})
     log.take(b"." * LONGEST_LINE + b"xyzzy")

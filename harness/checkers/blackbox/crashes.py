@@ -21,13 +21,14 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
+from harness.abridging import abridged
 from harness.checkers.blackbox import runtime_errors
 from harness.checkers.blackbox.excused_exits import CLEAN_CODES, Stop, rule_for_exit, rule_for_stop, unfinished_restart
 from harness.checkers.blackbox.facts import node_of, notes, restarts, shutdown_ns
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
-from harness.checkers.recording import Exit, Recording, seconds, shortened
-from harness.findings.crash_output import CrashOutput
+from harness.checkers.recording import Exit, Recording, seconds
+from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.findings.symptoms import LAST_ERROR
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Violation
@@ -128,7 +129,7 @@ def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[St
         for kind, lines in runtime_errors.reports(file):
             line = lines[0]
             text = " ".join(line.text.strip() for line in lines)
-            message = f"{line.source} printed `{shortened(text, 200)}` at {seconds(line.time_ns)}"
+            message = f"{line.source} printed `{abridged(text, QUOTED_CHARACTERS)}` at {seconds(line.time_ns)}"
             stop = Stop(line.source, _on_record_clock(case, line.time_ns), text)
             rule = "error/at-shutdown" if stop.time_ns > until_ns else rule_for_stop(case, stop)
             if kind == runtime_errors.SANITIZER and rule not in ("exit/expected", "error/at-shutdown"):
@@ -214,7 +215,7 @@ def _reason(case: Case, ended: Exit) -> str:
     """The line that says why the process stopped, or ""."""
     own_lines = (line for line in case.logs.lines if line.source == ended.node)
     recent = [line.text for line in own_lines if -_REASON_NS <= line.time_ns - ended.time_ns <= _ROUNDING_NS]
-    return shortened(runtime_errors.reason(recent or ended.output.strip().splitlines()), 200)
+    return abridged(runtime_errors.reason(recent or ended.output.strip().splitlines()), QUOTED_CHARACTERS)
 
 
 def _with_reason(violation: Violation, case: Case, ended: Exit) -> Violation:
@@ -224,5 +225,5 @@ def _with_reason(violation: Violation, case: Case, ended: Exit) -> Violation:
     output = CrashOutput.find(case.logs, violation.agents, quote, ended.time_ns)
     if output and output.better_quote:
         violation = replace(violation, details={LAST_ERROR: quote})
-        quote = shortened(output.better_quote, 200)
+        quote = abridged(output.better_quote, QUOTED_CHARACTERS)
     return replace(violation, sentence=f"{violation.sentence} after printing `{quote}`")

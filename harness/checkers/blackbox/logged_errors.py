@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from harness.abridging import abridged
 from harness.checkers.blackbox.facts import shutdown_ns
 from harness.checkers.case import Case
 from harness.findings.error_lines import HINT, LoggedError, error_at
@@ -29,7 +30,7 @@ def warnings_of(case: Case) -> LogWarnings:
             elif logged_ns <= until_ns:
                 counts[error.message] += 1
                 if error.message not in first or line.time_ns < first[error.message].time_ns:
-                    example = line.text[:LONGEST_EXAMPLE]
+                    example = abridged(line.text, LONGEST_EXAMPLE)
                     warning = LogWarning(error.message, error.kind, example, case.plan.seed, line.source, line.time_ns)
                     first[error.message] = warning
     return LogWarnings.of((replace(first[message], count=count) for message, count in counts.items()), without_faults)

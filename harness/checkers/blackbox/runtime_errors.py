@@ -4,7 +4,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from harness.checkers.blackbox import python_tracebacks
+from msgspec.structs import replace
+
+from harness.findings import python_tracebacks
 from harness.record.log_lines import LogFile, LogLine
 from harness.record.log_warnings import JAVA_BUGS
 
@@ -69,7 +71,7 @@ _REASONS = tuple(
 _PROGRAMMING_ERROR = re.compile(
     rf"^panic: runtime error: |Segmentation fault|by signal:? 11\b|^Exception in thread .*({JAVA_BUGS})"
     r"|^index out of bounds: |: index out of bounds: "  # Rust
-    r"|^(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b",
+    rf"|^( +\| )?{python_tracebacks.PROGRAMMING_ERROR}",
     re.MULTILINE,
 )
 
@@ -85,23 +87,30 @@ def reports(file: LogFile) -> Iterator[Report]:
     announcements = [text for text in python_tracebacks.ANNOUNCEMENTS if text in file.text]
     if not patterns and not announcements:
         return
-    texts = [line.text for line in file.lines]
+    printed = [line.text for line in file.lines]
+    texts = list(map(python_tracebacks.without_margin, printed))
+
+    def message_at(index: int) -> list[LogLine]:
+        span = _message_at(texts, index)
+        return [replace(line, text=text) for line, text in zip(file.lines[span], texts[span], strict=True)]
+
     for index, text in enumerate(texts):
         kind = next((kind for kind, pattern in patterns if pattern.search(text)), None)
         if kind is not None:
-            yield Report(kind, file.lines[_message_at(texts, index)])
+            yield Report(kind, message_at(index))
         elif any(announcement in text for announcement in announcements):
-            exception = python_tracebacks.programming_error(texts, index)
+            exception = python_tracebacks.uncaught_programming_error(printed, index)
             if exception is not None:
-                yield Report(PANIC, file.lines[_message_at(texts, exception)])
+                yield Report(PANIC, message_at(exception))
 
 
 def reason(lines: Sequence[str]) -> str:
     """The message that most likely says why a program stopped: the last one that the most reliable pattern matches."""
+    texts = list(map(python_tracebacks.without_margin, lines))
     for pattern in _REASONS:
-        for index in reversed(range(len(lines))):
-            if pattern.search(lines[index]):
-                message = lines[_message_at(lines, index)]
+        for index in reversed(range(len(texts))):
+            if pattern.search(texts[index]):
+                message = texts[_message_at(texts, python_tracebacks.culprit_around(lines, index))]
                 return " ".join(line.strip() for line in message)
     return ""
 

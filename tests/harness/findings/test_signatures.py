@@ -277,3 +277,14 @@ def test_words_that_tell_bugs_apart_are_not_masked(text):
 @pytest.mark.parametrize("address", ["10.0.0.2:7000", "fe80::abc:1", "0a:1b:cc:dd:ee:ff", "0xc000abcdef"])
 def test_address_is_masked_whole(address):
     assert masked(f"peer {address} is gone") == "peer * is gone"
+
+
+def test_keys_of_the_workloads_are_masked_alike():
+    keys = [f"{letter}{number}" for letter in "iktrvx" for number in (*range(70), 256, 509, 512)]
+    assert {masked(f"slow ballot for {key}") for key in keys} == {"slow ballot for *"}
+
+
+@pytest.mark.parametrize("stored", ["| KeyError: *", "cannot convert to i64"])
+def test_symptom_of_an_earlier_release_still_matches(stored):
+    today = masked(stored.removeprefix("| "))
+    assert is_same(Symptom("crash/exit", "crash", message=stored), Symptom("crash/exit", "crash", message=today))
