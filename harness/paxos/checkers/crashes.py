@@ -48,6 +48,7 @@ def check(case: Case) -> CheckResult:
             sentence = f"{name} (incarnation {incarnation}) crashed: {kind}: {row.extra['error']}"
             violations.append(Violation(f"crash/{_RULES.get(kind, kind)}", sentence, row.time_ns, agents=(name,)))
     planned = len(excuses)
+    violations.sort(key=lambda violation: violation.time_ns)
     outside = failed_disks(case) + killed_by_others(case)
     stats: dict[str, Any] = {"by_planned_disk_faults": planned}
     if outside and not violations:

@@ -9,6 +9,8 @@ Some rules can be checked only during a simulation.
 The simulator writes their violations to the record, and they are read here.
 """
 
+from collections.abc import Iterator
+from itertools import repeat
 from typing import NamedTuple
 
 import msgspec
@@ -23,12 +25,15 @@ from nemesis.plan import changes_members
 NAME = "invariants"
 ABOUT = "Ballots, promises, votes and decisions obey the rules of Paxos at every traced step."
 NOT_SIMULATED = "these are the oracles that see every step of a simulated run"
+_BEFORE_DECISIONS, _DECISION, _AFTER_DECISIONS = range(3)
 
 
 class _Event(NamedTuple):
     agent: int
     incarnation: int
     row: AgentEvent
+    rank: int
+    """Orders the events that have the same time."""
 
 
 def check(case: Case) -> CheckResult:
@@ -76,20 +81,34 @@ def _truncated_at_ns(case: Case) -> int | None:
 def _events_in_order(case: Case, until_ns: int | None) -> list[_Event]:
     ids = {name: agent for agent, name in enumerate(case.roster.names)}
     events = []
-    for (name, incarnation), rows in (*case.trace.items(), *case.decided.items()):
-        if name in ids:
-            in_time = (row for row in rows if until_ns is None or row.time_ns < until_ns)
-            events += [_Event(ids[name], incarnation, row) for row in in_time]
-    # The sort is stable: each file keeps its order, and steps precede their decisions.
-    events.sort(key=lambda event: event.row.time_ns)
+    for ranks_of, files in ((_ranks_of_steps, case.trace), (_ranks_of_decisions, case.decided)):
+        for (name, incarnation), rows in files.items():
+            if name in ids:
+                for row, rank in zip(rows, ranks_of(rows), strict=True):
+                    if until_ns is None or row.time_ns < until_ns:
+                        events.append(_Event(ids[name], incarnation, row, rank))
+    events.sort(key=lambda event: (event.row.time_ns, event.rank))  # stable, so each file keeps its order
     return events
+
+
+def _ranks_of_decisions(rows: list[AgentEvent]) -> Iterator[int]:
+    return repeat(_DECISION, len(rows))
+
+
+def _ranks_of_steps(rows: list[AgentEvent]) -> Iterator[int]:
+    """Steps precede the decisions of the same time, except that new members follow from an applied slot."""
+    members_ns = None
+    for row in rows:
+        if row.kind == "members":
+            members_ns = row.time_ns
+        yield _AFTER_DECISIONS if row.time_ns == members_ns else _BEFORE_DECISIONS
 
 
 def _replay(case: Case, events: list[_Event], oracles: OnlineOracles) -> list[str]:
     """Feed all events to the oracles. Returns the coverage points that were reached before the final power cut."""
     cut_ns, _ = case.final_cut or (None, None)
     situations = None
-    for agent, incarnation, row in events:
+    for agent, incarnation, row, _ in events:
         if situations is None and cut_ns is not None and row.time_ns >= cut_ns:
             situations = list(oracles.situations.all_reached())
         oracles.observe(agent, incarnation, row.time_ns, row.kind, row.ballot, row.slot, row.value, row.extra)
