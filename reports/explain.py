@@ -298,6 +298,9 @@ class Reader:
         return Remark(f"{item.agent} starts (incarnation {item.incarnation}).")
 
     def stopped(self, item: ProtocolEvent) -> Remark:
+        extra = item.event.extra
+        if isinstance(extra, dict) and "error" in extra:
+            return Remark(f"{item.agent} exits with {shown(extra.get('type'), 40)}: {shown(extra['error'], 120)}.")
         return Remark(f"{item.agent} shuts down cleanly.")
 
     def step_down(self, item: ProtocolEvent) -> Remark:

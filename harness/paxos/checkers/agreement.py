@@ -88,13 +88,14 @@ def _two_values(slot: int, chosen: Chosen, second: Learner, row: AgentEvent) -> 
     second_name, second_incarnation = second
     restarted = first_name == second_name and first_incarnation != second_incarnation
     who = "the same learner after a restart" if restarted else second_name
+    verb = "learned" if row.kind == "chosen" else "applied"
     event = {"time_ns": row.time_ns, "ballot": row.ballot, "kind": row.kind}
     return Violation(
         rule="agreement/two-values",
         sentence=(
             f"slot {slot} holds two values: "
             f"{first_name} (incarnation {first_incarnation}) learned {brief(chosen.value)}, "
-            f"{who} (incarnation {second_incarnation}) {row.kind} {brief(row.value)}"
+            f"{who} (incarnation {second_incarnation}) {verb} {brief(row.value)}"
         ),
         time_ns=row.time_ns,
         slot=slot,

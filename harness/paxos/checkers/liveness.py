@@ -48,6 +48,7 @@ from harness.record.availability import READS
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
 from paxos_impl.client import OUTDATED
+from reports.wording import count
 
 CallId = tuple[int, int]
 """(process, seq)"""
@@ -198,7 +199,7 @@ def _no_progress(
         if case.ended_ns < deadline_ns and calls[-1].type == "info" and calls[-1].ret_ns is None:
             continue  # the run ended before this client's deadline
         if _unexcused(case, calls, excusable, deadline_ns):
-            sent = f"{_who(calls, bool(case.clients))} sent {len(calls)} requests after the faults were healed"
+            sent = f"{_who(calls, bool(case.clients))} sent {count(len(calls), 'request')} after the faults were healed"
             sentence = f"{sent} and got no answer within {bound_ns / 1e9:g} s"
             yield Violation(
                 "liveness/no-progress", sentence, deadline_ns, operations=tuple(map(Call.as_dict, calls[:3]))

@@ -23,7 +23,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.paxos.oracles.events import ToldPromise, recovered_commit
-from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
@@ -147,7 +147,7 @@ class AcceptorMemory(BaseOracle):
             self.pages[agent].first_slot = END
         sent = self.promises.get(agent, NO_BALLOT)
         if (ballot or NO_BALLOT) < sent:
-            what = f"restarts with a promise of {show(ballot)}, but had sent a promise of {show(sent)}"
+            what = f"restarts with {show_promise(ballot)}, but had sent a promise of {show(sent)}"
             self.sink.blame("promise/forgotten", agent, what, time_ns, ballot=sent, recovered=ballot)
         self._drop_compacted_votes(agent)
         self._check_votes_recovered(agent, time_ns)

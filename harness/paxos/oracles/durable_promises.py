@@ -18,7 +18,7 @@ Assumptions about the events
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
@@ -80,7 +80,7 @@ class DurablePromises(BaseOracle):
             self._not_durable(agent, time_ns, ballot, f"leads {show(ballot)} and counts its own promise before")
 
     def _not_durable(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
-        sentence = f"{what} a sync has covered it; its last durable promise is {show(self.durable.get(agent))}"
+        sentence = f"{what} a sync has covered it; it has synced {show_promise(self.durable.get(agent))}"
         self.sink.blame("promise/not-durable", agent, sentence, time_ns, ballot=ballot)
 
     def on_told_prepare(
@@ -88,5 +88,5 @@ class DurablePromises(BaseOracle):
     ) -> None:
         durable = self.durable_tried.get(agent, NO_BALLOT)
         if durable < ballot:
-            what = f"prepares {show(ballot)} before its round is synced; the last durable one is {show(durable)}"
+            what = f"prepares {show(ballot)} before its round is synced; it has synced {show(durable)}"
             self.sink.blame("ballot/not-durable", agent, what, time_ns, ballot=ballot)

@@ -29,6 +29,7 @@ from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
+from reports.wording import count
 
 IDLE_TIMEOUTS = 10
 """The most election timeouts that a node without a leader may wait before it campaigns.
@@ -163,5 +164,5 @@ class Elections(BaseOracle):
         with_own_grant = (self.granted.get(request, 0) | 1 << agent for request in requests)
         granted = max((voters & members.bits).bit_count() for voters in with_own_grant)
         if members.quorum > 1 and granted < members.quorum:
-            what = f"begins phase 1 of {show(ballot)} with {granted} granted pre-votes; a quorum is {members.quorum}"
+            what = f"begins phase 1 of {show(ballot)} with {count(granted, 'granted pre-vote')}; a quorum is {members.quorum}"
             self.sink.blame("election/no-pre-vote", agent, what, time_ns, ballot=ballot)

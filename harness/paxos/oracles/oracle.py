@@ -97,6 +97,10 @@ def show(ballot: Ballot | None) -> str:
     return f"ballot {round_}.{owner}"
 
 
+def show_promise(ballot: Ballot | None) -> str:
+    return "no promise" if ballot is None or ballot == NO_BALLOT else f"a promise of {show(ballot)}"
+
+
 def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
     """A handler that does nothing."""
 

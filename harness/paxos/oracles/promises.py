@@ -1,7 +1,7 @@
 """Promises: they only increase, voters honour them, a leader needs a quorum of them, and they survive restarts.
 
 Rules
-* promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a,
+* promise/lowered, promise/broken: a promise never gets lower (phase 1b), and nobody votes below its promise (P1a,
   Paxos Made Simple 2.2).
 * promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If
   the leader lists the promises that it counted, these must exist.
@@ -20,8 +20,9 @@ from typing import Any
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.lost_memory import LostMemory
-from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.record.rows import Ballot
+from reports.wording import count
 
 
 class Promises(BaseOracle):
@@ -116,7 +117,7 @@ class Promises(BaseOracle):
                 what = f"{name} counted its promise of {show(led)}"
             else:
                 continue
-            sentence = f"restarts with a promise of {show(held)}; {what}"
+            sentence = f"restarts with {show_promise(held)}; {what}"
             self.sink.blame("promise/forgotten", agent, sentence, time_ns, other=leader, ballot=led, recovered=held)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -128,7 +129,7 @@ class Promises(BaseOracle):
         if not self._is_quorum(ballot, promised):
             members = self.electorate.at(self.ballots.first_slot.get(ballot, 0))
             have = (promised & members.bits).bit_count()
-            what = f"became leader of {show(ballot)} with only {have} promises; a quorum is {members.quorum}"
+            what = f"became leader of {show(ballot)} with only {count(have, 'promise')}; a quorum is {members.quorum}"
             self.sink.blame("promise/no-quorum", agent, what, time_ns, ballot=ballot)
         self.led.append(ballot)
 

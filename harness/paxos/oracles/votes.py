@@ -126,7 +126,8 @@ class Votes(BaseOracle):
         for tally in self.slots.get(slot, {}).values():
             if self.electorate.is_quorum(slot, tally.ever) and (tally.value is value or tally.value == value):
                 return
-        votes = {show(voted): tally.ever.bit_count() for voted, tally in sorted(self.slots.get(slot, {}).items())}
+        tallies = sorted(self.slots.get(slot, {}).items())
+        votes = ", ".join(f"{tally.ever.bit_count()} at {show(voted)}" for voted, tally in tallies)
         what = (
             f"considers {brief(value)} chosen in slot {slot}, but no quorum of one ballot voted for it (votes: "
             f"{votes or 'none'})"
@@ -213,7 +214,7 @@ class Votes(BaseOracle):
         if not self.electorate.is_quorum(slot, holders):
             what = (
                 f"restarts without its vote in slot {slot}; of the votes that chose {brief(value)} at "
-                f"{show(chosen_at)} only {holders.bit_count()} are left"
+                f"{show(chosen_at)} only {holders.bit_count()} {'is' if holders.bit_count() == 1 else 'are'} left"
             )
             self.sink.blame("vote/forgotten", agent, what, time_ns, slot, (value,), ballot=chosen_at)
 
