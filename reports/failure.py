@@ -78,8 +78,11 @@ def explained(results: Results, directory: Path) -> Explained | None:
 
 def is_explicable(results: Results) -> bool:
     """Whether `torture explain` can show this very run: it can be replayed exactly, or has traced its own steps."""
-    is_traced = any(plugin.traces_protocol and results.deployment in plugin.deployments for plugin in PLUGINS)
-    return results.verdict is Verdict.FAIL and (is_traced or bool(results.environment.get("digest")))
+    return results.verdict is Verdict.FAIL and (is_traced(results) or bool(results.environment.get("digest")))
+
+
+def is_traced(results: Results) -> bool:
+    return any(plugin.traces_protocol and results.deployment in plugin.deployments for plugin in PLUGINS)
 
 
 def explain_command(directory: Path | str) -> str:

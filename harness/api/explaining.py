@@ -18,12 +18,16 @@ from harness.record.store import find_run, new_run_directory
 from harness.reproducing.backend_choice import deterministic_backend
 from harness.runs.checking import render
 from harness.runs.execute import execute
+from harness.runs.result import RunResult
 from harness.temporary import TemporaryDirectory
 from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import interruptible
 from harness.workers.pool import call_within_deadline
 from nemesis.plan import Plan, load_plan
-from reports.failure import is_explicable
+from reports.failure import is_explicable, is_traced
+
+TRACED_RUN_S = 30.0
+"""How long a failed `torture run` may spend on its explanation."""
 
 
 def explain(target: PathLike, *, store: PathLike = "store", listener: Listener | None = None) -> Explanation:
@@ -68,6 +72,17 @@ def try_to_explain(run: Path, limit_s: float) -> Explanation | None:
             with TemporaryDirectory(run, ".explaining-") as scratch, deadline(lambda: ends_s - time.monotonic()):
                 return call_within_deadline(_explain_quietly, run, scratch)
     return None
+
+
+def explain_traced_run(result: RunResult, listener: Listener) -> None:
+    """Explain a failed run of a system that traces its steps, which takes seconds, and put that in its report."""
+    results = result.results
+    if results.interrupted or not (is_traced(results) and is_explicable(results)):
+        return
+    listener.busy("explaining the failure")
+    if try_to_explain(Path(result.directory), TRACED_RUN_S):
+        for warning in render(Path(result.directory), pictures=False):
+            listener.warning(warning)
 
 
 def _explain_quietly(run: Path, scratch: Path) -> Explanation:

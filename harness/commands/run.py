@@ -146,6 +146,7 @@ def command(as_json: bool, **options: Any) -> int:
     Clients send requests while nodes are killed, paused and partitioned, and lose power. With --runs or --for, this is
     repeated for many seeds and the failures are grouped by rule. Ctrl-C stops the nodes and keeps the results so far.
     """
+    from harness.api.explaining import explain_traced_run
     from harness.api.running import run
     from harness.commands.campaign_output import campaign_summary, print_campaign
     from harness.commands.run_output import print_verdict, summary
@@ -155,6 +156,8 @@ def command(as_json: bool, **options: Any) -> int:
     with Terminal(quiet=as_json, runs=options["runs"], seconds=seconds) as terminal:
         try:
             result = run(listener=terminal, **api_options(options))
+            if isinstance(result, RunResult):
+                explain_traced_run(result, terminal)
         except Interrupted as interrupt:
             result = interrupt.result
         except KeyboardInterrupt:

@@ -64,6 +64,7 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
     failed = failure.summarize_failure(results)
     if failed:
         _print_failure(failed, results)
+        _print_cause(failure.explained(results, directory))
     if failed and terminal_columns() is not None:
         _print_folded_checks(results.checks)
     else:  # scripts expect a line for each check
@@ -165,6 +166,12 @@ def _print_failure(failed: failure.FailureSummary, results: Results) -> None:
     for violation in failed.unrelated:
         _print_fact("also", f"{violation.rule}: {failure.statement(violation)}")
     _print_fact("related", failed.folded_rules)
+
+
+def _print_cause(explained: failure.Explained | None) -> None:
+    if explained is not None and explained.explanation.exact and not explained.is_of_shrunk_run:
+        for number, sentence in enumerate(explained.explanation.summary):
+            _print_fact("" if number else "cause", sentence)
 
 
 def _print_fact(label: str, text: str) -> None:

@@ -9,6 +9,8 @@ Rules
   each once, and no older snapshot replaces newer state (Paxos Made Simple 3).
 * applied-order/not-chosen: a node applies the value that was chosen for the slot.
 * applied-order/outcomes-differ, applied-order/states-differ: equal slots give equal results and states.
+* applied-order/reads-differ: in the simulator, learners at the same slot give the same answers when the harness reads
+  from each of them at the end of the run.
 """
 
 from collections.abc import Iterator
@@ -125,7 +127,7 @@ def _compare_outcomes(case: Case, damaged: DamagePeriods) -> Iterator[Violation]
 def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner, other: AgentEvent) -> Violation:
     detail = "their results differ"
     if skipped(row) != skipped(other):
-        detail = f"they skipped different commands: {skipped(row)} and {skipped(other)}"
+        detail = f"they skipped different commands: {_skips(row)} and {_skips(other)}"
     return Violation(
         rule="applied-order/outcomes-differ",
         sentence=f"{_who(first)} and {_who(second)} applied slot {slot} with different outcomes: {detail}",
@@ -134,6 +136,10 @@ def _outcomes_differ(slot: int, first: Learner, row: AgentEvent, second: Learner
         agents=_names(first, second),
         values=(repr(row.extra), repr(other.extra)),
     )
+
+
+def _skips(row: AgentEvent) -> str:
+    return ", ".join(f"number {position + 1} ({reason})" for position, reason in skipped(row).items()) or "none"
 
 
 def _reported_states(case: Case) -> Iterator[_State]:

@@ -53,6 +53,7 @@ from harness.paxos.oracles.retransmissions import Retransmissions
 from harness.paxos.oracles.returned_votes import ReturnedVotes
 from harness.paxos.oracles.situations import Situations
 from harness.paxos.oracles.votes import Votes
+from harness.record.results import Violation
 
 
 class OnlineOracles:
@@ -189,6 +190,9 @@ class OnlineOracles:
         """Add handlers, to be called after the existing ones."""
         for kind, handler in handlers.items():
             self.handlers[kind] = (*self.handlers.get(kind, ()), handler)
+
+    def collect_in(self, violations: list[Violation]) -> None:
+        self.violations = self._sink.violations = violations
 
     def positions(self) -> dict[int, tuple[int, int]]:
         """For each agent, its incarnation and the last slot that its state includes."""

@@ -101,7 +101,7 @@ def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_pat
     campaign = harness.simulate(mutant="A08", runs=60, jobs=1, fail_fast=True, store=tmp_path)
     explanation = harness.explain(campaign.findings[0].directory)
     assert "promise/incomplete" in explanation.summary[0]
-    assert explanation.summary[1].startswith("Instance (slot)")
+    assert any(sentence.startswith("Instance (slot)") for sentence in explanation.summary)
     assert any(event.is_key and "breaks" in event.text for event in explanation.events)
     assert len(explanation_text(explanation).splitlines()) <= 40
 

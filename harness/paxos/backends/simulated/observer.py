@@ -4,7 +4,7 @@ The digest is a hash of every delivery and every protocol step, so it shows whet
 """
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -157,6 +157,11 @@ class Observer:
             rows.append(AgentEvent(time_ns, kind, None if ballot == NO_BALLOT else ballot, slot, value, extra))
 
         return observed
+
+    def collect_violations_in(self, make_list: Callable[[], list[Violation]]) -> None:
+        """Before the run begins, replace the lists of violations, so that a replay can watch them grow."""
+        self.crashes = make_list()
+        self.oracles.collect_in(make_list())
 
     def report_violation(self, rule: str, sentence: str, agents: tuple[str, ...]) -> None:
         """Report a violation after which the tested code cannot continue."""

@@ -16,6 +16,7 @@ import msgspec
 
 from harness.paxos.backends.simulated.cluster import RESTART_NS, Options, SimulatedCluster
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
+from harness.paxos.backends.simulated.final_reads import compare_learners
 from harness.paxos.backends.simulated.observer import Recording, Stopped
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
@@ -76,9 +77,16 @@ class Simulation:
             self._run()
         with contextlib.suppress(Stopped):
             self.observer.flush_digest()
+            if self._has_passed_all_checks():
+                self.endings = compare_learners(self.cluster)
         if self.observer.recording is not None:
             self.observer.recording.clients = self.clients.places
         return self._result()
+
+    def _has_passed_all_checks(self) -> bool:
+        observer = self.observer
+        has_failed = observer.oracles.violations or observer.crashes or self.endings
+        return observer.checks and not observer.as_recorded and not has_failed
 
     def _result(self) -> SimulatedRun:
         observer = self.observer

@@ -1,0 +1,31 @@
+"""Where an agent on a real process crashed, from the traceback in its log."""
+
+import re
+
+from harness.paxos.explaining.account import Account
+from harness.paxos.explaining.source import frame_in, place
+from harness.record.explanation import Event
+from harness.record.results import Violation
+from reports.model import RunModel, run_time
+
+_FRAME = re.compile(r'File "(.+)", line (\d+), in (\S+)')
+
+
+def recorded_crash(model: RunModel, violation: Violation) -> Account:
+    """Empty unless the agent has logged a traceback."""
+    if not violation.rule.startswith("crash/") or not violation.agents:
+        return Account()
+    agent = violation.agents[0]
+    time_ns = run_time(model, violation.time_ns)
+    incarnations = (step.incarnation for step in model.protocol if (step.agent, step.time_ns) == (agent, time_ns))
+    try:
+        log = (model.directory / "logs" / f"{agent}.{next(incarnations, 1)}.log").read_text(errors="replace")
+    except OSError:
+        return Account()
+    last_traceback = log.rpartition("Traceback (most recent call last)")[2]
+    frames = [frame_in(file, int(line), function) for file, line, function in _FRAME.findall(last_traceback)]
+    stack = tuple(frame for frame in reversed(frames) if frame is not None)
+    if not stack:
+        return Account()
+    event = Event(time_ns, agent, "raised the exception", stack=stack, is_key=True)
+    return Account([f"The exception was raised at {place(stack[0])}"], [event])

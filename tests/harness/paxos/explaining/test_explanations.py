@@ -1,0 +1,128 @@
+"""An explanation of the built-in Paxos names the source line that is at fault."""
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from msgspec.structs import replace
+
+import harness
+from harness.cli import torture
+from harness.paxos.backends.simulated.simulation import simulate
+from harness.paxos.explaining import explain_paxos
+from harness.paxos.explaining.replay import observe
+from harness.paxos.planning import plant_of
+from harness.paxos.simulated_run import write_simulated_run
+from harness.record.store import write_plan
+from nemesis.plan import MILLISECOND, Plan, Workload
+from nemesis.strategies import generate
+from nemesis.strategies.frame import Frame
+from reports.explanation import explanation_text
+
+EDITS = Path(__file__).with_name("edits.py")
+
+
+def line_of(marker):
+    lines = EDITS.read_text().splitlines()
+    number = next(number for number, text in enumerate(lines, 1) if text.endswith(f"# {marker}"))
+    return f"edits.py:{number}"
+
+
+def plan_with(bug):
+    workload = Workload(clients=2, rate=50.0)
+    mutant = plant_of(f"{EDITS}:{bug}")
+    return Plan(seed=1, duration_ns=300 * MILLISECOND, settle_ns=1200 * MILLISECOND, workload=workload, mutant=mutant)
+
+
+def explained(plan, run):
+    explanation = explain_paxos(plan, run, None, run, lambda _: None)
+    assert len(explanation_text(explanation).splitlines()) <= 40
+    return explanation
+
+
+def summary_of(bug, run):
+    plan = plan_with(bug)
+    write_simulated_run(plan, run)
+    return "\n".join(explained(plan, run).summary)
+
+
+def test_repeated_accept_and_the_line_that_answered_it_are_shown(tmp_path):
+    plan = plan_with("REPEAT")
+    plan = replace(plan, disk=replace(plan.disk, sync_ns=45 * MILLISECOND), settle_ns=2000 * MILLISECOND)
+    plan = replace(plan, timing=replace(plan.timing, retransmit_ns=10 * MILLISECOND))
+    write_simulated_run(plan, tmp_path)
+
+    explanation = explained(plan, tmp_path)
+
+    summary = "\n".join(explanation.summary)
+    assert f"{line_of('REPEAT')}, in AnswersRepeatAtOnce.on_accept: `self.context.gate.outbox.append(" in summary
+    assert "repeated Accept" in summary
+    assert any("not yet synced" in event.text for event in explanation.events if event.lane == "disk")
+    assert any("# REPEAT" in line for source in explanation.sources for line in source.lines)
+
+
+def test_missing_log_record_is_pointed_out(tmp_path):
+    assert "no log record of that promise" in summary_of("UNLOGGED", tmp_path)
+
+
+@pytest.mark.slow
+def test_run_shows_the_line_of_a_crash_in_the_terminal_and_the_report(tmp_path):
+    write_plan(tmp_path, plan_with("RAISES"))
+    options = ["--backend", "simulator", "--plan", str(tmp_path / "plan.json"), "--store", str(tmp_path)]
+    result = CliRunner().invoke(torture, ["run", *options])
+    assert line_of("RAISES") in result.output
+    assert "# RAISES" in (tmp_path / "latest" / "report.html").read_text()
+
+
+@pytest.mark.parametrize(
+    ("bug", "stop", "wait"),
+    [
+        ("REFUSES", "stopped before any proposal", "waits for pre-votes"),
+        ("IGNORES", "received it without answering", "has no slot in flight"),
+        ("SILENT", "It stopped", "waits for votes in slot 3"),
+    ],
+)
+def test_stall_shows_where_the_request_stopped_and_the_condition_that_holds_it(tmp_path, bug, stop, wait):
+    summary = summary_of(bug, tmp_path)
+    assert stop in summary
+    assert wait in summary
+    assert line_of(bug) in summary
+
+
+def test_stall_that_cannot_be_replayed_is_explained_from_its_trace(tmp_path):
+    plan = plan_with("SILENT")
+    run = tmp_path
+    write_simulated_run(plan, run)
+    facts = json.loads((run / "env.json").read_text())
+    (run / "env.json").write_text(json.dumps(facts | {"digest": "another"}))
+
+    explanation = explained(plan, run)
+
+    own = [sentence for sentence in explanation.summary if not sentence.startswith("Simulator:")]
+    assert any("waits for votes in slot 3 (nobody voted)" in sentence for sentence in own)
+    assert any("code has changed" in note for note in explanation.notes)
+
+
+@pytest.mark.slow
+def test_crash_of_a_real_process_names_its_line(tmp_path):
+    plan = plan_with("RAISES")
+    failed = harness.run(plan=replace(plan, duration_ns=1500 * MILLISECOND), backend="processes", store=tmp_path)
+    explanation = explained(plan, failed.directory)
+    assert line_of("RAISES") in explanation.summary[0]
+    assert "Simulator" not in explanation.summary[0]
+
+
+def test_follower_that_lies_in_its_trace_is_caught_by_reads(tmp_path):
+    plan = plan_with("LIAR")
+    plan = replace(plan, workload=replace(plan.workload, mix={"write": 1.0}), final_power_cut=False)
+    assert [violation.rule for violation in simulate(plan).violations] == ["applied-order/reads-differ"]
+    assert not simulate(replace(plan, mutant=None)).violations
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("strategy", ["critical-steps", "members", "checksums", "large-values"])
+def test_probes_do_not_change_the_run(strategy):
+    plan = generate(strategy, 3, Frame(duration_ns=400 * MILLISECOND, workload=Workload(clients=3, rate=100.0)))
+    _, digest = observe(plan, until_ns=plan.duration_ns + 10 * MILLISECOND, follow=range(0, 100_000, 50))
+    assert digest == simulate(plan).digest
