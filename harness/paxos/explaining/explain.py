@@ -4,6 +4,8 @@ from collections.abc import Callable
 from operator import attrgetter
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from harness.errors import UserError
 from harness.explaining.explain import MAX_LINES
 from harness.paxos.explaining.account import Account
@@ -116,6 +118,7 @@ def _from_replay(model: RunModel, violation: Violation, replayed: Replayed, note
     has_consequence = any(event.is_key for event in later)
     after = leading_to_broken_rule(later, context.decisive, MAX_STEPS_AFTER) if has_consequence else []
     _note_left_out(len(steps) - len(before) - len(after), notes)
+    before = [replace(event, stack=event.stack[:1]) for event in before]  # their callers would bury the cause
     return Account([*account.summary, *context.summary], [*before, *account.events, *after])
 
 
