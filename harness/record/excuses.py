@@ -43,6 +43,10 @@ RULES = {
         "the node has not answered any client yet, not even with a refusal, and a later start works. It exits within "
         "2 s or twice the time of the first boot, or within 10 s if a fault was active meanwhile",
     ),
+    "exit/on-request": Rule(
+        "an exit with an error code, or none within the grace period",
+        "`terminate` or `upgrade` had asked the node to stop, and it did not die of a signal such as SIGSEGV or SIGABRT",
+    ),
     "error/at-shutdown": Rule("a panic or a failed assertion", "the harness was stopping the nodes after the test"),
     "error/unreachable-disk-error": Rule(
         "an `unreachable` assertion",
@@ -53,6 +57,10 @@ RULES = {
         "a fault damaged the node's files between the two log lines",
     ),
     "outage/damaged-node": Rule("a node that does not answer the final reads", "`exit/damaged-disk` holds for it"),
+    "state/no-digest": Rule(
+        "a node whose `digest` raises an exception or does not answer",
+        "some verification has compared two nodes, and the digests that were returned agree",
+    ),
     "outage/refusing-node": Rule(
         "a node that refuses the final reads, as a follower does",
         "another node answers them",

@@ -17,13 +17,21 @@ Rules
 """
 
 import signal
+from collections.abc import Iterator
 from itertools import takewhile
 
 from msgspec.structs import replace
 
 from harness.abridging import abridged
 from harness.checkers.blackbox import runtime_errors
-from harness.checkers.blackbox.excused_exits import CLEAN_CODES, Stop, rule_for_exit, rule_for_stop, unfinished_restart
+from harness.checkers.blackbox.excused_exits import (
+    CLEAN_CODES,
+    CRASH_CODES,
+    Stop,
+    rule_for_exit,
+    rule_for_stop,
+    unfinished_restart,
+)
 from harness.checkers.blackbox.facts import node_of, notes, restarts, shutdown_ns
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
@@ -40,6 +48,7 @@ LOOP_NOTE = "endless_loop"
 """The backend has killed a node that was in an endless loop. The evidence has ``what``, and a place."""
 SAME_CRASH_NS = 3_000_000_000
 """An exit this soon after a logged panic, assertion or sanitizer report counts as the same crash."""
+_LAST_LINES = 5
 _REASON_NS = 1_000_000_000
 """How far before an exit the log is searched for its reason."""
 _ROUNDING_NS = 1_000_000
@@ -64,6 +73,13 @@ def check(case: Case) -> CheckResult:
         excused += excuses
         if violation:
             violations.append(violation)
+    for ended in _requested_exits(case):
+        if _is_unreported_crash(case, ended, reported):
+            text = f"{ended.node} {_describe_exit(ended)} while it shut down, by {seconds(ended.time_ns)}"
+            violations.append(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"))
+        elif ended.code not in CLEAN_CODES:
+            what = "had to be killed" if ended.code is None else _describe_exit(ended)
+            excused.append(Excuse("exit/on-request", f"{ended.node} {what} by {seconds(ended.time_ns)}"))
     excused += [excuse for stop, excuse in excused_reports if not _ends_in_exit(case, run, stop)]
     violations = sorted([*_earliest_per_rule_and_node(reported), *violations], key=lambda violation: violation.time_ns)
     summary = "no panic, failed assertion or crash"
@@ -96,6 +112,25 @@ def _check_exits(
             return _with_reason(crash, case, ended), excuses
         excuses.append(_excuse(rule, case, ended))
     return None, excuses
+
+
+def _requested_exits(case: Case) -> Iterator[Exit]:
+    """The exits that ``terminate`` and ``upgrade`` asked for, at the end of the fault. A hung node has no code."""
+    for row in case.faults:
+        time_ns = row.time_ns - case.started_ns
+        for node, outcome in row.evidence.get("stopped", {}).items():
+            code = outcome.get("exit_code")
+            yield Exit(time_ns, node, code, _last_lines(case, node, time_ns) if code in CRASH_CODES else "")
+
+
+def _last_lines(case: Case, node: str, time_ns: int) -> str:
+    lines = [line.text for line in case.logs.lines if line.node == node and line.time_ns < time_ns]
+    return "\n".join(lines[-_LAST_LINES:])
+
+
+def _is_unreported_crash(case: Case, ended: Exit, reported: list[Violation]) -> bool:
+    is_reported = any(ended.node in report.agents for report in reported)
+    return ended.code in CRASH_CODES and not is_reported and not rule_for_stop(case, _stop(case, ended))
 
 
 def _stop(case: Case, ended: Exit) -> Stop:

@@ -23,7 +23,7 @@ CLEAN_CODES = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + 
 """The exit codes of a clean shutdown, or of a node that its own watchdog has killed."""
 _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 _CRASH_SIGNALS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL)
-_CRASHES_BEHIND_SHELL = tuple(128 + number for number in _CRASH_SIGNALS)
+CRASH_CODES = tuple(code for number in _CRASH_SIGNALS for code in (-number, 128 + number))
 """A process that dies of signal N has the code -N. A shell that has started it exits with 128 + N."""
 _SHUTDOWN_NS = 3_000_000_000
 """A node that announces its exit may go on serving for this long."""
@@ -57,7 +57,7 @@ def rule_for_exit(case: Case, stop: Stop) -> str:
     """The rule that lets the process exit provided that it starts again, or "" if there is none."""
     if stop.code in CLEAN_CODES and _is_provoked(case, stop):
         return "exit/clean"
-    was_signalled = stop.code is not None and (stop.code < 0 or stop.code in _CRASHES_BEHIND_SHELL)
+    was_signalled = stop.code is not None and (stop.code < 0 or stop.code in CRASH_CODES)
     if not was_signalled and not _is_accident(stop) and _gave_up_starting(case, stop):
         return "exit/failed-start"
     return ""

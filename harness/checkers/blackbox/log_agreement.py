@@ -100,6 +100,7 @@ def check(case: Case) -> CheckResult | None:
         if digests.gap:
             gaps.append(digests.gap)
         parts.append(digests.summary)
+        excused += digests.excused
     elif not any(matched.values()) and len(run.nodes) > 1:  # a single node often holds no elections
         gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
     stats: dict[str, Any] = {"matched_lines": dict(matched)}

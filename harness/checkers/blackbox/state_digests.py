@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import listed, shortened
+from harness.record.excuses import Excuse
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
 
@@ -27,6 +28,7 @@ class DigestComparison(NamedTuple):
     gap: str = ""
     """Why the digests prove nothing."""
     summary: str = ""
+    excused: tuple[Excuse, ...] = ()
 
 
 def compare_digests(case: Case) -> DigestComparison:
@@ -51,7 +53,10 @@ def compare_digests(case: Case) -> DigestComparison:
     if compared < needed:
         node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))
         gap = f"digest() failed on {node}: {error}" if node else "digest() returned a value for fewer than two nodes"
-    return DigestComparison(gap=gap, summary=f"state digests equal on {compared} of {len(case.roster.names)} nodes")
+    errors = (f"{node}: {error}" for row in rows for node, error in row.evidence["errors"].items())
+    excused = tuple(Excuse("state/no-digest", f"digest() failed on {error}") for error in errors)
+    summary = f"state digests equal on {compared} of {len(case.roster.names)} nodes"
+    return DigestComparison(gap=gap, summary=summary, excused=excused)
 
 
 def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Violation:

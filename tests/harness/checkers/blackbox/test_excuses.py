@@ -156,6 +156,23 @@ def failed_start_does_not_cover_a_programming_error(run, text):
     exits(run, 2.1, text)
 
 
+@edge("exit/on-request", "crash/unprovoked", {"exit_code": 1}, {"exit_code": -11})
+def node_that_is_asked_to_stop_may_fail_but_not_crash(run, outcome):
+    run.fault("terminate", 2, 3, "n2")
+    run.rows[-1].evidence["stopped"] = {"n2": outcome}
+
+
+@edge("exit/on-request", "crash/unprovoked", {"killed_after_grace": True}, {"exit_code": 134})
+def node_that_is_asked_to_stop_may_hang_but_not_abort(run, outcome):
+    node_that_is_asked_to_stop_may_fail_but_not_crash(run, outcome)
+
+
+@edge("state/no-digest", "agreement/states-differ", "a", "b", "def digest(self, node, cluster): ...")
+def missing_digest_does_not_hide_a_difference_between_the_others(run, second):
+    digests = {"digests": {"n1": "a", "n2": second}, "errors": {"n3": "TimeoutError"}, "stable": True, "waited_s": 5}
+    verification(run, 20.5, digests=digests)
+
+
 @edge("error/at-shutdown", "crash/panic", 24.1, 23.9)
 def panic_counts_until_the_shutdown(run, at):
     run.log(at, "n2", "panic: close of closed channel")
