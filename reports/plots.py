@@ -214,7 +214,7 @@ def _draw_lanes(panel: Axes, lanes: list[Lane], model: RunModel) -> None:
             panel.broken_barh(periods, (row - 0.35, 0.7), linewidth=0.9, **_bar_style(category, landed))
         if lane.device in ("leader", "faults"):
             _label_bars(panel, row, lane.bars, model.duration_ns)
-    looks = sorted({_look(bar) for lane in lanes for bar in lane.bars})
+    looks = sorted({_look(bar) for lane in lanes for bar in lane.bars}, key=lambda look: (look[0] != "leader", look))
     handles = [
         Patch(label=f"{category} faults" if category in DEVICE_COLOURS else category, **_bar_style(category, landed))
         for category, landed in looks

@@ -16,7 +16,7 @@ import psutil
 from harness.commands.output import emit, print_styled, print_warnings
 from harness.commands.progress import Terminal
 from harness.maelstrom.setting import MESSAGES_LOG
-from harness.record.results import Results
+from harness.record.results import EXIT_CODES, Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
 from nemesis.plan import Plan, members
@@ -58,7 +58,9 @@ def _announce_verdict(
     mistakes = mistakes_of(directory)
     required_share = options["availability"]
     available = required_share is None or figures.succeeded >= required_share
-    our_code = results.exit_code or (0 if available else 1)
+    our_code = results.exit_code
+    if not available and our_code in (EXIT_CODES[Verdict.PASS], EXIT_CODES[Verdict.INCONCLUSIVE]):
+        our_code = EXIT_CODES[Verdict.FAIL]
     maelstrom = as_maelstrom(directory, results, available)
     code = maelstrom.exit_code if options["like_maelstrom"] and not results.interrupted else our_code
     if as_json:

@@ -2,7 +2,7 @@
 
 A majority *can communicate* if more than half of the voters can vote and reach each other in both directions, directly
 or through other running nodes, and if requests can reach them and replies can reach the clients. With separate roles, a
-proposer must be among them, and a learner must hear them. A system file can declare other quorums (``System.quorum``).
+proposer must be among them, and a learner must hear them. A system file can declare other ``quorum_sizes``.
 
 Only what the harness did counts. A node that is slow, is starting up or has crashed by itself is the system's own doing.
 """

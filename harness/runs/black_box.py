@@ -119,6 +119,8 @@ class BlackBoxProcedure:
         self._run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(self._system)))
         plan = self._run.plan
         check_targets(plan, self._system, self._backend.cluster)
+        if quorums := declared.quorums_of(self._system, self._backend.cluster):
+            self._run.note(declared.QUORUM_NOTE, (), {"quorums": quorums})
         if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
             self._run.note(NOT_TESTED, (), missing)
         self._start_nodes()
@@ -191,6 +193,7 @@ class BlackBoxProcedure:
             "level": level,
             "must_converge": may_lag or level in WEAK,
             "paged": True,
+            "contended": workload.contended,
             "offered": sorted(offered),
             "failover_s": self._system.failover_s,
             "start_date": getattr(self._backend, "start_date", ""),

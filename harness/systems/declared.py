@@ -6,13 +6,15 @@ from collections.abc import Iterator
 
 import msgspec
 
-from harness.systems.system import System
+from harness.systems.hooks import roles_of
+from harness.systems.system import Cluster, System
 from nemesis.faults import KINDS
 
 NOTE = "checks"
 """The kind of the note under which ``Declared`` is stored in a run's record."""
+ALL_NODES = "all"
 QUORUM_NOTE = "quorum"
-"""The kind of the note that resolves ``System.quorum`` to names: ``quorums`` lists (nodes, how many are needed)."""
+"""The kind of the note that resolves ``System.quorum_sizes`` to names: ``quorums`` lists (nodes, how many are needed)."""
 
 
 class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -41,6 +43,14 @@ def declared_by(system: System) -> Declared:
     )
 
 
+def quorums_of(system: System, cluster: Cluster) -> list[tuple[list[str], int]]:
+    """(node names, how many of them are needed) for each of the system's ``quorum_sizes``."""
+    return [
+        ([node.name for node in cluster.nodes if role in (ALL_NODES, node.role)], size)
+        for role, size in system.quorum_sizes.items()
+    ]
+
+
 def checker_name(checker: object) -> str:
     """The checker's ``name``, or else its class or function name: ``NoGaps`` and ``no_gaps`` become ``no-gaps``."""
     own = getattr(checker, "__name__", type(checker).__name__)
@@ -57,6 +67,18 @@ def invalid_declarations(system: System) -> Iterator[str]:
     """Yield a message for each invalid declaration of the system, so that a run can be refused before it starts."""
     yield from _invalid_patterns(system)
     yield from _invalid_lists(system)
+    yield from _invalid_quorums(system)
+
+
+def _invalid_quorums(system: System) -> Iterator[str]:
+    sizes = system.quorum_sizes
+    if not isinstance(sizes, dict) or not all(type(size) is int and size > 0 for size in sizes.values()):
+        yield 'quorum_sizes must give a number of nodes for each role, such as {"store": 2} or {"all": 4}'
+        return
+    known = [ALL_NODES, *roles_of(system)]
+    for role in sizes:
+        if role not in known:
+            yield f"quorum_sizes names {role!r}, but it can name only: {', '.join(known)}"
 
 
 def _invalid_patterns(system: System) -> Iterator[str]:

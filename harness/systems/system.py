@@ -125,6 +125,10 @@ class System:
     """
     client_roles: ClassVar[tuple[str, ...]] = ()
     """The roles that clients connect to; by default all. ``ready`` and the final reads use only these nodes."""
+    quorum_sizes: ClassVar[dict[str, int]] = {}
+    """How many nodes of each role, or of ``"all"``, must reach each other to serve requests, such as
+    ``{"store": 2, "proxy": 1}``. By default a majority of all nodes. It decides which outages count as avoidable.
+    """
     image: str | Image | Mapping[str, str | Image] = ""
     """The container image that the nodes run in, or role -> image: a ``docker save`` archive, an OCI layout or a root
     directory, relative to the system file; or a name for docker, podman or skopeo to fetch.

@@ -8,6 +8,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from harness.checkers.blackbox.facts import note
+from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
 from harness.plugins.registry import plugin_for
@@ -63,8 +65,9 @@ def check(case: Case) -> CheckResult:
     }
     coverage = all_of(len(case.calls), "operations")
     has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
-    if not has_faults and 2 * level.served < level.started:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, _mostly_failed(case, level), (), stats, ABOUT, coverage=coverage)
+    if not has_faults and 2 * len(failed := _failed_calls(case)) > level.started:
+        summary = _mostly_failed(failed, level.started)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, summary, (), stats, ABOUT, coverage=coverage)
     return CheckResult(NAME, Verdict.PASS, _summary(level), (), stats, ABOUT, coverage=coverage)
 
 
@@ -86,14 +89,21 @@ def mention(checks: Sequence[CheckResult]) -> str:
     if not stats.get("outage_ns") and not stats.get("operations_unstarted"):
         return ""
     outages = _blame(stats["no_majority_outage_ns"], stats["avoidable_outage_ns"])
-    return f" Served {_percent(stats['served_share'])} of the operations that were due; {outages}."
+    due = f"the {stats['operations_due']:,} operations due before the final heal"
+    return f" Served {_percent(stats['served_share'] or 0)} of {due}; {outages}."
 
 
-def _mostly_failed(case: Case, level: ServiceLevel) -> str:
-    errors = Counter(call.error or "no answer" for call in case.calls if call.type != "ok")
-    [(error, _)] = errors.most_common(1)
+def _failed_calls(case: Case) -> list[Call]:
+    """The calls of the load that did not succeed. If clients compete for a lock, a refusal is a proper answer."""
+    answers = ("ok", "fail") if note(case, "workload").get("contended") else ("ok",)
+    until_ns = case.ended_ns if case.healed_ns is None else case.healed_ns
+    return [call for call in case.calls if call.type not in answers and min(call.intended_ns, call.call_ns) <= until_ns]
+
+
+def _mostly_failed(failed: Sequence[Call], started: int) -> str:
+    [(error, _)] = Counter(call.error or "no answer" for call in failed).most_common(1)
     return (
-        f"{level.started - level.served:,} of {level.started:,} operations did not succeed although no fault was "
+        f"{len(failed):,} of {started:,} operations did not succeed although no fault was "
         f"injected (most often: {error[:MAX_ERROR_CHARACTERS]}); read the nodes' logs, and lower --rate or --clients "
         "if the system is overloaded"
     )

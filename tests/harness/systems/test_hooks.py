@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.systems.declared import quorums_of
 from harness.systems.find import _named, load
 from harness.systems.hooks import client_nodes, default_nodes, has_hook
 from harness.systems.incarnation import incarnation, make_cluster
@@ -58,6 +59,11 @@ def test_prepare_runs_only_on_an_empty_disk() -> None:
     assert later.processes[0].command[0] == "store"
 
 
+def test_quorum_sizes_are_resolved_to_the_nodes_of_each_role() -> None:
+    one = system(COMMAND + "roles, quorum_sizes = {'store': 2, 'proxy': 1}, {'proxy': 1, 'all': 2}")
+    assert quorums_of(one, cluster_of(one)) == [(["n3"], 1), (["n1", "n2", "n3"], 2)]
+
+
 @pytest.mark.parametrize(
     ("body", "named"),
     [
@@ -66,6 +72,8 @@ def test_prepare_runs_only_on_an_empty_disk() -> None:
         ("def processes(self, node, cluster): return [['store']]", "names"),
         (COMMAND + "def setup(self, node, cluster): ...", r"setup\(self, cluster\)"),
         (COMMAND + "roles = ['store', 'proxy']", "number of nodes"),
+        (COMMAND + "quorum_sizes = 2", "number of nodes"),
+        (COMMAND + "roles, quorum_sizes = {'store': 3}, {'stor': 2}", "'stor'"),
         (COMMAND + "roles, client_roles = {'store': 1}, ('stor',)", "'stor'"),
     ],
 )
