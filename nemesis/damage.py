@@ -12,6 +12,14 @@ def may_stop_service(damaged: int, nodes: int, *, fails_over: bool = True) -> bo
     return damaged > (minority_of(nodes) if fails_over else 0)
 
 
+def may_reorder(targets: Sequence[int], at_risk: Collection[int], nodes: int, members: int) -> bool:
+    """Whether a power cut may reorder the targets' writes. ``at_risk``: the nodes that may refuse their files already.
+
+    ``members`` of the ``nodes`` are in the cluster now. A system that has no minority must recover on every node.
+    """
+    return not minority_of(nodes) or len({*targets, *at_risk}) <= minority_of(members)
+
+
 def substitute_victim(targets: Sequence[int], damaged: Collection[int], nodes: int) -> int | None:
     """The node to damage instead, if ``targets`` would spread the damage beyond a minority; otherwise None.
 

@@ -26,7 +26,7 @@ PAST_TENSE = {
     "reset": "a connection of {who} was reset",
     "hold": "a connection of {who} was held up",
     "withhold": "messages to {who} arrived late",
-    "corrupt": "a stored byte was corrupted on {who}",
+    "corrupt": "stored data was corrupted on {who}",
     "wipe": "the disk was wiped on {who}",
     "disk_full": "{who} ran out of disk space",
     "sync_error": "a sync failed on {who}",

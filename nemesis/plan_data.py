@@ -312,6 +312,11 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
     check_after_verify: bool = False
     """Check the record after each `verify` step, and skip the remaining faults once it has a violation."""
+    cached_failed_pages: bool = False
+    """The data of a failed sync stays readable until a power cut, even for a restarted program.
+
+    New plans usually set it. Without it, that data is dropped when the file's last descriptor is closed.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

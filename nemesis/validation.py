@@ -95,6 +95,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         where = f"faults[{index}]"
         with_names = _without_aliases(fault, members)
         yield from _process(where, fault, plan)
+        yield from _damage(where, fault, plan)
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
         yield from _observable(f"{where}.trigger", fault.trigger, black_box=not plugin.traces_protocol)
@@ -135,6 +136,12 @@ def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
         )
     elif fault.process and plan.cluster.deployment != "system":
         yield f"{where}.process: only a system file can name processes"
+
+
+def _damage(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
+    damage = fault.params.get("damage")
+    if fault.kind == "corrupt" and damage in ("truncated", "misdirected") and plan.cluster.deployment != "system":
+        yield f'{where}.params.damage: "{damage}" needs a plan with a system; the built-in Paxos supports only "bit"'
 
 
 def _storm(plan: Plan) -> Iterator[str]:

@@ -33,6 +33,11 @@ RULES = {
         "an exit, a panic or a failed start",
         "a fault damaged the node's files. After `wipe`, this ends 5 s after the node has served a write again",
     ),
+    "exit/reordered-writes": Rule(
+        "a failed start, and every later one",
+        "it directly follows a power cut that [left writes out of order](disk.md#reordered-writes) on that node, and "
+        "only a minority of the nodes is damaged",
+    ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
         "an operator action has targeted the node, or a fault is active or ended within `recovery_s`, "
@@ -56,10 +61,13 @@ RULES = {
         "a decrease of a `never_decreases` number",
         "a fault damaged the node's files between the two log lines",
     ),
-    "outage/damaged-node": Rule("a node that does not answer the final reads", "`exit/damaged-disk` holds for it"),
     "state/no-digest": Rule(
         "a node whose `digest` raises an exception or does not answer",
         "some verification has compared two nodes, and the digests that were returned agree",
+    ),
+    "outage/damaged-node": Rule(
+        "a node that does not answer the final reads",
+        "`exit/damaged-disk` or `exit/reordered-writes` holds for it",
     ),
     "outage/refusing-node": Rule(
         "a node that refuses the final reads, as a follower does",

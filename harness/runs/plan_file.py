@@ -22,7 +22,7 @@ from harness.errors import UserError
 from harness.own_files import file_of
 from harness.runs.bundle_file import is_bundle, unpack_bundle
 from harness.runs.stored_code import announce_code
-from harness.runs.system_plan import PlanOptions, base_plan, system_used
+from harness.runs.system_plan import PlanOptions, base_plan, processor_counts, system_used
 from harness.systems.find import load, named
 from harness.systems.resolve import system_used as with_located_workload
 from harness.systems.settings import allows
@@ -130,7 +130,10 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     # A run stores every field. A handwritten plan rarely has all three of these.
     is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
     if is_recorded:
-        del base["virtual"]["java_lines"]  # a recorded plan without this field must replay without probes
+        for newer_field in ("java_lines", "cached_failed_pages"):  # a plan that lacks one must replay as it ran
+            base["virtual"].pop(newer_field, None)
+    elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
+        base["virtual"]["processors"] = max(processor_counts(load(used)))
     if used.name == "maelstrom":
         base["cluster"]["deployment"] = "maelstrom"
     for name, value in written.items():
@@ -138,6 +141,10 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             are_tables = isinstance(base.get(name), dict) and isinstance(value, dict)
             base[name] = base[name] | value if are_tables else value
     return base
+
+
+def _has_stall(faults: object) -> bool:
+    return isinstance(faults, list) and any(isinstance(one, dict) and one.get("kind") == "stall" for one in faults)
 
 
 def _refuse_contradictions(written: PlanJson, asked: PlanOptions, where: str) -> None:

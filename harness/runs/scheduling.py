@@ -23,6 +23,7 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 from nemesis.scheduler import Record
 from nemesis.sites import CODE
+from nemesis.storage import reordering_modes
 from nemesis.storm.kinds import ONLY_ON_REQUEST
 from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
@@ -143,4 +144,6 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         excluded=excluded_kinds(system),
         processors=plan.virtual.processors,
         undoes=undoing_actions(system),
+        reordering_modes=reordering_modes(system.storage_promises),
+        corruptions=tuple(sorted(system.corruptions)),
     )

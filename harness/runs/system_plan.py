@@ -19,6 +19,7 @@ from harness.systems.hooks import default_nodes, default_workload, node_roles
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, offers
 from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, with_options
+from nemesis import storage
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
 from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Virtual, Workload, validate
@@ -39,6 +40,8 @@ VIRTUAL_EPISODES = 12
 """Without ``--duration``, a run is extended until this many episodes are over."""
 SET_UP_NS = 5 * SECOND
 """The duration of a run without faults, which checks the system file."""
+EVICTION_SHARE = 0.25
+"""The share of generated plans in which memory pressure evicts the pages of a failed sync."""
 FIRST_BOOT_SHARE = 1 / 3
 """With ``test_first_boot``: the share of runs in which a power cut can lose the files of the first start."""
 SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
@@ -100,6 +103,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             memory_mb=_size(system, used, "memory_mb"),
             disk_mb=_size(system, used, "disk_mb"),
             java_lines=True,
+            cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )
 
@@ -135,7 +139,7 @@ def _start_date(system: System, used: SystemUsed) -> str:
         raise UserError(f'{used.name}: start_date: {error}; "today" is allowed too') from None
 
 
-def _processor_counts(system: System) -> tuple[int, ...]:
+def processor_counts(system: System) -> tuple[int, ...]:
     counts: object = system.processors
     if isinstance(counts, int):
         counts = (counts,)
@@ -146,13 +150,15 @@ def _processor_counts(system: System) -> tuple[int, ...]:
 
 def _virtual(plan: Plan, system: System) -> Virtual:
     """The simulated machines and network, which vary with the seed."""
-    processors = choice(stream(f"{plan.seed}/virtual/processors"), _processor_counts(system))
+    processors = choice(stream(f"{plan.seed}/virtual/processors"), processor_counts(system))
     virtual = replace(plan.virtual, processors=processors)
     if not system.whole_messages:
         draw = stream(f"{plan.seed}/virtual/network")
         virtual = replace(
             virtual, split_share=choice(draw, SPLIT_SHARES), socket_buffer_bytes=choice(draw, SOCKET_BUFFERS)
         )
+    if stream(f"{plan.seed}/virtual/page cache")() < EVICTION_SHARE:
+        virtual = replace(virtual, cached_failed_pages=False)
     # These shortcuts, which ``Virtual`` describes, are off by default so that older plans replay as they ran.
     lazy_leader = plan.storm is not None or not plan.faults
     return replace(virtual, lazy_leader=lazy_leader, end_early=True, lazy_threads=True)

@@ -8,7 +8,10 @@ import msgspec
 
 from harness.systems.hooks import roles_of
 from harness.systems.system import Cluster, System
+from nemesis import storage
 from nemesis.faults import KINDS
+from nemesis.faults.corrupt import DAMAGE
+from nemesis.suggest import did_you_mean
 
 NOTE = "checks"
 """The kind of the note under which ``Declared`` is stored in a run's record."""
@@ -99,6 +102,10 @@ def _invalid_patterns(system: System) -> Iterator[str]:
 def _invalid_lists(system: System) -> Iterator[str]:
     if isinstance(system.read_only_after, str) or not set(system.read_only_after) <= KINDS.keys():
         yield f'read_only_after must list kinds of fault, such as ("disk_full",), not {system.read_only_after!r}'
+    yield from _invalid_choices("storage_promises", system.storage_promises, storage.PROMISES)
+    yield from _invalid_choices("corruptions", system.corruptions, DAMAGE.choices)
+    if not system.corruptions:
+        yield 'corruptions must not be empty; the default is ("bit",)'
     if not isinstance(system.undoes, dict):
         yield 'undoes must be a dict from an action to the one that it undoes, such as {"rejoin": "decommission"}'
     else:
@@ -112,6 +119,15 @@ def _invalid_lists(system: System) -> Iterator[str]:
         is_function = callable(checker) and not inspect.isclass(checker)
         if not is_function and not callable(getattr(checker, "check", None)):
             yield f"checkers: {checker!r} is neither a Checker with a method check(self, run) nor a function of the run"
+
+
+def _invalid_choices(attribute: str, chosen: object, known: tuple[str, ...]) -> Iterator[str]:
+    if not isinstance(chosen, tuple | list | set | frozenset):
+        yield f'{attribute} must be a tuple, such as ("{known[0]}",), not {chosen!r}'
+        return
+    for name in chosen:
+        if name not in known:
+            yield f"{attribute} has the unknown entry {name!r}{did_you_mean(str(name), known)}; use {', '.join(known)}"
 
 
 def _pattern_mistake(attribute: str, pattern: object) -> str:

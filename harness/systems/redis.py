@@ -31,6 +31,7 @@ class Redis(System):
     isolated = True
     missing = "apt install redis-server redis-sentinel"
     log_events: ClassVar[dict[str, str]] = {"failover": r"\+switch-master"}
+    storage_promises = ("ordered_appends",)  # it refuses an append-only file that has a gap
     version_command = ("redis-server", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "failover": ("sentinel", "none"),

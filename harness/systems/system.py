@@ -180,6 +180,12 @@ class System:
     read_only_after: tuple[str, ...] = ()
     """Fault kinds after which the system is documented to stay read-only until an operator steps in, such as
     ``("disk_full",)``. After such a fault, only reads must succeed again."""
+    storage_promises: tuple[str, ...] = ()
+    """What your storage guarantees beyond the disk model, so that generated faults do not break it:
+    ``ordered_appends``, ``ordered_writes`` or ``drops_failed_pages``."""
+    corruptions: tuple[str, ...] = ("bit",)
+    """The kinds of damage that ``--faults corrupt`` does. Add ``truncated`` and ``misdirected`` if the system claims to
+    detect them; a checksum in each record is not enough for that."""
     consistency: str = "linearizable"
     """The consistency level of registers and sets.
 
@@ -354,7 +360,7 @@ OPTIONAL_MEMBERS = tuple(
     connect_cluster actions failover_s excluded_faults read_only_after digest checkers agreement never_decreases
     never_decreases_until_restart expected_errors environment files ready replace leader name about nodes
     start_timeout_s operation_timeout_s recovery_s quiet_s final_reads_once log_events bug_line include_code
-    exclude_code missing packages settings setting version_command
+    exclude_code missing packages settings setting version_command storage_promises corruptions
     """.split()  # noqa: SIM905
 )
 """A name that closely resembles one of these is refused as a misspelling."""

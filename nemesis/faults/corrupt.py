@@ -4,17 +4,27 @@ from nemesis.faults.disks import DiskDamage
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
 
+DAMAGE = ParameterSpec(
+    "bit",
+    choices=("bit", "truncated", "misdirected"),
+    about=(
+        "bit: one bit flips; truncated: a file loses its end; misdirected: a block is overwritten with another one. "
+        "The built-in Paxos supports only bit"
+    ),
+)
+
 KIND = Kind(
     "corrupt",
     "disk",
-    "Kills the process and changes one byte of synced data. It restarts when the fault ends.",
-    "flip a byte in the log of {targets}",
+    "Kills the process and damages synced data, as `damage` specifies. It restarts when the fault ends.",
+    "corrupt synced data of {targets} (damage {damage})",
     {
         "record": ParameterSpec(
             "any",
             choices=("any", "newest"),
             about="which record to damage; newest: the one synced last, so that the damage looks like a torn write",
-        )
+        ),
+        "damage": DAMAGE,
     },
     lasts=False,
     leaves="down",

@@ -16,6 +16,14 @@ NEEDS_VIRTUAL_TIME = "only virtual time can target a connection or a thread; use
 NO_THREAD = (
     "no thread of the target has fired the trigger; a stall needs one such as line:raft.go:120, synced or log:TEXT"
 )
+WHOLE_PROCESS = "whole_process"
+"""In a node's evidence of a stall: the runtime that runs nothing else while the thread is held."""
+WEAKENED = "weakened"
+"""In the evidence of a fault that was injected: why it could not test what it is meant to."""
+ONE_PROCESSOR = (
+    "the Go program has one processor, so the stall paused all its goroutines and would miss most races; "
+    "raise virtual.processors in the plan, and GOMAXPROCS if you set it"
+)
 
 
 @runtime_checkable
@@ -54,7 +62,10 @@ class Interference(Steps):
 
 class Stall(Interference):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        return super().inject(active, nodes) or {"nobody": NO_THREAD}
+        evidence = super().inject(active, nodes) or {"nobody": NO_THREAD}
+        if any(WHOLE_PROCESS in evidence.get(name, {}) for name in active.names):
+            evidence[WEAKENED] = ONE_PROCESSOR
+        return evidence
 
     def arguments(self, active: Active) -> dict[str, Parameter]:
         return {"event": event_of(active.fault.trigger)}

@@ -10,12 +10,15 @@ from nemesis.port import Evidence
 
 UNSYNCED = ParameterSpec(
     "lost",
-    choices=("lost", "torn", "garbled", "scattered", "kept"),
+    choices=("lost", "torn", "garbled", "reordered", "scattered", "kept"),
     about=(
         "what happens to unsynced data. lost: all of it is lost; torn: a random prefix survives; garbled: like torn, "
-        "with garbage in or after it; scattered: random writes or sectors survive; kept: all of it survives"
+        "with garbage in or after it; reordered: one write to each file is lost, and later ones survive; "
+        "scattered: random writes or sectors survive; kept: all of it survives"
     ),
 )
+OUT_OF_ORDER = "out_of_order"
+"""In a node's evidence of a power cut: the files that have kept a write although they have lost an earlier one."""
 
 
 class PowerCut(Crash):
@@ -23,7 +26,11 @@ class PowerCut(Crash):
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         _, evidence = nodes.hold_down(active)
-        return evidence | nodes.backend.power_cut(active.targets, str(active.params["unsynced"]), active.seed())
+        evidence |= nodes.backend.power_cut(active.targets, str(active.params["unsynced"]), active.seed())
+        for node, name in zip(active.targets, active.names, strict=True):
+            if OUT_OF_ORDER in evidence.get(name, {}):
+                nodes.reordered.add(node)
+        return evidence
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         return bool(targets)

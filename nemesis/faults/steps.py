@@ -60,6 +60,8 @@ class Nodes:
         """The faults that keep a process in that state."""
         self.damaged: set[int] = set()
         """Nodes whose disk was corrupted or wiped. They may never return, or return without their data."""
+        self.reordered: set[int] = set()
+        """Nodes on which a power cut has left writes out of order. They may refuse such a file."""
         self._restarting = restarting
 
     def names(self, nodes: Iterable[int]) -> list[str]:

@@ -102,7 +102,7 @@ def affinity(scene: Scene, kind: str, site: str) -> float:
 
 def trigger_at(scene: Scene, site: str, roles: Roles, subject: str) -> str:
     """A trigger for a random occurrence of the site, on a node that tends to reach it."""
-    role = weighted(scene.dice.draw, {role: hits.nodes for role, hits in roles.items()})
+    role = _likely_role(scene, roles)
     if Trait.DURABILITY in scene.traits and LEADING in roles and scene.dice.chance(SOMETIMES):
         role = LEADING  # the followers outnumber it
     latest = min(roles[role].per_node, tuning.LATEST_OCCURRENCE)
@@ -110,6 +110,15 @@ def trigger_at(scene: Scene, site: str, roles: Roles, subject: str) -> str:
     node = _node_in(scene, role, roles, subject)
     event = f"agent {node} {site}" if node else site
     return f"{ordinal(nth)} {event}" if nth > 1 else event
+
+
+def likely_node(scene: Scene, roles: Roles, subject: str) -> str:
+    """The alias of a node that tends to reach a site, or else of a random one."""
+    return _node_in(scene, _likely_role(scene, roles), roles, subject) or scene.node()
+
+
+def _likely_role(scene: Scene, roles: Roles) -> str:
+    return weighted(scene.dice.draw, {role: hits.nodes for role, hits in roles.items()})
 
 
 def _node_in(scene: Scene, role: str, roles: Roles, subject: str) -> str:

@@ -114,6 +114,12 @@ class LivePlan(ChainedScheduler):
                 self._due.add(time_ns, END, index)
         self.plan = replace(self.plan, faults=tuple(faults))
 
+    def rewrite(self, index: int, fault: Fault) -> None:
+        """Change the target or the parameters of a fault that has not begun yet."""
+        faults = list(self.plan.faults)
+        faults[index] = fault
+        self.plan = replace(self.plan, faults=tuple(faults))
+
     def waiting(self) -> set[int]:
         """The faults whose triggers are armed but have not fired."""
         return set(self._triggers.waiting())

@@ -5,6 +5,7 @@ import re
 import msgspec
 
 from nemesis.removed_nodes import REMOVES_NODE
+from nemesis.storage import REORDERING_MODES
 from nemesis.triggers import SAID
 
 _ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
@@ -27,6 +28,10 @@ class Offer(msgspec.Struct, frozen=True):
     undoes: dict[str, str] = {}
     """Action -> the action that it undoes, such as "add" -> "remove"."""
     processors: int = 1
+    reordering_modes: tuple[str, ...] = REORDERING_MODES
+    """The modes of power cuts that reorder writes, as far as the system's storage allows them."""
+    corruptions: tuple[str, ...] = ("bit",)
+    """The kinds of damage for the fault ``corrupt``."""
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

@@ -1,11 +1,13 @@
 """Generates random parameters for a fault. A kind that is not listed here gets its defaults."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
+from nemesis.draws import weighted
 from nemesis.faults import KINDS, Parameter
 from nemesis.plan import SECOND
 from nemesis.storm import tuning
 from nemesis.storm.dice import Dice
+from nemesis.storm.offer import Offer
 
 Parameters = dict[str, Parameter]
 _WAYS = ("both", "in", "out")
@@ -25,8 +27,6 @@ def _clock_jump(dice: Dice) -> Parameters:
 
 
 _GENERATORS: dict[str, Callable[[Dice], Parameters]] = {
-    # Correct programs may treat the other ``unsynced`` modes as corruption and refuse to start.
-    "power": lambda dice: {"unsynced": "lost" if dice.chance(tuning.EVENLY) else "torn"},
     "partition": lambda dice: {
         "shape": dice.pick(("isolate", "halves", "majority", "ring", "bridge", "one_way", "holes")),
         "direction": dice.pick(("deaf", "mute")),
@@ -46,9 +46,21 @@ _GENERATORS: dict[str, Callable[[Dice], Parameters]] = {
 }
 
 
-def parameters(kind: str, dice: Dice, actions: Sequence[str]) -> Parameters:
+def _unsynced(dice: Dice, offer: Offer) -> str:
+    """Writes are rarely reordered at random, because ``barriers.py`` aims at the moments when that matters."""
+    modes = {"lost": tuning.EVENLY, "torn": tuning.EVENLY - tuning.RARELY}
+    for mode in offer.reordering_modes:
+        modes[mode] = tuning.RARELY / len(offer.reordering_modes)
+    return weighted(dice.draw, modes)
+
+
+def parameters(kind: str, dice: Dice, offer: Offer) -> Parameters:
     if kind == "action":
-        return {"name": dice.pick(actions)}
+        return {"name": dice.pick(offer.actions)}
+    if kind == "power":
+        return {"unsynced": _unsynced(dice, offer)}
+    if kind == "corrupt" and offer.corruptions != ("bit",):
+        return {"damage": dice.pick(offer.corruptions)}
     return _GENERATORS[kind](dice) if kind in _GENERATORS else {}
 
 

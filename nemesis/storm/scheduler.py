@@ -15,13 +15,14 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.chained_scheduler import GRID_NS
-from nemesis.damage import substitute_victim
+from nemesis.damage import may_reorder, substitute_victim
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
 from nemesis.faults import Fault
 from nemesis.plan import Plan, Storm
 from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import Record
+from nemesis.storage import REORDERING_MODES
 from nemesis.storm import tuning
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
@@ -118,8 +119,11 @@ class StormScheduler(LivePlan):
             self._player.disarm_alternatives(armed)
 
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
-        if self.plan.faults[index].kind in DESTRUCTIVE:
+        fault = self.plan.faults[index]
+        if fault.kind in DESTRUCTIVE:
             self._keep_damage_to_minority(index, trigger_node)
+        if fault.params.get("unsynced") in REORDERING_MODES:
+            self._keep_reordering_to_minority(index, trigger_node)
         if self._player:
             targets, _ = self._targets(index, trigger_node)
             self._player.on_begin(self.plan.faults[index], targets, trigger_node)
@@ -131,12 +135,20 @@ class StormScheduler(LivePlan):
         if not fault.scenario:
             return  # the user wrote it
         targets, _ = self._targets(index, trigger_node)
-        members = len(self.names) - len(self._operator.removed)
-        victim = substitute_victim(targets, self.nodes.damaged, members)
+        victim = substitute_victim(targets, self.nodes.damaged | self.nodes.reordered, self._members())
         if victim is not None:
-            faults = list(self.plan.faults)
-            faults[index] = replace(fault, target=f"agent:{self.names[victim]}")
-            self.plan = replace(self.plan, faults=tuple(faults))
+            self.rewrite(index, replace(fault, target=f"agent:{self.names[victim]}"))
+
+    def _keep_reordering_to_minority(self, index: int, trigger_node: int | None) -> None:
+        """Tear writes instead of reordering them, if more than a minority could otherwise refuse their disks."""
+        fault = self.plan.faults[index]
+        targets, _ = self._targets(index, trigger_node)
+        at_risk = self.nodes.damaged | self.nodes.reordered
+        if fault.scenario and not may_reorder(targets, at_risk, len(self.names), self._members()):
+            self.rewrite(index, replace(fault, params={**fault.params, "unsynced": "torn"}))
+
+    def _members(self) -> int:
+        return len(self.names) - len(self._operator.removed)
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)

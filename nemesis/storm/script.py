@@ -75,7 +75,7 @@ class Script:
             length_ns = max(length_ns, self.dice.short_ns // 20)
         if target.startswith("@"):
             target = f"agent:{target}"
-        chosen = parameters(kind, self.dice, self.scene.offer.actions) | dict(params or {})
+        chosen = parameters(kind, self.dice, self.scene.offer) | dict(params or {})
         self.faults.append(Fault(kind, target, duration_ns=length_ns, params=bounded(kind, chosen), **fields))
 
     def _nanoseconds(self, length: Length) -> int:

@@ -9,10 +9,10 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from nemesis.aliases import LEADER
-from nemesis.disk_risks import risk_of
+from nemesis.disk_risks import SYNC_UNORDERED, risk_of
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, FILE
-from nemesis.storm import aiming, tuning
+from nemesis.storm import aiming, barriers, tuning
 from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL, WITHHOLD
 from nemesis.storm.memory import SUBJECT
@@ -143,6 +143,8 @@ def _process(scene: Scene, kind: str, target: str) -> tuple[str, str]:
 
 def _delay_ns(scene: Scene, kind: str, site: str) -> int:
     """The time from the site to the fault."""
+    if risk_of(site) == SYNC_UNORDERED:  # that risk ends with the sync
+        return 0
     is_exact = Trait.PRECISE in scene.traits and not risk_of(site)  # a risk does harm once others have acted on it
     return 0 if is_exact or kind in (STALL, *ERRORS) else scene.dice.instant()
 
@@ -152,10 +154,14 @@ def _parameters(scene: Scene, kind: str, site: str) -> Parameters:
         return {"shape": "one_way"} if scene.dice.chance(SOMETIMES) else ISOLATE
     if kind == ACTION:
         return {"name": scene.choose("striking action", scene.action_weights())}
+    if kind == "power" and risk_of(site) == SYNC_UNORDERED:
+        return {"unsynced": barriers.mode_at(scene, site)}
     if kind == "power" and risk_of(site):
         return {"unsynced": "lost"}
     if kind == "power" and site.startswith(f"{FILE}write "):  # tearing needs a recent write
         modes = {"lost": NORMAL, "torn": NORMAL}
+        if "scattered" in scene.offer.reordering_modes:  # even the sectors of one write may be reordered
+            modes["scattered"] = MINOR
         return {"unsynced": scene.knowledge.choose(f"unsynced at {site}", modes, scene.dice.draw)}
     return {}
 

@@ -9,10 +9,11 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from nemesis.disk_risks import risk_of
+from nemesis.disk_risks import SYNC_UNORDERED, risk_of
 from nemesis.draws import weighted
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
+from nemesis.storm.barriers import cut_repeatedly
 from nemesis.storm.dice import clamp
 from nemesis.storm.kinds import CRASHES, STALL
 from nemesis.storm.knowledge import Knowledge
@@ -45,6 +46,24 @@ def line_sweep(scene: Scene) -> Sweep | None:
     if not untried or not scene.dice.chance(tuning.LINE_SWEEP_SHARE * untried / len(lines)):
         return None
     return Sweep("line sweep", BASELINE, Part(at_any_site, needs=(STALL,)), Trait.RESTARTS)
+
+
+def barrier_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
+    """Test the syncs that cover several writes as soon as they are known. Few other power cuts fall into one."""
+    if not (scene.has("power") and scene.offer.reordering_modes):
+        return None
+    knowledge = scene.knowledge
+    scores = _crash_scores(knowledge, stimuli)
+    sites = [site for site in scores if risk_of(site) == SYNC_UNORDERED]
+    sweeps = {site: knowledge.count(f"barrier sweep: {site}") for site in sites}
+    due = [site for site in sites if sweeps[site] < tuning.BARRIER_SWEEPS]
+    if not due or not scene.dice.chance(tuning.EVENLY):
+        return None
+    site = min(due, key=sweeps.__getitem__)
+    knowledge.note(f"barrier sweep: {site}")
+    traits = (Trait.PRECISE, Trait.DURABILITY, Trait.REPEATED)
+    strike: Strike = Part(partial(cut_repeatedly, site), needs=("power",), traits=traits)
+    return Sweep("barrier sweep", _stimulus_for(scene, site, scores[site]), strike)
 
 
 def file_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:

@@ -87,6 +87,11 @@ LONGEST_CLOCK_JUMP_NS = 10 * SECOND
 CLOCK_RATE = (0.95, 1.05)  # leases are sound only while the drift is bounded
 TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which prolongs other active faults
 
+# Missing write barriers.
+BARRIER_CUTS = 6  # in one episode
+BARRIER_SWEEPS = 2  # at each site, before it competes with the other file sites
+BARRIER_LOAD_NS = SECOND
+
 # Load.
 FULL_SURGE_NS = 2500 * MILLISECOND  # shows a system's periodic work, such as snapshots
 LONGEST_BACKLOG_NS = 1500 * MILLISECOND

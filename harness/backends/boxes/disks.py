@@ -106,8 +106,9 @@ class Disks:
             conditions.add(fault, steps, params)
             disk.ask(steps.operation, conditions.total(steps.operation))
             return {"armed": kind, "so_far": so_far}
-        arguments = () if steps.operation == "wipe" else (seed, params.get("record") == "newest")
-        return dict(disk.ask(steps.operation, *arguments))
+        if steps.operation == "wipe":
+            return disk.wipe()
+        return disk.corrupt(seed, newest=params.get("record") == "newest", damage=str(params.get("damage", "bit")))
 
     def heal(self, node: int, fault: int) -> Evidence:
         disk = self.controls[node]

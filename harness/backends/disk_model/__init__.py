@@ -4,7 +4,8 @@
     journal.py       the undo log for names and modes
     data_log.py      the undo log for the contents of files
     backing.py       the files on the host that hold those contents
-    damage.py        applies a power cut or flips a bit
+    damage.py        applies a power cut
+    corruption.py    damages synced data
     inodes.py        the records of files and of journal entries
     ranges.py        byte ranges and holes
     failed_pages.py  what a failed sync leaves in the page cache

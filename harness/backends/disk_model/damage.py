@@ -1,7 +1,6 @@
-"""Power cuts and flipped bits, which change a disk while no process uses it."""
+"""Power cuts, which change a disk while no process uses it."""
 
 import os
-from typing import NamedTuple
 
 import msgspec
 
@@ -10,8 +9,8 @@ from harness.backends.disk_model.backing import BackingFiles
 from harness.backends.disk_model.data_log import DataLog
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.journal import Journal
-from harness.backends.disk_model.ranges import written_ranges
-from nemesis.draws import Draw, below, choice
+from nemesis.draws import Draw, below
+from nemesis.faults.power import OUT_OF_ORDER
 from nemesis.port import Evidence
 
 
@@ -33,13 +32,15 @@ class PowerCut(msgspec.Struct):
             inode.mode = inode.durable_mode
             if inode.failed_pages:
                 inode.failed_pages.evict(self.backing.open(inode))
-        evidence = {"unsynced_bytes": 0, "lost_bytes": 0, "garbled_bytes": 0, "lost_names": lost_names}
+        evidence: Evidence = {"unsynced_bytes": 0, "lost_bytes": 0, "garbled_bytes": 0, "lost_names": lost_names}
         for inode in list(self.data.dirty_files):
             if inode.links:
                 evidence["unsynced_bytes"] += unsynced.written_bytes(inode.unsynced)
                 loss = self._cut_file(inode, last_name)
                 evidence["lost_bytes"] += loss.lost
                 evidence["garbled_bytes"] += loss.garbled
+                if loss.is_out_of_order:
+                    evidence.setdefault(OUT_OF_ORDER, []).append(inode.relative_path())
             self.data.forget(inode)
         return evidence
 
@@ -67,55 +68,8 @@ class PowerCut(msgspec.Struct):
         return loss
 
     def _count_lost_names(self) -> int:
-        if self.how == "kept":
+        if self.how in ("kept", "reordered"):
             return 0
         if self.how == "lost":
             return len(self.journal.uncommitted)
         return below(self.draw, len(self.journal.uncommitted) + 1)
-
-
-class SyncedBytes(NamedTuple):
-    inode: Inode
-    ranges: list[tuple[int, int]]
-
-
-def newest_synced_bytes(data: DataLog) -> list[SyncedBytes]:
-    """What is left of the write that was synced last."""
-    if data.last_synced_write is None:
-        return []
-    inode, start, end = data.last_synced_write
-    end = min(end, inode.size)
-    return [SyncedBytes(inode, [(start, end)])] if inode.links and start < end else []
-
-
-def all_synced_bytes(files: list[Inode], backing: BackingFiles) -> list[SyncedBytes]:
-    """The bytes of each file below its unsynced changes. Holes are left out, because many logs are preallocated."""
-    candidates = []
-    for inode in files:
-        until = min([inode.size, *(change.offset for change in inode.unsynced)])
-        ranges = written_ranges(backing.open(inode), until)
-        if ranges:
-            candidates.append(SyncedBytes(inode, ranges))
-    return candidates
-
-
-def flip_bit(candidates: list[SyncedBytes], backing: BackingFiles, draw: Draw) -> Evidence:
-    if not candidates:
-        return {"nothing_to_damage": True}
-    inode, ranges = choice(draw, candidates)
-    offset = _random_offset(draw, ranges)
-    fd = backing.open(inode)
-    (byte,) = os.pread(fd, 1, offset)
-    bit = 1 << below(draw, 8)
-    os.pwrite(fd, bytes([byte ^ bit]), offset)
-    return {"file": inode.name.decode(errors="backslashreplace"), "byte": offset}
-
-
-def _random_offset(draw: Draw, ranges: list[tuple[int, int]]) -> int:
-    """Choose one of the bytes in these ranges, each with the same probability."""
-    to_skip = below(draw, sum(end - start for start, end in ranges))
-    for start, end in ranges:
-        if to_skip < end - start:
-            break
-        to_skip -= end - start
-    return start + to_skip

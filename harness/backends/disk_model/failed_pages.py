@@ -5,7 +5,7 @@ sync writes them, unless the program makes the page dirty again.
 """
 
 from harness.backends.disk_model.ranges import PAGE
-from harness.backends.disk_model.unsynced import Change, restore
+from harness.backends.disk_model.unsynced import END_OF_FILE, Change, restore
 
 
 class FailedPages:
@@ -31,9 +31,9 @@ class FailedPages:
         """Remove the pages that overlap these bytes, and return their failed writes."""
         return [write for page in _pages(start, end) for write in self._writes.pop(page, ())]
 
-    def evict(self, fd: int, start: int = 0) -> None:
-        """Give the pages that begin at or after ``start`` the bytes that they have on the disk."""
-        for page in [page for page in self._writes if page >= start]:
+    def evict(self, fd: int, start: int = 0, end: int = END_OF_FILE) -> None:
+        """Give the pages that lie wholly between ``start`` and ``end`` the bytes that they have on the disk."""
+        for page in [page for page in self._writes if start <= page <= end - PAGE]:
             for write in reversed(self._writes.pop(page)):
                 restore(fd, write, write.offset, write.end)
 

@@ -7,10 +7,13 @@ from itertools import islice
 from typing import NamedTuple
 
 from harness.backends.disk_model.inodes import EXPIRE_NS, Inode, NameChange
+from harness.backends.disk_model.unsynced import SECTOR_BYTES
 from nemesis import disk_risks
 
 FILES_MAX = 16
 """A sync or a message is compared with this many files, the most recently changed, so that its cost is bounded."""
+WRITES_MAX = 64
+"""For the same reason, only this many of a file's latest writes are examined when a sync begins."""
 
 
 class Moment(NamedTuple):
@@ -74,6 +77,18 @@ class RiskFinder:
             if ancestor in self.inherited and self._is_unsynced(ancestor, self._restart):
                 self._report(disk_risks.OPEN_INHERITED, ancestor)
                 return
+
+    def sync_begins(self, inode: Inode, start: int, end: int) -> None:
+        """Until a sync of these bytes ends, the disk may store the writes that it covers in any order."""
+        recent = inode.unsynced[-WRITES_MAX:]
+        writes = [change for change in recent if change.length and change.offset < end and start < change.end]
+        if not writes or not inode.links:
+            return
+        are_several = len(writes) > 1 or writes[0].last_write_offset != writes[0].offset
+        first_sector = min(write.offset for write in writes) // SECTOR_BYTES
+        last_sector = max(write.end - 1 for write in writes) // SECTOR_BYTES
+        if are_several and first_sector != last_sector:
+            self._report(disk_risks.SYNC_UNORDERED, inode)
 
     def synced(self, inode: Inode, modified: Moment) -> None:
         """A sync has made changes of the inode durable, the last of which happened at ``modified``."""

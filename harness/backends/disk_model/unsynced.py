@@ -6,6 +6,8 @@ These modes model the possible outcomes:
     lost       the file as it was synced
     torn       the file as it was at some point after the last sync, with the write at that point incomplete
     garbled    the same, with garbage in that last write
+    reordered  all writes but one, which the later ones have overtaken; a file that grew has no gaps, so it ends before
+               a lost append
     scattered  each sector as it was at some moment, independently; a file that grew ends with the last sector that was
                written, and those missing before it read as zeros
     kept       everything
@@ -14,6 +16,9 @@ Sector writes are atomic: an overwritten sector is entirely old or entirely new.
 """
 
 import os
+from collections.abc import Callable, Iterator
+from functools import cache
+from typing import NamedTuple
 
 from nemesis.draws import Draw, below
 
@@ -85,6 +90,8 @@ class Loss:
         self.size = size
         self.lost = lost
         self.garbled = garbled
+        self.is_out_of_order = False
+        """Whether some bytes have survived although bytes that were written before them have not."""
 
 
 def cut(fd: int, size: int, changes: list[Change], unsynced: str, draw: Draw) -> Loss:
@@ -96,6 +103,8 @@ def cut(fd: int, size: int, changes: list[Change], unsynced: str, draw: Draw) ->
         return Loss(changes[0].size, lost=written_bytes(changes))
     if unsynced == "scattered":
         return _scatter(fd, size, changes, draw)
+    if unsynced == "reordered":
+        return _reorder(fd, size, changes[after_last_resize(changes) :], draw)
     return _tear(fd, size, changes, draw, garble=unsynced == "garbled")
 
 
@@ -202,32 +211,79 @@ def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
     if not writes:
         return Loss(later[0].size if later else size, written_bytes(later))
     loss = _scatter_writes(fd, writes, draw)
-    return Loss(loss.size, loss.lost + written_bytes(later))
+    loss.lost += written_bytes(later)
+    return loss
 
 
 def _scatter_writes(fd: int, writes: list[Change], draw: Draw) -> Loss:
-    """Each piece (usually a sector) reached the disk after a random number of the writes. Undo the later ones in it."""
-    piece_bytes = _piece_bytes(writes)
+    """Each piece (usually a sector) reached the disk after a random number of the writes."""
     bias = 4 ** (2 * draw() - 1)  # from 1/4 (most pieces are new) to 4 (most are old)
-    writes_kept: dict[int, int] = {}  # by piece
-    size = writes[0].size
-    lost = 0
+
+    @cache
+    def writes_kept(piece: int) -> int:
+        return int(draw() ** bias * (len(writes) + 1))
+
+    return _keep_pieces(fd, writes, _piece_bytes(writes), writes_kept, allow_gaps=True)
+
+
+def _reorder(fd: int, size: int, writes: list[Change], draw: Draw) -> Loss:
+    """Lose one write. Its sectors stay as they were before it, so later writes to the same sectors are lost too."""
+    lost_index = below(draw, max(2, len(writes)))  # a single write may survive, and overtake those to other files
+    if lost_index >= len(writes):
+        return Loss(size)
+    lost = writes[lost_index]
+    piece_bytes = _piece_bytes(writes)
+    lost_pieces = range(lost.offset // piece_bytes, (lost.end - 1) // piece_bytes + 1)
+
+    def writes_kept(piece: int) -> int:
+        return lost_index if piece in lost_pieces else len(writes)
+
+    return _keep_pieces(fd, writes, piece_bytes, writes_kept, allow_gaps=False)
+
+
+class _Part(NamedTuple):
+    """The bytes of one write that lie in one piece. Parts compare in the order in which they were written."""
+
+    write_index: int
+    start: int
+    stop: int
+
+
+def _parts(writes: list[Change], piece_bytes: int) -> Iterator[_Part]:
+    """The newest write comes first, because that is the order in which writes are undone."""
     for index, write in reversed(list(enumerate(writes))):
         start = write.offset
-        write_end = write.end
-        while start < write_end:
-            piece = start // piece_bytes
-            stop = min(write_end, (piece + 1) * piece_bytes)
-            if piece not in writes_kept:
-                writes_kept[piece] = int(draw() ** bias * (len(writes) + 1))
-            if index < writes_kept[piece]:
-                size = max(size, stop)
-            else:
-                restore(fd, write, start, stop)
-                lost += stop - start
+        while start < write.end:
+            stop = min(write.end, start - start % piece_bytes + piece_bytes)
+            yield _Part(index, start, stop)
             start = stop
+
+
+def _keep_pieces(
+    fd: int, writes: list[Change], piece_bytes: int, writes_kept: Callable[[int], int], *, allow_gaps: bool
+) -> Loss:
+    """Leave each piece as it was after ``writes_kept(piece)`` of the writes.
+
+    Without ``allow_gaps``, the file ends where the first write began that was to extend it and is lost.
+    """
+    kept = []
+    lost = []
+    size_limit = END_OF_FILE
+    for part in _parts(writes, piece_bytes):
+        if part.write_index < writes_kept(part.start // piece_bytes):
+            kept.append(part)
+            continue
+        write = writes[part.write_index]
+        restore(fd, write, part.start, part.stop)
+        lost.append(part)
+        if part.stop > write.size and not allow_gaps:
+            size_limit = min(size_limit, write.size)
+    size = min(size_limit, max([writes[0].size, *(part.stop for part in kept)]))
     os.ftruncate(fd, size)
-    return Loss(size, lost)
+    kept = [part._replace(stop=min(part.stop, size)) for part in kept if part.start < size]
+    loss = Loss(size, lost=written_bytes(writes) - sum(part.stop - part.start for part in kept))
+    loss.is_out_of_order = bool(kept and lost) and min(lost) < max(kept)
+    return loss
 
 
 def _piece_bytes(changes: list[Change]) -> int:

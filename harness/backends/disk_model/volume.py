@@ -30,7 +30,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.backends.disk_model import damage, unsynced
+from harness.backends.disk_model import corruption, damage, unsynced
 from harness.backends.disk_model.backing import BackingFiles
 from harness.backends.disk_model.data_log import Coverage, DataLog
 from harness.backends.disk_model.inodes import EXPIRE_NS, Entry, Inode
@@ -320,6 +320,7 @@ class Volume:
             return Coverage(list(self._data.dirty_files), self._data.seq, self._journal.seq)
         last_name = inode.fdatasync_seq if data_only else inode.fsync_seq
         ((start, end),) = whole_pages([(start, end)])
+        self.risks.sync_begins(inode, start, end)
         return Coverage([inode], self._data.seq, last_name, start, end)
 
     def end_sync(self, coverage: Coverage) -> None:
@@ -372,6 +373,10 @@ class Volume:
             inode.size = tail.size
         return True
 
+    def drop_from_cache(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> None:
+        """Evict the failed pages that lie within these bytes. Unlike in ``evict``, the file keeps its size."""
+        inode.failed_pages.evict(self._backing.open(inode), start, end)
+
     # -- I/O errors ---------------------------------------------------------------------------------------------------
 
     def _refuse_if_full(self) -> None:
@@ -405,7 +410,7 @@ class Volume:
     # -- power cuts and corruption, while no process uses the disk -----------------------------------------------------
 
     def cut_power(self, how: str, draw: Draw) -> Evidence:
-        """Undo unsynced changes in the mode ``how`` (lost, torn, garbled, scattered or kept; see ``unsynced.py``)."""
+        """Undo unsynced changes in the mode ``how`` (see ``unsynced.py``)."""
         self._expire()
         evidence = damage.PowerCut(self._journal, self._data, self._backing, how, draw).apply(self.top)
         return evidence | ({"written_back": self.written_back} if self.written_back else {})
@@ -429,11 +434,23 @@ class Volume:
                 folders.append(inode)
         return evidence
 
+    def corrupt(self, draw: Draw, newest: bool, how: str = "bit") -> Evidence:
+        """Damage synced bytes; with ``newest``, those of the write that was synced last.
+
+        ``how`` is the parameter ``damage`` of the fault ``corrupt``.
+        """
+        everything = corruption.all_synced_bytes(self.files(), self._backing)
+        candidates = corruption.newest_synced_bytes(self._data) if newest else everything
+        if not candidates:
+            return {"nothing_to_damage": True}
+        if how == "truncated":
+            return corruption.truncate(candidates, self._backing, self._data, draw)
+        if how == "misdirected":
+            return corruption.misdirect_block(candidates, everything or candidates, self._backing, draw)
+        return corruption.flip_bit(candidates, self._backing, draw)
+
     def flip_bit(self, draw: Draw, newest: bool) -> Evidence:
-        """Flip a bit of a synced byte; with ``newest``, of the write that was synced last."""
-        if newest:
-            return damage.flip_bit(damage.newest_synced_bytes(self._data), self._backing, draw)
-        return damage.flip_bit(damage.all_synced_bytes(self.files(), self._backing), self._backing, draw)
+        return self.corrupt(draw, newest, "bit")
 
     # -- the disk as a whole -------------------------------------------------------------------------------------------
 

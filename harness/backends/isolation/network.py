@@ -111,6 +111,18 @@ def make_box(address: str, peers: Collection[str] = ()) -> int:
     try:
         unshare(Space.NETWORK)
         box = os.open("/proc/self/ns/net", os.O_RDONLY)
+    finally:
+        enter(hub, Space.NETWORK)
+        os.close(hub)
+    connect_box(box, address, peers)
+    return box
+
+
+def connect_box(box: int, address: str, peers: Collection[str] = ()) -> None:
+    """Give the empty network namespace ``box`` its interfaces, and a cable to this process's. Raises OSError."""
+    hub = os.open("/proc/self/ns/net", os.O_RDONLY)
+    try:
+        enter(box, Space.NETWORK)
         _set_up("lo")
         enter(hub, Space.NETWORK)
         cable = _veth_name(address)
@@ -124,7 +136,6 @@ def make_box(address: str, peers: Collection[str] = ()) -> int:
             if network != _network_of(address):
                 netlink.add_route(network, NETWORK_BITS, DEVICE)
         netlink.add_route(*_GROUP_ADDRESSES, DEVICE)
-        return box
     finally:
         enter(hub, Space.NETWORK)
         os.close(hub)

@@ -218,9 +218,9 @@ class MachineControl:
         if steps.operation == "wipe":
             self.wiped = True
             return self._simulation.wipe_disk(self.number)
-        return self._simulation.corrupt_disk(
-            self.number, f"{seed}/{self.name}", newest=params.get("record") == "newest"
-        )
+        newest = params.get("record") == "newest"
+        damage = str(params.get("damage", "bit"))
+        return self._simulation.corrupt_disk(self.number, f"{seed}/{self.name}", newest, damage)
 
     def _apply_condition(self, operation: str) -> None:
         self._simulation.set_disk_condition(self.number, DiskSetting(operation), self.conditions.total(operation))

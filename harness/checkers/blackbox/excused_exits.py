@@ -8,7 +8,7 @@ import signal
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.checkers.blackbox import disk_faults, runtime_errors
+from harness.checkers.blackbox import disk_faults, refused_disks, runtime_errors
 from harness.checkers.blackbox.facts import Downtime, declared, hits, node_of, notes, restarts, verifications
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
@@ -48,6 +48,8 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
         return ""
     if disk_faults.lasting_damage(case, stop.process, stop.time_ns):
         return "exit/damaged-disk"
+    if refused_disks.may_stay_down(case, stop.process, stop.time_ns):
+        return "exit/reordered-writes"
     if disk_faults.fatal_io_error(case, stop.process, stop.time_ns, stop.output):
         return "exit/io-error"
     return ""

@@ -30,6 +30,7 @@ from harness.checkers.blackbox.facts import (
     verifications,
 )
 from harness.checkers.blackbox.overload import overload
+from harness.checkers.blackbox.refused_disks import may_stay_down
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import listed, seconds
@@ -207,7 +208,7 @@ def _lost_nodes(case: Case, bound_s: float) -> tuple[list[Violation], list[Excus
         why = "no answer" if state == _NO_REPLY else state
         if state == _REFUSES and len(silent) < len(states):
             excused.append(Excuse("outage/refusing-node", f"{name} refused the final reads, which others answered"))
-        elif disk_faults.lasting_damage(case, name, case.ended_ns):
+        elif disk_faults.lasting_damage(case, name, case.ended_ns) or may_stay_down(case, name, case.ended_ns):
             excused.append(Excuse("outage/damaged-node", f"{name} did not answer the final reads: {why}"))
         elif timed_out:
             text = f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}"

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from harness.checkers.blackbox.facts import declared, note, notes
+from harness.checkers.blackbox.refused_disks import refusals
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.record.results import CheckResult, Coverage, Verdict
@@ -91,6 +92,11 @@ def _remarks(case: Case) -> Iterable[str]:
     ended = {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}
     if ended:
         yield f"{', '.join(sorted(ended))} exited while faults were active; see logs/"
+    for refusal in refusals(case):
+        yield (
+            f"{refusal.node} did not start after a power cut had kept a write to {refusal.files[0]} and lost an "
+            "earlier one; if your storage rules that out, declare it in storage_promises"
+        )
     yield from note(case, "client_remarks").get("remarks", ())
     for row in notes(case, "flood"):
         kept = row.evidence["first_bytes"] >> 20

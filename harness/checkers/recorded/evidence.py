@@ -25,6 +25,7 @@ from harness.record.rows import UNPLANNED, FaultEvent, joint_evidence
 from nemesis.describe import describe
 from nemesis.evidence import NOT_LANDED, took_effect
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.interference import WEAKENED
 from nemesis.faults.verify import VERIFY
 from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 
@@ -192,6 +193,10 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
             stats=stats,
             about=ABOUT,
         )
+    for fault in faults:
+        if WEAKENED in fault.evidence and not case.plan.faults[fault.index].scenario:
+            text = f"fault {fault.index} ({fault.kind}): {fault.evidence[WEAKENED]}"
+            return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     if not stats["ok_inside"] and len(case.roster.names) > 1:  # a single node cannot serve while it is down
         text = "no operation succeeded while a fault was active"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)

@@ -113,7 +113,7 @@ class DiskControl:
         self.ask("power_off")
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
-        """Undo unsynced changes in the mode ``unsynced`` (lost, torn, garbled, scattered, kept).
+        """Undo unsynced changes in the mode ``unsynced`` (see ``disk_model/unsynced.py``).
 
         Then restore the power.
         """
@@ -122,9 +122,9 @@ class DiskControl:
     def wipe(self) -> Evidence:
         return dict(self.ask("wipe"))
 
-    def corrupt(self, seed: str, newest: bool = False) -> Evidence:
-        """Flip one bit of synced data; with ``newest``, of the write that was synced last."""
-        return dict(self.ask("corrupt", seed, newest))
+    def corrupt(self, seed: str, newest: bool = False, damage: str = "bit") -> Evidence:
+        """Damage synced data; with ``newest``, the write that was synced last."""
+        return dict(self.ask("corrupt", seed, newest, damage))
 
     def set_full(self, on: bool) -> None:
         """While this is on, operations that need space fail with ENOSPC."""

@@ -257,7 +257,14 @@ class Server:
     def sync(self, inode: Inode, body: memoryview) -> Reply:
         handle, flags, _ = protocol.OPENED.unpack_from(body)
         coverage = self.volume.begin_sync(inode, bool(flags & protocol.DATA_ONLY))
-        return self._begin_sync(_Sync(self.unique, inode, coverage, handle))
+        sync = _Sync(self.unique, inode, coverage, handle)
+        while self._reached_sites:  # a fault at the beginning of a sync must find the data still unsynced
+            site = self._reached_sites.pop(0)
+            if self._holds_at(site):
+                event = wire.DiskEvent(site, number=sync.unique, file="")
+                self._withhold_reply(event, sync.unique, answer=lambda: self._resume(sync, self._begin_sync))
+                return None
+        return self._begin_sync(sync)
 
     def sync_all(self, inode: Inode, body: memoryview) -> Reply:
         """Sync the whole disk. The request for that is a private ioctl."""
@@ -297,9 +304,13 @@ class Server:
 
     def _end_slow_sync(self) -> None:
         _, sync = self.slow_syncs.pop(0)
+        self._resume(sync, self._end_sync)
+
+    def _resume(self, sync: _Sync, step: Callable[[_Sync], Reply]) -> None:
+        """Go on with a sync that has been waiting, and answer it unless it waits again."""
         self.unique = sync.unique
         try:
-            reply = self._end_sync(sync)
+            reply = step(sync)
         except OSError as error:
             self._refuse(sync.unique, error)
             return
@@ -406,8 +417,8 @@ class Server:
     def wipe(self) -> Evidence:
         return self._damage(self.volume.wipe)
 
-    def corrupt(self, seed: str, newest: bool) -> Evidence:
-        return self._damage(lambda: self.volume.flip_bit(stream(seed), newest))
+    def corrupt(self, seed: str, newest: bool, damage: str = "bit") -> Evidence:
+        return self._damage(lambda: self.volume.corrupt(stream(seed), newest, damage))
 
     def _damage(self, change: Callable[[], Evidence]) -> Evidence:
         """Change the disk without the kernel's knowledge, and invalidate the kernel's caches."""

@@ -204,6 +204,8 @@ def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: in
     if file is None or not data:
         return os.pwrite(own_fd, data, request.offset)
     at = os.fstat(own_fd).st_size if flags & os.O_APPEND else request.offset
+    if flags & os.O_DIRECT:
+        file.note_direct_write()
     written = file.store(thread, own_fd, at, data)
     if flags & os.O_DSYNC:
         data_only = flags & os.O_SYNC != os.O_SYNC  # O_SYNC is O_DSYNC plus another bit

@@ -12,6 +12,7 @@ import os
 import stat
 
 from harness.backends.disk_model.ranges import PAGE
+from harness.backends.disk_model.unsynced import END_OF_FILE
 from harness.backends.virtual.calls.descriptor_lookup import describe
 from harness.backends.virtual.calls.names import locate, truncate
 from harness.backends.virtual.calls.paths import AT_CWD
@@ -96,6 +97,18 @@ def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: i
     if mode & _PUNCH_HOLE:
         return None  # the model has only written zeros; the kernel frees the pages
     return 0  # the space is reserved in the model alone, so that it takes none of the host's memory
+
+
+@handles("fadvise64", when=When(argument=3, values=(os.POSIX_FADV_DONTNEED,)))
+def drop_cached_pages(thread: Thread, fd: int, offset: int, length: int, *_: int) -> Result:
+    disk = thread.machine.disk
+    if disk is None or not disk.counts["syncs_failed"] or length < 0:
+        return UNLOGGED
+    inode = disk.mirror.inode_at(b"/proc/%d/fd/%d" % (thread.tid, signed(fd)))
+    if inode is not None:
+        reaches_end = not length or offset + length >= inode.size
+        disk.drop_from_cache(inode, offset, END_OF_FILE if reaches_end else offset + length)
+    return UNLOGGED
 
 
 # -- shared mappings. The tracer cannot see writes through them, so ``mappings.py`` tracks each file that may get some.

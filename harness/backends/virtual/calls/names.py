@@ -138,7 +138,7 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     note_open(thread, directory, path, flags)
     disk = thread.machine.disk
     if disk is not None:
-        _before_open(thread, disk, directory, path)
+        _before_open(thread, disk, directory, path, flags)
         if _is_project_bytecode(path):
             return -errno.ENOENT
     full_path = _with_directory(thread, directory, path)
@@ -165,12 +165,13 @@ def _create_or_truncate(thread: Thread, disk: Disk, directory: int, path: bytes,
     return None
 
 
-def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes) -> None:
+def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes, flags: int) -> None:
     """Notify the parts that follow opens: the Java agent, the cache of failed writes, and the risk finder."""
     if path.endswith((b".jar", b".war", b".class")):
         thread.machine.supervisor.opens_java_code(thread, resolved_path(thread, directory, path))
-    if disk.failed:
-        disk.evict_closed_files()
+    disk.evict_closed_files()
+    if flags & os.O_DIRECT and (inode := disk.mirror.inode_at(tracer_path(thread, directory, path))):
+        disk.drop_from_cache(inode)
     if disk.volume.risks.inherited:
         inode = disk.mirror.inode_at(tracer_path(thread, directory, path))
         if inode is not None and not inode.is_folder:

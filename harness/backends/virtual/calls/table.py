@@ -36,7 +36,7 @@ PASSED = frozenset(
     setfsuid setfsgid getgroups setgroups setpgid getpgid getpgrp setsid getsid capget capset umask uname sethostname
     setdomainname getrlimit setrlimit prlimit64 sched_getparam sched_get_priority_max sched_get_priority_min
     sched_getattr sched_rr_get_interval ioprio_get ioprio_set personality pidfd_open pidfd_getfd
-    pread64 preadv readahead fadvise64 sync_file_range access faccessat faccessat2 getdents getdents64
+    pread64 preadv readahead sync_file_range access faccessat faccessat2 getdents getdents64
     getcwd chdir fchdir
     chown fchown lchown fchownat dup pipe pipe2 socketpair eventfd eventfd2
     epoll_create epoll_create1 epoll_ctl inotify_init inotify_init1 inotify_add_watch inotify_rm_watch

@@ -62,6 +62,8 @@ class Mappings:
         self.may_become_writable = False
         """Whether a program has made a read-only mapping that mprotect could make writable."""
         self._timer_is_set = False
+        self.pages_written = 0
+        """How many changed pages have been collected."""
 
     def track(self, inode: Inode) -> None:
         if inode not in self.copies:
@@ -85,6 +87,7 @@ class Mappings:
                     offset = chunk_at + page_at
                     self._volume.note_write(inode, offset, len(new), b"" if old == _ZEROS else old, inode.size)
                     os.pwrite(copy, new, offset)
+                    self.pages_written += 1
                     if self._machine.disk and self._machine.disk.observer:
                         self._machine.disk.observer.wrote(None, inode, offset, new, len(new), inode.size)
 

@@ -36,6 +36,8 @@ class Mirror:
         """Real inode number -> the model's inode."""
         self.synced_nameless: dict[int, int] = {}
         """Real inode number -> synced size, for files that were created with O_TMPFILE and have no name yet."""
+        self.adopted_writes = 0
+        """How many such files have brought content with them when they got a name."""
         self._changed_modes: set[Inode] = set()
 
     def inode(self, number: int) -> Inode | None:
@@ -89,6 +91,7 @@ class Mirror:
         if durable < inode.size:
             self.volume.note_write(inode, offset=durable, written=inode.size - durable, old=b"", size=durable)
         if inode.size and self.machine.processes:  # a program created it with O_TMPFILE, and may have mapped it
+            self.adopted_writes += 1
             self.mappings.track(inode)
 
     def _adopt_with_parents(self, relative: Path) -> None:

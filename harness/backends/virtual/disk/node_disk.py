@@ -26,6 +26,7 @@ from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.interfaces import FileObserverInterface
 from harness.backends.virtual.disk.mappings import Mappings
 from harness.backends.virtual.disk.mirror import Mirror
+from harness.backends.virtual.disk.page_cache import PageCache
 from harness.backends.virtual.disk.space import Space
 from harness.backends.virtual.kernel.descriptors import Description, Result
 from harness.backends.virtual.kernel.machine import Machine
@@ -34,6 +35,7 @@ from harness.backends.virtual.kernel.waiting import end_short_sleeps
 from harness.ipc.syscalls import RWF_APPEND, RWF_DSYNC, RWF_SYNC
 from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.draws import stream
+from nemesis.faults.power import OUT_OF_ORDER
 from nemesis.port import Evidence
 
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
@@ -75,8 +77,7 @@ class Disk:
         self.counts = dict.fromkeys(COUNTS, 0)
         self.slow_sync_ns = 0
         self.fail_next_sync = False
-        self.failed: list[Inode] = []
-        """Files whose writeback has failed, and which may still be open."""
+        self.cache = PageCache(self.volume, outlives_close=machine.virtual.cached_failed_pages)
         self._sync_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
         self.mappings = Mappings(machine, self.volume, self.device)
         self.mirror = Mirror(machine, self.volume, self.mappings, home / "files", folder)
@@ -171,23 +172,24 @@ class Disk:
         for inode in inodes:
             with self.mappings.changing(inode):
                 self.volume.fail_sync(inode)
-        self.failed += inodes
+        self.cache.failed += inodes
         for file in self.machine.supervisor.open_files(self.machine):
             if isinstance(file, DiskFile) and self.mirror.inode(file.number) in inodes:
                 file.has_unreported_error = True
 
     def evict_closed_files(self) -> None:
-        """Drop the cached state of the ``failed`` files that nobody has open.
+        if self.cache.failed:
+            self.cache.evict_closed_files(still_open=self.open_inodes() | self.mappings.copies.keys())
+            self._report_eviction()
 
-        That way, they have their on-disk size again.
-        """
-        if not self.failed:
-            return
-        still_open = self.open_inodes() | self.mappings.copies.keys()
-        for inode in self.failed:
-            if inode.links and inode not in still_open:
-                self.volume.evict(inode)
-        self.failed = [inode for inode in self.failed if inode in still_open]
+    def drop_from_cache(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> None:
+        """The program wants to read these bytes from the disk itself."""
+        if inode.failed_pages and self.cache.outlives_close:
+            with self.mappings.changing(inode):
+                self.volume.drop_from_cache(inode, start, end)
+            self._report_eviction()
+
+    def _report_eviction(self) -> None:
         if self.observer is not None:
             self.observer.damaged("eviction")
 
@@ -219,8 +221,17 @@ class Disk:
     def wipe(self) -> Evidence:
         return self.rebuild_after(Volume.wipe, "wipe")
 
-    def corrupt(self, seed: str, newest: bool) -> Evidence:
-        evidence = self.volume.flip_bit(stream(seed), newest)
+    def cut_power(self, unsynced: str, seed: str) -> Evidence:
+        never_stored = self.cache.paths_never_stored()
+        evidence = self.rebuild_after(lambda volume: volume.cut_power(unsynced, stream(seed)), "power")
+        if never_stored:  # they lose older data, and keep what was synced since
+            evidence[OUT_OF_ORDER] = sorted({*never_stored, *evidence.get(OUT_OF_ORDER, ())})
+        return evidence
+
+    def corrupt(self, seed: str, newest: bool, damage: str = "bit") -> Evidence:
+        if damage != "bit":  # a flipped bit keeps the copies, so that stored plans replay as they ran
+            self.mappings.clear()  # or the damage would count as an unsynced write through a mapping
+        evidence = self.volume.corrupt(stream(seed), newest, damage)
         if self.observer is not None:
             self.observer.damaged("corruption")
         return evidence
@@ -228,6 +239,7 @@ class Disk:
     def count(self) -> dict[str, int]:
         return {
             **self.counts,
+            "writes": self.counts["writes"] + self.mappings.pages_written + self.mirror.adopted_writes,
             "appends_refused": self.volume.refused,
             "operations_failed": self.volume.operations_failed,
         }
@@ -238,7 +250,7 @@ class Disk:
         """Apply ``change`` to the model, and then rebuild the node's folder to match it."""
         self.mappings.clear()
         self.space.credit = 0
-        self.failed.clear()
+        self.cache.clear()
         if observer := self.observer:
             return self.mirror.rebuild_after(lambda _: observer.rebuilding(change, cause))
         return self.mirror.rebuild_after(change)
@@ -294,6 +306,7 @@ class DiskFile(Description):
             return None  # the kernel fails the call and sends SIGXFSZ
         if flags & os.O_DIRECT:
             check_alignment(at, len(data))
+            self.note_direct_write()
         written = self.store(thread, self.own_fd, at, data[: self._size_limit - at])
         if offset is None:
             os.lseek(self.own_fd, at + written, os.SEEK_SET)
@@ -324,6 +337,11 @@ class DiskFile(Description):
             disk.observer.wrote(thread, inode, at, data[:written], asked, size_before)
         disk.machine.scheduler.report(disk.machine.number, "appended")
         return written
+
+    def note_direct_write(self) -> None:
+        inode = self.disk.mirror.inode(self.number)
+        if inode is not None:
+            self.disk.cache.bypassed.add(inode)
 
     def _sync_written(self, thread: Thread, at: int, written: int, data_only: bool) -> Waiting:
         error = yield from self.disk.sync(thread, self, data_only, at, at + written)

@@ -57,7 +57,7 @@ class Machine:
         self.powered = True
         self.boots: int = 0
         self.interfaces = -1
-        """A real socket in the node's network namespace, used for ioctl queries about its network interfaces."""
+        """A real socket in the machine's network namespace, used for ioctl queries about its network interfaces."""
         self.calls_per_turn = 10**9
         """The average number of system calls after which a runnable thread is preempted."""
 

@@ -5,6 +5,7 @@ yield further evidence.
 """
 
 import random
+import re
 from collections.abc import Callable, Iterator, Mapping
 
 from harness.backends.virtual.kernel.machine import Machine
@@ -12,7 +13,10 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import OPEN
 from harness.backends.virtual.network.withholding import Withholding
+from harness.backends.virtual.runtimes.go_patches import go_program
+from nemesis.faults.interference import WHOLE_PROCESS
 from nemesis.port import Evidence, Parameter
+from nemesis.sites import CODE
 
 Injection = Iterator[Evidence]
 Params = Mapping[str, Parameter]
@@ -58,7 +62,18 @@ def stall(machine: Machine, params: Params, seed: int) -> Injection:
     """Suspend the thread that caused the triggering event."""
     thread = machine.scheduler.causes.get((machine.number, str(params["event"])))
     if thread is not None and thread.alive and thread.machine is machine:
-        yield from _hold_thread(thread, at=params["event"])
+        evidence = {"at": params["event"]}
+        if str(params["event"]).startswith(CODE) and _has_one_go_processor(thread):
+            evidence[WHOLE_PROCESS] = "go"
+        yield from _hold_thread(thread, **evidence)
+
+
+def _has_one_go_processor(thread: Thread) -> bool:
+    """Such a program runs no other goroutine while a thread is held outside a system call."""
+    if go_program(f"/proc/{thread.tid}/exe") is None:
+        return False
+    setting = re.search(rb"(?:^|\0)GOMAXPROCS=0*([1-9][0-9]*)\0", thread.proc_file("environ"))
+    return (int(setting[1]) if setting else thread.machine.virtual.processors) == 1
 
 
 def _hold_thread(thread: Thread, **evidence: Parameter) -> Injection:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from harness.backends.isolation.image_root import enter_image, mount_volumes
 from harness.backends.isolation.namespaces import Mount, Space, enter, mount, unshare
-from harness.backends.isolation.network import DEVICE, make_box
+from harness.backends.isolation.network import CLIENTS_ADDRESS, DEVICE, connect_box, make_box
 from harness.backends.isolation.private_files import VOLATILE, make_private, mount_scratch
 from harness.backends.restored_files import Restoration, restore_files
 from harness.backends.virtual.calls import host_facts
@@ -92,6 +92,23 @@ def mount_disk(name: str) -> None:
 
 def _home(name: str) -> Path:
     return SCRATCH / f"{name}.disk"
+
+
+def set_up_clients_network() -> int:
+    """Give the clients, who share the tracer's first network namespace, the same kind of interfaces as a node has.
+
+    Resolvers list them to decide which address families to return. The tracer moves to a new namespace, which gets the
+    far ends of all cables. Returns a socket in the clients' namespace.
+    """
+    clients = os.open("/proc/self/ns/net", os.O_RDONLY)
+    interfaces = socket.socket(socket.AF_INET, socket.SOCK_DGRAM).detach()
+    unshare(Space.NETWORK)
+    connect_box(clients, CLIENTS_ADDRESS)
+    with _restoring_namespaces(("net",)):
+        enter(clients, Space.NETWORK)
+        _wait_for_interface(interfaces)
+    os.close(clients)
+    return interfaces
 
 
 class Box:

@@ -61,7 +61,6 @@ from harness.masking import Mask, secrets_of_program
 from harness.record import assertions
 from harness.record.file_operations import write_file_operations
 from harness.secret_files import secrets_in_texts
-from nemesis.draws import stream
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
 from nemesis.sites import Sighting
@@ -103,6 +102,7 @@ class Simulation:
         self.ended: list[Ended] = []
         """Processes whose end the harness has not seen yet."""
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
+        self.clients.interfaces = sandbox.set_up_clients_network()
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
         self.breakpoints = self.supervisor.breakpoints
         self.breakpoints.nodes = self.nodes
@@ -393,7 +393,7 @@ class Simulation:
         self.disk(node).evict_closed_files()
         self.kill(node)
         self._reboot(node)
-        return self.disk(node).rebuild_after(lambda volume: volume.cut_power(unsynced, stream(seed)), "power")
+        return self.disk(node).cut_power(unsynced, seed)
 
     def _reboot(self, node: int) -> None:
         self.nodes[node].boots += 1
@@ -423,8 +423,8 @@ class Simulation:
         self._reboot(node)
         return self.disk(node).wipe()
 
-    def corrupt_disk(self, node: int, seed: str, newest: bool) -> Evidence:
-        return self.disk(node).corrupt(seed, newest)
+    def corrupt_disk(self, node: int, seed: str, newest: bool, damage: str = "bit") -> Evidence:
+        return self.disk(node).corrupt(seed, newest, damage)
 
     def inject(
         self, fault: int, operation: str, nodes: list[int], params: Mapping[str, Parameter], seed: int

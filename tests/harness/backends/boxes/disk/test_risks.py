@@ -70,6 +70,10 @@ class Node:
         ("write a, fail a, sync a, sync a", ["sync-after-error a"]),
         ("fill, write a, sync a", ["sync-after-error a"]),
         ("write a, fail a, restart, sync a", []),
+        ("write a, overwrite a, sync a", ["sync-unordered a"]),
+        ("write a, write a, sync a", ["sync-unordered a"]),
+        ("write a, sync a, overwrite a, sync a", []),
+        ("overwrite a, overwrite a, sync a", []),
     ],
 )
 def test_risky_states(tmp_path, steps, expected):
