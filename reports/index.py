@@ -30,6 +30,13 @@ class RunSummary(msgspec.Struct, frozen=True):
     mutant: str | None = None
 
 
+class GateSummary(msgspec.Struct, frozen=True):
+    """The part of a line of the regression gate's history that the index shows."""
+
+    verdict: Verdict
+    sentence: str
+
+
 @dataclass(frozen=True)
 class Entry:
     """One run of the store. ``brief`` is None if its results are missing or damaged."""
@@ -52,10 +59,25 @@ def write_index(store: Path) -> Path:
     totals = Counter(entry.verdict for entry in runs)
     worst_first = [*map(str, sorted(Verdict, key=RANK.__getitem__, reverse=True)), "NONE"]
     counts = [(verdict, VERDICT_WORDS[verdict], totals[verdict]) for verdict in worst_first if totals[verdict]]
-    context = {"store": store.name, "entries": runs[:MAX_RUNS], "total": len(runs), "counts": counts}
+    context = {
+        "gate": _newest_gate(store),
+        "store": store.name,
+        "entries": runs[:MAX_RUNS],
+        "total": len(runs),
+        "counts": counts,
+    }
     path = store / "index.html"
     write_page(path, render("index.html.j2", context, scripts=("report.js",)))
     return path
+
+
+def _newest_gate(store: Path) -> GateSummary | None:
+    try:
+        *_, newest = (store / "gate" / "history.jsonl").read_bytes().splitlines()
+        summary = msgspec.json.decode(newest, type=GateSummary)
+    except (OSError, ValueError, msgspec.MsgspecError):
+        return None
+    return summary if (store / "gate" / "report.html").is_file() else None
 
 
 def entries(store: Path) -> list[Entry]:

@@ -1,13 +1,13 @@
-"""`torture gate`: compare recovery time and latency in virtual time with a stored baseline.
+"""`torture gate`: judge a change against its base, or compare recovery time and latency with a stored baseline.
 
-Each plan is run once for each *salt*, a number that varies its random delays. ``asked`` describes the user's system,
-and is None for the built-in Paxos.
+For a baseline, each plan is run once for each *salt*, a number that varies its random delays. ``asked``
+describes the user's system, and is None for the built-in Paxos.
 """
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -26,28 +26,45 @@ from harness.commands.options import (
     system_option,
 )
 from harness.commands.output import emit_result, print_styled
-from harness.commands.progress import Counter
+from harness.commands.progress import Counter, Terminal
 from harness.errors import UserError, writing_to
 from harness.record.results import EXIT_INTERRUPTED
 
 if TYPE_CHECKING:
-    from harness.regression import gate
+    from harness.regression.repository import Commit
     from harness.runs.system_plan import PlanOptions
-    from nemesis.plan import Plan
 
 
+BUDGET_S = 240.0
+"""With checking out and the reports, a whole gate then stays below five minutes."""
 SECTIONS = {
+    "A change to the built-in Paxos": "--base --head --budget --accept",
     "System": "--system --set --workload --nodes",
     "Baseline and plans": "--write-baseline --baseline --salts --plans --draw-plans --duration",
     "Built-in Paxos": "--mutant --calibrate --comparisons",
 }
 EXAMPLES = {
-    "Record a baseline, once.": "torture gate --system my_store.py --write-baseline",
+    "Judge your change to the built-in Paxos, in a minute.": "torture gate --budget 1m",
+    "Record a baseline of your system, once.": "torture gate --system my_store.py --write-baseline",
     "Compare with it, in CI.": "torture gate --system my_store.py",
 }
 
 
 @click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
+@click.option("--base", metavar="COMMIT", help="What to compare with.  [default: the merge base with the main branch]")
+@click.option("--head", metavar="COMMIT", help="Judge this commit.  [default: the working tree]")
+@click.option(
+    "--budget",
+    type=Duration(),
+    help="The processor time of each job. Confirming a regression may take longer.  [default: 4m]",
+)
+@click.option(
+    "--accept",
+    metavar="METRIC",
+    multiple=True,
+    help="Pass even if the metrics with these words in their name are worse, or `all`. "
+    "The line `Gate-Accept: METRIC` in a commit message does the same.",
+)
 @system_option
 @settings_option
 @click.option("--write-baseline", is_flag=True, help="Measure the system and store the result as the baseline.")
@@ -76,19 +93,14 @@ EXAMPLES = {
 def command(
     write_baseline: bool, draw_plans: bool, calibrate: bool, jobs: int, store: Path, as_json: bool, **options: Any
 ) -> int:
-    """Run stored plans in virtual time, and compare recovery time and latency with a baseline.
+    """Fail if a change breaks a rule, or makes the system slower or more expensive.
 
-    Start with --write-baseline and commit the files that it writes. Without --system, the built-in Paxos is compared
-    with the baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports
-    are written to STORE/gate.
+    For the built-in Paxos, it searches the changed lines for violations, and compares costs, recovery time and latency
+    with the merge base. With --system, --baseline, --plans or --mutant, it compares stored plans with a baseline
+    instead: start with --write-baseline, and commit the files that it writes. Exit code 1: a rule was broken. 4: a
+    metric is worse. 3: inconclusive. Reports are written to STORE/gate.
     """
-    from harness.commands.gate_output import finish
-    from harness.paxos.planning import plant_of
-    from harness.record.store import ensure_writable
-    from harness.regression import gate
-
     mutant = options["mutant"]
-    salts = options["salts"] or gate.SALTS
     if sum((write_baseline, draw_plans, calibrate)) > 1:
         raise click.UsageError("use only one of --write-baseline, --draw-plans and --calibrate")
     if options["salts"] is not None and not write_baseline:
@@ -97,22 +109,70 @@ def command(
     if mutant is not None and (draw_plans or calibrate):
         raise click.UsageError("--mutant cannot be combined with --draw-plans or --calibrate")
     asked, plans_path, baseline_path = _system_and_files(options)
+    for_baseline = given_flags("write_baseline", "draw_plans", "calibrate", "plans", "baseline", "mutant")
+    if asked is None and not for_baseline:
+        return _judge_change(options, jobs, store, as_json)
+    if refused := given_flags("base", "head", "budget", "accept"):
+        other = for_baseline[0] if for_baseline else "--system"
+        raise click.UsageError(f"{', '.join(refused)} cannot be combined with {other}, which uses a stored baseline")
     if asked is not None:
         _prepare_plans(asked, plans_path, options["duration"], draw=draw_plans, write_baseline=write_baseline)
     if draw_plans:
         return _generate_plans(plans_path, asked, as_json)
     if calibrate:
         return _calibrate(plans_path, options["comparisons"], jobs, as_json)
-    progress = Counter("runs", quiet=as_json).show
+    files = BaselineFiles(plans_path, baseline_path)
     if write_baseline:
-        chosen = gate.planted(gate.read_plans(plans_path, asked), plant_of(mutant))
-        measured = gate.measure_all(chosen, range(salts), jobs=jobs, progress=progress)
-        return _write_baseline(chosen, measured, plans_path, baseline_path, salts, store, as_json)
+        return _write_baseline(files, asked, options, jobs, store, as_json)
+    return _compare_with_baseline(files, asked, mutant, jobs, store, as_json)
+
+
+class BaselineFiles(NamedTuple):
+    plans: Path
+    baseline: Path
+
+
+def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
+    from harness.commands.gate_output import finish_gate
+    from harness.paxos.gate.judge import Options, judge
+    from harness.record.store import ensure_writable
+    from harness.systems.find import DEFAULT_SYSTEM
+
+    if not all(words.strip() for words in options["accept"]):
+        raise click.UsageError("--accept needs words from the name of a metric, or `all`")
     ensure_writable(store / "gate")
-    result = gate.gate(
-        plans_path, baseline_path, jobs=jobs, store=store, mutant=plant_of(mutant), progress=progress, asked=asked
-    )
-    return finish(result, store / "gate", as_json)
+    budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
+    with Terminal(quiet=as_json) as terminal:
+        result = judge(Options(store, budget_s, jobs, options["base"], options["head"], options["accept"]), terminal)
+    return finish_gate(result, store, DEFAULT_SYSTEM, as_json)
+
+
+def _compare_with_baseline(
+    files: BaselineFiles, asked: PlanOptions | None, mutant: str | None, jobs: int, store: Path, as_json: bool
+) -> int:
+    from harness.commands.gate_output import finish_gate
+    from harness.paxos.planning import plant_of
+    from harness.record.store import ensure_writable
+    from harness.regression import gate
+
+    ensure_writable(store / "gate")
+    progress = Counter("runs", quiet=as_json).show
+    result = gate.gate(*files, jobs=jobs, store=store, mutant=plant_of(mutant), progress=progress, asked=asked)
+    series = f"plans {gate.hash_of_plans(files.plans)[:8]}"
+    if mutant is not None:
+        series += f" with {mutant}"
+    return finish_gate(result, store, series, as_json, _measured_commit(asked))
+
+
+def _measured_commit(asked: PlanOptions | None) -> Commit | None:
+    """The commit of the built-in Paxos, or for a user's system that of the working directory."""
+    from harness.record.own_commit import PACKAGE_ROOT
+    from harness.regression.repository import Repository
+
+    repository = Repository.around(PACKAGE_ROOT if asked is None else Path.cwd())
+    if repository is None or (asked is None and repository.top != PACKAGE_ROOT):
+        return None
+    return repository.find("HEAD")
 
 
 def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path, Path]:
@@ -166,18 +226,26 @@ def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int
 
 
 def _write_baseline(
-    plans: list[Plan], measured: gate.Measurement, plans_path: Path, path: Path, salts: int, store: Path, as_json: bool
+    files: BaselineFiles, asked: PlanOptions | None, options: dict[str, Any], jobs: int, store: Path, as_json: bool
 ) -> int:
+    from harness.paxos.planning import plant_of
     from harness.regression import gate
     from reports.wording import count
 
+    plans_path, path = files
+    salts = options["salts"] or gate.SALTS
+    commit = _measured_commit(asked)
+    plans = gate.planted(gate.read_plans(plans_path, asked), plant_of(options["mutant"]))
+    measured = gate.measure_all(plans, range(salts), jobs=jobs, progress=Counter("runs", quiet=as_json).show)
     broken = gate.broken_runs(plans, measured, store)
     exit_code = 1 if broken else 0
     if measured.interrupted:
         exit_code = EXIT_INTERRUPTED
     if exit_code == 0:
         with writing_to(path, "--baseline"):
-            gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures)
+            gate.write_baseline(
+                path, gate.hash_of_plans(plans_path), salts, measured.figures, commit.short if commit else ""
+            )
     if as_json:
         return emit_result(
             exit_code, plans=len(plans), salts=salts, broken=broken, baseline=None if exit_code else str(path)

@@ -8,26 +8,57 @@ import msgspec
 
 from harness.commands.output import emit_result, print_headline
 from harness.errors import UserError, writing_to
+from harness.regression.repository import Commit
 from harness.regression.result import GateResult
 
 
 def finish(result: GateResult, directory: Path, as_json: bool, option: str = "--store") -> int:
     """Write the reports into ``directory``, which ``option`` chose. Print the decision, and return the exit code."""
-    from harness.regression.text import lines
+    return _print(result, directory, _write_or_warn(result, directory, option), as_json)
 
+
+def finish_gate(result: GateResult, store: Path, series: str, as_json: bool, commit: Commit | None = None) -> int:
+    """Like ``finish``, and add the result to the store's history and its page.
+
+    Results with the same ``series`` measure the same thing. ``commit`` is for a result that has no ``change``.
+    """
+    from harness.regression import history
+    from harness.regression.page import write_gate_page
+    from harness.runs.checking import index_store
+
+    directory = store / "gate"
+    warnings = _write_or_warn(result, directory, "--store")
+    page: Path | None = None
     try:
-        warnings = write(result, directory, option)
+        history.add(directory, history.entries_of(result, series, commit))
+        page = write_gate_page(directory, result, history.read(directory, series))
+    except Exception as error:
+        warnings.append(f"the page could not be written ({type(error).__name__}: {error})")
+    warnings += index_store(store)
+    return _print(result, directory, warnings, as_json, page)
+
+
+def _write_or_warn(result: GateResult, directory: Path, option: str) -> list[str]:
+    try:
+        return write(result, directory, option)
     except UserError as error:
         if result.exit_code == 0:
             raise
-        warnings = [str(error)]  # do not let a write error hide the failing verdict
+        return [str(error)]  # do not let a write error hide the failing verdict
+
+
+def _print(result: GateResult, directory: Path, warnings: list[str], as_json: bool, page: Path | None = None) -> int:
+    from harness.regression.text import lines
+
     if as_json:
         fields = {"verdict": result.verdict, "sentence": result.sentence, "reports": str(directory)}
-        return emit_result(result.exit_code, result, **fields, warnings=warnings)
+        return emit_result(result.exit_code, result, **fields, warnings=warnings, page=str(page) if page else None)
     print_headline(result.verdict, result.sentence)
     for line in (*lines(result), *(f"  warning: {warning}" for warning in warnings)):
         click.echo(line)
     click.echo(f"reports    {directory}")
+    if page is not None:
+        click.echo(f"page       {page}")
     return result.exit_code
 
 

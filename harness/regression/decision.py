@@ -13,7 +13,7 @@ Each metric is first measured alone, as a *draft* finding. ``_decide_all`` then 
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import pairwise
-from statistics import fmean, median
+from statistics import geometric_mean, median
 from typing import Any
 
 import msgspec
@@ -21,6 +21,7 @@ import msgspec
 from harness.record.availability import MIN_THRESHOLD_NS
 from harness.record.figures import Figures, WallFigures
 from harness.regression.result import Comparison, Decision, Finding
+from harness.regression.units import Unit, change_between, percent, written
 from reports.statistics import (
     PAIRS_AT_LEAST,
     RatioInterval,
@@ -30,7 +31,7 @@ from reports.statistics import (
     pooled_ratio,
     sign_test,
 )
-from reports.wording import count, span
+from reports.wording import count
 
 MUST_DETECT = 0.20
 """The relative slowdown that the gate must not miss."""
@@ -53,6 +54,11 @@ class Metric(msgspec.Struct, frozen=True):
     """Computes the quantity from ``Figures`` or ``WallFigures``. Returns None for a plan that does not have it."""
     written: Callable[[float], str]
     """Formats a value with its unit."""
+    unit: Unit = "ns"
+
+
+def _as_time(value_ns: float) -> str:
+    return written(value_ns, "ns")
 
 
 RECOVERY = "recovery time"
@@ -70,28 +76,29 @@ VIRTUAL: tuple[Metric, ...] = (
         "healed; mean over faults",
         floor=0.05,
         value=lambda plan: plan.recovery_ns / plan.recovered if plan.recovered else None,
-        written=span,
+        written=_as_time,
     ),
     Metric(
         OUTAGES,
         "gaps between successes while requests were waiting, summed over a run; at least the shortest that counts",
         floor=0.05,
         value=lambda plan: max(plan.outage_ns / plan.runs, MIN_THRESHOLD_NS) if plan.due else None,
-        written=span,
+        written=_as_time,
     ),
     Metric(
         P99,
         "of successful operations, from their scheduled start",
         floor=0.05,
         value=lambda plan: plan.p99_ns / plan.with_latency if plan.with_latency else None,
-        written=span,
+        written=_as_time,
     ),
     Metric(
         MESSAGES,
         "between agents before the final heal, for each slot that some learner had learned by then",
         floor=0.03,
         value=lambda plan: plan.messages / plan.decisions if plan.messages and plan.decisions else None,
-        written=lambda value: f"{value:.2f}",
+        written=lambda value: written(value, ""),
+        unit="",
     ),
 )
 LOST_FLOOR = 0.05
@@ -140,10 +147,9 @@ def _ratio_of_plans(
     interval = paired_mean_ratio(
         base_values, head_values, floor=metric.floor, confidence=confidence, resamples=resamples
     )
-    base_text = metric.written(fmean(base_values))
-    head_text = metric.written(fmean(head_values))
     ratios = tuple(after / before for before, after in pairs)
-    return Finding(metric.name, base_text, head_text, decision="same", sentence="", interval=interval, pairs=ratios)
+    # The interval is that of the ratio of the geometric means, so those are the values to show.
+    return _draft(metric.name, geometric_mean(base_values), geometric_mean(head_values), metric.unit, interval, ratios)
 
 
 def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
@@ -162,15 +168,7 @@ def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidenc
         if base_wanted and head_wanted:
             # Adding half an operation keeps the ratio finite if none was lost.
             pairs.append((head_lost + 0.5) / head_wanted * base_wanted / (base_lost + 0.5))
-    return Finding(
-        LOST,
-        base=f"{base_share:.2%}",
-        head=f"{head_share:.2%}",
-        decision="same",
-        sentence="",
-        interval=interval,
-        pairs=tuple(pairs),
-    )
+    return _draft(LOST, base_share, head_share, "share", interval, tuple(pairs))
 
 
 def _never_recovered(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
@@ -194,10 +192,10 @@ WALL: tuple[Metric, ...] = (
         "the inverse of the throughput of a closed loop",
         floor=0.05,
         value=lambda run: 1e9 / run.throughput_per_s,
-        written=lambda value_ns: f"{1e9 / value_ns:,.0f} op/s",
+        written=_as_time,
     ),
-    Metric("latency p50", "of a closed loop", floor=0.05, value=lambda run: run.p50_ns, written=span),
-    Metric("latency p99", "of a closed loop", floor=0.10, value=lambda run: run.p99_ns, written=span),
+    Metric("latency p50", "of a closed loop", floor=0.05, value=lambda run: run.p50_ns, written=_as_time),
+    Metric("latency p99", "of a closed loop", floor=0.10, value=lambda run: run.p99_ns, written=_as_time),
 )
 """There are few metrics, because each further metric weakens the test of all others."""
 
@@ -218,11 +216,8 @@ def _ratio_of_runs(metric: Metric, base: Sequence[WallFigures], head: Sequence[W
     interval = paired_ratio(base_values, head_values, floor=metric.floor, resamples=resamples)
     noise = _base_against_base(base_values, metric.floor, resamples)
     ratios = tuple(after / before for before, after in zip(base_values, head_values, strict=True))
-    base_text = metric.written(median(base_values))
-    head_text = metric.written(median(head_values))
-    return Finding(
-        metric.name, base_text, head_text, decision="same", sentence="", interval=interval, noise=noise, pairs=ratios
-    )
+    draft = _draft(metric.name, median(base_values), median(head_values), metric.unit, interval, ratios)
+    return msgspec.structs.replace(draft, noise=noise)
 
 
 def _base_against_base(values: Sequence[float], floor: float, resamples: int) -> RatioInterval | None:
@@ -242,6 +237,24 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
 # -- both -------------------------------------------------------------------------------------------------------------
 
 
+def _draft(
+    metric: str, before: float, after: float, unit: Unit, interval: RatioInterval, pairs: tuple[float, ...]
+) -> Finding:
+    return Finding(
+        metric,
+        base=written(before, unit),
+        head=written(after, unit),
+        decision="same",
+        sentence="",
+        interval=interval,
+        pairs=pairs,
+        base_value=before,
+        head_value=after,
+        unit=unit,
+        tolerance=interval.floor,
+    )
+
+
 def _decide_all(drafts: Sequence[Finding], alpha: float, counted: Mapping[str, float]) -> tuple[Finding, ...]:
     """Decide all metrics together.
 
@@ -257,28 +270,31 @@ def _decide(draft: Finding, significant: bool, counted: bool) -> Finding:
         decision: Decision = "worse" if significant else "same"
         return msgspec.structs.replace(draft, decision=decision, sentence=f"{draft.base} before, {draft.head} now")
     interval = draft.interval
-    if interval is None:
+    if interval is None or draft.base_value is None or draft.head_value is None:
         return draft
     noise = draft.noise
     beyond_noise = noise is None or interval.low > noise.high
     limit = 1.0 + MUST_DETECT
-    span_text = f"{_percent(interval.low)} to {_percent(interval.high)}"
+    span_text = f"{percent(interval.low)} to {percent(interval.high)}"
     if interval.worse and significant and beyond_noise:
         decision = "worse"
-        why = f"at least {_percent(interval.low)}"
+        why = f"at least {percent(interval.low)}"
     elif noise is not None and _could_hide_slowdown(noise, interval.floor):
         decision = "unknown"
-        why = f"too noisy to decide: base against base shows {_percent(noise.low)} to {_percent(noise.high)}"
+        why = f"too noisy to decide: base against base shows {percent(noise.low)} to {percent(noise.high)}"
     elif interval.high > limit:
         decision = "unknown"
         why = f"a regression of {MUST_DETECT:.0%} cannot be ruled out: the interval is {span_text}"
     elif interval.high < 1.0 - interval.floor:
         decision = "better"
-        why = f"at most {_percent(interval.high)}"
+        why = f"at most {percent(interval.high)}"
     else:
         decision = "same"
-        why = f"{span_text}, floor {_percent(1 + interval.floor)}"
-    return msgspec.structs.replace(draft, decision=decision, sentence=f"{_percent(interval.ratio)} ({why})")
+        why = f"tolerance {100 * interval.floor:.0f} %"
+        if interval.low != interval.high:
+            why = f"{span_text}, {why}"
+    change = change_between(draft.base_value, draft.head_value)
+    return msgspec.structs.replace(draft, decision=decision, sentence=f"{change} ({why})")
 
 
 def _could_hide_slowdown(noise: RatioInterval, floor: float) -> bool:
@@ -290,8 +306,3 @@ def _could_hide_slowdown(noise: RatioInterval, floor: float) -> bool:
 def _too_few(metric: str, number: int, noun: str) -> Finding:
     sentence = f"{count(number, noun)} with a value on both sides: at least {PAIRS_AT_LEAST} are needed"
     return Finding(metric, base="-", head="-", decision="unknown", sentence=sentence, interval=None)
-
-
-def _percent(ratio: float) -> str:
-    """Format a ratio as a change, such as ``+12.3 %``."""
-    return "unbounded" if ratio == float("inf") else f"{100 * (ratio - 1):+.1f} %"

@@ -55,6 +55,8 @@ class Baseline(msgspec.Struct, frozen=True):
     salts: int
     figures: tuple[Figures, ...]
     """One for each plan, in file order."""
+    commit: str = ""
+    """The commit that was checked out when it was measured. Empty if unknown."""
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -109,9 +111,10 @@ def salted(plan: Plan, salt: int) -> Plan:
 # -- baseline ---------------------------------------------------------------------------------------------------------
 
 
-def write_baseline(path: Path, plans_hash: str, salts: int, figures: Sequence[Figures]) -> None:
+def write_baseline(path: Path, plans_hash: str, salts: int, figures: Sequence[Figures], commit: str = "") -> None:
     """Write a ``Baseline`` as JSON with one line per plan, so that a diff shows which plans changed."""
-    head = msgspec.json.encode({"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts})
+    fields = {"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts, "commit": commit}
+    head = msgspec.json.encode(fields)
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(head.removesuffix(b"}") + b',"figures":[\n' + rows + b"\n]}\n")
@@ -225,6 +228,8 @@ def gate(
     result = GateResult(
         "the baseline", "this code", schedules=sum(map(len, measured.runs)), broken=broken, comparisons=()
     )
+    if baseline.commit:
+        result = replace(result, compared=f"this code with {baseline_path}, which was measured at {baseline.commit}")
     if measured.interrupted:
         return replace(result, interrupted=True)
     if baseline.plans_hash != hash_of_plans(plans_path) or len(baseline.figures) != len(plans):

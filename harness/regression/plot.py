@@ -12,9 +12,10 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 from matplotlib.ticker import FixedLocator, FuncFormatter, NullLocator
+from msgspec.structs import replace
 
 from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
-from harness.regression.text import title
+from harness.regression.text import notable, title
 from reports.palette import GRID, INK, QUIET, VERDICT_COLOURS, VERDICT_WORDS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes
 from reports.wording import ascii_shown, count
@@ -45,7 +46,8 @@ PANEL_WIDTH = 0.5
 
 def compare_png(result: GateResult) -> bytes:
     """A header, and below it a panel for each comparison, with a row for each metric."""
-    drawn = [comparison for comparison in result.comparisons if comparison.findings]
+    shown = [replace(comparison, findings=notable(comparison)) for comparison in result.comparisons]
+    drawn = [comparison for comparison in shown if comparison.findings]
     lines = textwrap.wrap(ascii_shown(result.sentence, 330), width=118)
     panel_inches = [len(comparison.findings) * ROW_INCHES for comparison in drawn] or [ROW_INCHES]
     header_inches = HEADLINE_INCHES + TEXT_LINE_INCHES * len(lines)
@@ -92,7 +94,7 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
     panel.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{100 * (value - 1):+.0f} %"))
     panel.set_xlabel("head against base: more is worse")
     panel.set_ylim(len(rows) - 0.4, -0.6)
-    panel.set_yticks(range(len(rows)), [ascii_shown(row.metric, 34) for row in rows])
+    panel.set_yticks(range(len(rows)), [ascii_shown(row.metric, 70).replace(" (", "\n(") for row in rows])
     panel.tick_params(axis="y", length=0)
     panel.grid(False, axis="y")
     panel.axvline(1.0, color=INK, linewidth=1.0)
@@ -102,7 +104,7 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
     panel.set_title(unit, loc="left", fontsize=8.5, color=QUIET, pad=5)
     handles = [
         Line2D([], [], color=INK, marker="o", label="ratio and interval"),
-        Line2D([], [], color=INK, linestyle=":", label="floor"),
+        Line2D([], [], color=INK, linestyle=":", label="tolerance"),
     ]
     if any(row.noise is not None for row in rows):
         handles.append(Patch(facecolor=GRID, edgecolor=QUIET, hatch="////", label="base against base"))  # type: ignore[arg-type]
@@ -111,9 +113,10 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
 
 def _axis_limits(rows: tuple[Finding, ...]) -> tuple[float, float]:
     """A range that contains every interval, and at least 0.8 to 1.35."""
-    intervals = [part for row in rows for part in (row.interval, row.noise) if part]
-    low = min((interval.low for interval in intervals), default=1.0) * 0.95
-    high = max((interval.high for interval in intervals), default=1.0) * 1.05
+    ends = [end for row in rows for end in _ends(row)]
+    ends += [end for row in rows if row.noise for end in (row.noise.low, row.noise.high)]
+    low = min(ends, default=1.0) * 0.95
+    high = max(ends, default=1.0) * 1.05
     return max(LOWEST, min(0.8, low)), min(HIGHEST, max(1.35, high))
 
 
@@ -130,16 +133,24 @@ def _draw_row(panel: Axes, index: int, row: Finding, low: float, high: float) ->
     inside = [min(max(ratio, low), high) for ratio in shown]
     heights = [index + 0.24 * _jitter(number) for number in range(len(shown))]
     panel.plot(inside, heights, linestyle="", marker=".", markersize=3.5, color=QUIET, alpha=0.45)
-    if row.interval is None:
+    ends = _ends(row)
+    if not ends:
         return
-    left, middle, right = (
-        min(max(end, low), high) for end in (row.interval.low, row.interval.ratio, row.interval.high)
-    )
-    floor = 1.0 + row.interval.floor
+    left, middle, right = (min(max(end, low), high) for end in ends)
+    floor = 1.0 + (row.interval.floor if row.interval else row.tolerance)
     panel.plot([floor, floor], [index - 0.42, index + 0.42], color=INK, linestyle=":", linewidth=1.6)
     panel.plot([left, right], [index, index], color=colour, linewidth=3, solid_capstyle="butt")
     marker = DECISION_MARKERS[row.decision]
     panel.plot([middle], [index], marker=marker, markersize=8, color=colour, markeredgecolor="white")
+
+
+def _ends(row: Finding) -> tuple[float, ...]:
+    """The lower bound, the ratio and the upper bound. For an exact cost they are equal."""
+    if row.interval is not None:
+        return row.interval.low, row.interval.ratio, row.interval.high
+    if row.base_value and row.head_value is not None:
+        return (row.head_value / row.base_value,) * 3
+    return ()
 
 
 def _jitter(number: int) -> float:

@@ -1,12 +1,14 @@
 """The result of comparing the newer code (head) with the older (base), and its exit code. ``decision`` computes it."""
 
+from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
 
-from reports.statistics import (
-    RatioInterval,
-)
+from harness.regression.change import Change
+from harness.regression.changed_lines import Line
+from harness.regression.units import Unit
+from reports.statistics import RatioInterval
 from reports.wording import count
 
 Decision = Literal["same", "better", "worse", "unknown"]
@@ -16,6 +18,7 @@ DECISION_WORDS: dict[str, str] = {
     "worse": "worse",
     "unknown": "cannot tell",
 }
+MAX_NAMED_METRICS = 4
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -33,10 +36,32 @@ class Finding(msgspec.Struct, frozen=True):
     """The interval from comparing runs of base with each other."""
     pairs: tuple[float, ...] = ()
     """The ratio of each pair, for the picture."""
+    base_value: float | None = None
+    """The number that ``base`` shows, in ``unit``."""
+    head_value: float | None = None
+    unit: Unit = ""
+    tolerance: float = 0.0
+    """The relative increase that is no regression."""
+    slack: float = 0.0
+    """The absolute increase that is no regression."""
+    steady: bool = False
+    """Whether other random delays hardly change it."""
+    causes: tuple[str, ...] = ()
+    """The functions, attributes or messages that account for its growth."""
+    scenario: str = ""
+    headline: bool = True
+    """Whether summaries show it even if it has not changed."""
+    exact: bool = True
+    """False if the machine's load affects it."""
+
+
+def is_accepted(metric: str, accepted: Sequence[str]) -> bool:
+    """``accepted`` holds "all", or parts of the names of metrics."""
+    return any(words.lower() == "all" or words.lower() in metric.lower() for words in accepted)
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    kind: Literal["virtual time", "wall clock"]
+    kind: Literal["virtual time", "wall clock", "costs"]
     hard: bool
     """Whether its decisions determine the exit code. Otherwise they are advisory."""
     unit: str
@@ -59,31 +84,65 @@ class Broken(msgspec.Struct, frozen=True):
     run_directory: str = ""
 
 
+class Reach(msgspec.Struct, frozen=True):
+    """How well the search covered the change."""
+
+    runs: int
+    runs_on_change: int
+    """The runs that executed a changed line."""
+    real_runs: int
+    """The runs that passed on real processes."""
+    lines: int
+    """The number of changed lines. A statement counts as one line."""
+    missed: tuple[Line, ...]
+    """The changed lines that no run executed."""
+    functions: tuple[str, ...] = ()
+    """The changed functions."""
+
+
 class GateResult(msgspec.Struct, frozen=True):
     base: str
     head: str
     schedules: int
-    """The number of runs in virtual time."""
+    """The number of runs that were checked."""
     broken: tuple[Broken, ...]
     comparisons: tuple[Comparison, ...]
     unknown: tuple[str, ...] = ()
     """The reason for each comparison that could not be made."""
     interrupted: bool = False
+    compared: str = ""
+    """What was compared with what, and why."""
+    change: Change | None = None
+    unaffected: bool = False
+    """Nothing was run, because the change cannot affect the system."""
+    reach: Reach | None = None
+    accepted: tuple[str, ...] = ()
+    """The metrics that may be worse; see ``is_accepted``."""
+    notes: tuple[str, ...] = ()
+    """What was left out, and why."""
+    tracked: tuple[Finding, ...] = ()
+    """The metrics in virtual time on a fixed set of plans, if the number of plans in ``comparisons`` varies."""
 
     @property
     def exit_code(self) -> int:
-        """1 if a rule was broken, 4 if a hard metric is worse, 130 if interrupted, 3 if inconclusive, otherwise 0."""
+        """1 if a rule was broken, 4 if a metric is worse, 130 if interrupted, 3 if inconclusive, otherwise 0."""
         if self.broken:
             return 1
-        if self._names("worse", hard=True):
+        if self.worse:
             return 4
         if self.interrupted:
             return 130
         return 3 if self.unknown or self._undecided else 0
 
+    @property
+    def worse(self) -> list[str]:
+        """The metrics that fail the gate."""
+        return self._names("worse", hard=True)
+
     def _names(self, decision: Decision, *, hard: bool) -> list[str]:
         comparisons = (comparison for comparison in self.comparisons if comparison.hard is hard)
-        return [name for comparison in comparisons for name in comparison.having(decision)]
+        names = [name for comparison in comparisons for name in comparison.having(decision)]
+        return [name for name in names if not is_accepted(name, self.accepted)]
 
     @property
     def _undecided(self) -> list[str]:
@@ -99,8 +158,8 @@ class GateResult(msgspec.Struct, frozen=True):
         """The result in one sentence, the most important reason first."""
         if self.broken:
             return f"{self.broken[0].rule} is broken in {count(len(self.broken), 'run')}: {self.broken[0].sentence}"
-        if worse := self._names("worse", hard=True):
-            return f"Worse than {self.base} in {', '.join(worse)}."
+        if self.worse:
+            return f"Worse than {self.base} in {_listed(self.worse)}."
         if self.interrupted:
             return "Interrupted before everything was compared."
         if self.unknown:
@@ -108,5 +167,15 @@ class GateResult(msgspec.Struct, frozen=True):
         if self._undecided:
             return f"Cannot tell: too noisy in {', '.join(self._undecided)}."
         if advice := self._names("worse", hard=False):
-            return f"No hard regression; it looks worse than {self.base} in {', '.join(advice)} (advisory)."
+            return f"It looks worse than {self.base} in {', '.join(advice)} (advisory)."
+        if self.unaffected:
+            return f"Nothing that can affect the system has changed since {self.base}."
+        if accepted := [name for comparison in self.comparisons for name in comparison.having("worse")]:
+            return f"Worse than {self.base} only in what was accepted: {_listed(accepted)}."
         return f"Not worse than {self.base}."
+
+
+def _listed(metrics: Sequence[str]) -> str:
+    named = ", ".join(metrics[:MAX_NAMED_METRICS])
+    more = len(metrics) - MAX_NAMED_METRICS
+    return f"{named} and {more} more" if more > 0 else named

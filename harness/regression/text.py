@@ -1,39 +1,141 @@
 """The regression gate's result as a terminal table, Markdown or JUnit XML."""
 
-from collections.abc import Iterator
+import shlex
+import textwrap
+from collections.abc import Iterator, Sequence
+from itertools import groupby
 from xml.etree import ElementTree as ET
 
-from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
+from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult, is_accepted
 from reports.palette import VERDICT_SIGNS
 from reports.summary import code, table, text
 from reports.wording import count, shown
 
 DECISION_SIGNS = {"same": "✓", "better": "✓", "worse": "✕", "unknown": "?"}
 MAX_VIOLATIONS = 20
+MAX_MISSED = 12
+MAX_CHANGED = 10
+MAX_FUNCTIONS = 3
+WIDTH = 80
 
 
 def lines(result: GateResult) -> Iterator[str]:
     """The lines that a terminal shows below the verdict."""
-    yield f"  {count(result.schedules, 'run')} checked, {len(result.broken)} broke a rule"
+    if result.compared:
+        yield from _wrapped(f"compared {result.compared}")
+    if result.unaffected:
+        return
+    yield f"  {runs_sentence(result)}"
     for broken in result.broken[:MAX_VIOLATIONS]:
         yield f"  {DECISION_SIGNS['worse']} {broken.what}: {broken.rule}: {shown(broken.sentence, 300)}"
         if broken.run_directory:
-            yield f"      torture replay {broken.run_directory}"
+            yield f"      torture replay {shlex.quote(broken.run_directory)}"
+            yield f"      torture explain {shlex.quote(broken.run_directory)}"
+    if sentence := reach_sentence(result):
+        yield from _wrapped(sentence)
+        for place in missed_places(result, MAX_MISSED):
+            yield f"      {shown(place, 200)}"
     for unknown in result.unknown:
-        yield f"  {DECISION_SIGNS['unknown']} {unknown}"
+        yield from _wrapped(f"{DECISION_SIGNS['unknown']} {unknown}")
     for comparison in result.comparisons:
-        yield f"  {title(comparison)}"
-        for finding in comparison.findings:
-            yield (
-                f"    {DECISION_SIGNS[finding.decision]} {finding.metric:32} {finding.base:>12} → {finding.head:>12}  "
-                f"{DECISION_WORDS[finding.decision]}: {finding.sentence}"
-            )
-        for note in comparison.notes:
-            yield f"    {note}"
+        yield from _comparison_lines(comparison)
+    for note in result.notes:
+        yield from _wrapped(f"note: {note}")
+    for sentence in advice(result):
+        yield from _wrapped(sentence)
+
+
+def _wrapped(sentence: str) -> list[str]:
+    wrapper = textwrap.TextWrapper(
+        WIDTH, initial_indent="  ", subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
+    )
+    return wrapper.wrap(shown(sentence, 1000))
+
+
+def _comparison_lines(comparison: Comparison) -> Iterator[str]:
+    for scenario, findings in groupby(notable(comparison), key=lambda finding: finding.scenario):
+        yield f"  {title(comparison)}: {scenario}" if scenario else f"  {title(comparison)}"
+        for finding in findings:
+            name = finding.metric.removesuffix(f" ({scenario})")
+            values = f"{finding.base:>8} → {finding.head:>8}"
+            yield f"    {DECISION_SIGNS[finding.decision]} {name:31} {values}  {judgement(finding)}"
+            for cause in finding.causes:
+                yield f"        {shown(cause, 200)}"
+    for note in notes_of(comparison):
+        yield f"    {note}"
 
 
 def title(comparison: Comparison) -> str:
-    return f"{comparison.kind}, {'hard' if comparison.hard else 'advisory'}"
+    return comparison.kind if comparison.hard else f"{comparison.kind}, advisory"
+
+
+def judgement(finding: Finding) -> str:
+    if finding.decision == "same":
+        return finding.sentence
+    return f"{DECISION_WORDS[finding.decision]}: {finding.sentence}"
+
+
+def notable(comparison: Comparison) -> tuple[Finding, ...]:
+    """The findings that a summary shows: the headlines, and the first of the others that have changed."""
+    changed = [one for one in comparison.findings if not one.headline and one.decision != "same"]
+    if comparison.having("worse"):
+        changed = [one for one in changed if one.decision != "unknown"]  # their confirmation was not needed
+    changed.sort(key=lambda finding: finding.decision == "better")
+    return tuple(one for one in comparison.findings if one.headline or one in changed[:MAX_CHANGED])
+
+
+def notes_of(comparison: Comparison) -> list[str]:
+    summarised = notable(comparison)
+    others = [finding for finding in comparison.findings if finding not in summarised]
+    if not others:
+        return list(comparison.notes)
+    scenarios = count(len({finding.scenario for finding in comparison.findings}), "scenario")
+    grown = sum(finding.decision in ("worse", "unknown") for finding in others)
+    note = f"the page has {count(len(others), 'more cost')}, from {scenarios}"
+    return [*comparison.notes, f"{note}; {grown} of them grew" if grown else note]
+
+
+def runs_sentence(result: GateResult) -> str:
+    real = f" ({result.reach.real_runs} on real processes)" if result.reach and result.reach.real_runs else ""
+    return f"{count(result.schedules, 'run')} checked{real}, {len(result.broken)} broke a rule"
+
+
+def reach_sentence(result: GateResult) -> str:
+    """Empty if the change has no lines to aim at, or a violation ended the search."""
+    reach = result.reach
+    if reach is None or not reach.lines or result.broken:
+        return ""
+    on_change = f"{reach.runs_on_change:,} of the search's {count(reach.runs, 'run')} executed the change"
+    lines = count(reach.lines, "changed line")
+    if reach.missed:
+        return f"{on_change}; no run executed {len(reach.missed):,} of its {lines}:"
+    return f"{on_change}; every changed line ran"
+
+
+def missed_places(result: GateResult, limit: int) -> list[str]:
+    """The changed lines that no run executed, by function."""
+    places = []
+    missed = result.reach.missed if result.reach else ()
+    for (path, function), group in groupby(missed, key=lambda line: (line.path, line.function)):
+        numbers = ", ".join(str(line.number) for line in group)
+        places.append(f"{path}:{numbers} in {function}")
+    if len(places) > limit:
+        return [*places[:limit], f"and lines in {count(len(places) - limit, 'more function')}"]
+    return places
+
+
+def advice(result: GateResult) -> Iterator[str]:
+    """What to do about a regression of a change."""
+    if result.broken or not result.worse or result.reach is None:
+        return
+    if functions := result.reach.functions:
+        more = f" and {len(functions) - MAX_FUNCTIONS} more" if len(functions) > MAX_FUNCTIONS else ""
+        yield f"The change affects {', '.join(functions[:MAX_FUNCTIONS])}{more}."
+    metric, _, _ = result.worse[0].partition(" (")
+    if result.change is not None and result.change.base is not None:
+        yield f"If this cost is intended, add the line `Gate-Accept: {metric}` to the commit message."
+    else:
+        yield "If this cost is intended, run `make baseline` and commit the result."
 
 
 def markdown(result: GateResult) -> str:
@@ -44,35 +146,54 @@ def markdown(result: GateResult) -> str:
 def _blocks(result: GateResult) -> Iterator[str]:
     yield f"## {VERDICT_SIGNS[result.verdict]} {text(result.head, 60)} against {text(result.base, 60)}"
     yield text(result.sentence, 600)
-    yield f"{count(result.schedules, 'simulated run')} checked, {len(result.broken)} broke a rule."
+    if result.compared:
+        yield f"Compared {text(result.compared, 400)}."
+    if result.unaffected:
+        return
+    yield f"{runs_sentence(result)}."
     for broken in result.broken[:MAX_VIOLATIONS]:
         again = f", again: {code(f'torture replay {broken.run_directory}', 300)}" if broken.run_directory else ""
-        yield f"- {code(broken.rule, 80)} {text(broken.what, 80)}: {text(broken.sentence, 400)}{again}"
+        yield f"- {code(broken.rule, 80)} {text(broken.what, 160)}: {text(broken.sentence, 400)}{again}"
+    if sentence := reach_sentence(result):
+        yield "\n".join(
+            [text(sentence, 300), *(f"- {code(place, 200)}" for place in missed_places(result, MAX_MISSED))]
+        )
     for unknown in result.unknown:
         yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} {text(unknown, 400)}"
     for comparison in result.comparisons:
-        yield f"### {text(title(comparison), 80)}"
-        rows = [_markdown_row(finding) for finding in comparison.findings]
-        yield table(("", "metric", "base", "head", "decision", "change and interval"), rows)
-        if comparison.notes:
-            yield "\n".join(f"- {text(note, 300)}" for note in comparison.notes)
+        yield from _comparison_blocks(comparison)
+    for note in result.notes:
+        yield f"Note: {text(note, 400)}."
+    for sentence in advice(result):
+        parts = sentence.split("`")
+        yield "".join(code(part, 400) if index % 2 else text(part, 600) for index, part in enumerate(parts))
+
+
+def _comparison_blocks(comparison: Comparison) -> Iterator[str]:
+    findings = notable(comparison)
+    yield f"### {text(title(comparison), 80)}"
+    yield table(("", "metric", "base", "head", "change"), [_markdown_row(finding) for finding in findings])
+    items = [f"{text(one.metric, 80)} grew in {code(cause, 200)}" for one in findings for cause in one.causes]
+    items += [text(note, 300) for note in notes_of(comparison)]
+    if items:
+        yield "\n".join(f"- {item}" for item in items)
 
 
 def _markdown_row(finding: Finding) -> tuple[str, ...]:
     return (
         DECISION_SIGNS[finding.decision],
-        text(finding.metric, 60),
+        text(finding.metric, 80),
         text(finding.base, 30),
         text(finding.head, 30),
-        text(DECISION_WORDS[finding.decision], 30),
-        text(finding.sentence, 200),
+        text(judgement(finding), 200),
     )
 
 
 def junit_xml(result: GateResult) -> str:
     """One case for safety and one for each metric. A regression in an advisory metric is reported, but passes."""
     cases = [_safety(result)]
-    cases += [_case(comparison, finding) for comparison in result.comparisons for finding in comparison.findings]
+    for comparison in result.comparisons:
+        cases += [_case(comparison, finding, result.accepted) for finding in comparison.findings]
     cases += [_unknown(number, why) for number, why in enumerate(result.unknown, 1)]
     failures = sum(case.find("failure") is not None for case in cases)
     errors = sum(case.find("error") is not None for case in cases)
@@ -98,12 +219,14 @@ def _safety(result: GateResult) -> ET.Element:
     return case
 
 
-def _case(comparison: Comparison, finding: Finding) -> ET.Element:
+def _case(comparison: Comparison, finding: Finding, accepted: Sequence[str]) -> ET.Element:
     case = ET.Element("testcase", classname=f"gate.{comparison.kind.replace(' ', '-')}", name=finding.metric)
     message = f"{finding.base} to {finding.head}: {DECISION_WORDS[finding.decision]}: {finding.sentence}"
-    if finding.decision == "worse" and comparison.hard:
+    message = "; ".join([message, *finding.causes])
+    counts = comparison.hard and not is_accepted(finding.metric, accepted)
+    if finding.decision == "worse" and counts:
         ET.SubElement(case, "failure", type="regression", message=shown(message, 500))
-    elif finding.decision == "unknown" and comparison.hard:
+    elif finding.decision == "unknown" and counts:
         ET.SubElement(case, "error", type="cannot tell", message=shown(message, 500))
     else:
         ET.SubElement(case, "system-out").text = shown(message, 500)

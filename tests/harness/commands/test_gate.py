@@ -72,7 +72,7 @@ def test_a_baseline_is_written_and_the_same_code_passes_it(torture: Torture, tmp
     assert "✔ PASS  Not worse than the baseline." in torture.out
     assert "7 of 7 plans ran exactly as in the base" in torture.out
     assert {path.name for path in (tmp_path / "store" / "gate").iterdir()} == {
-        "gate.json", "summary.md", "junit.xml", "compare.png",
+        "gate.json", "summary.md", "junit.xml", "compare.png", "history.jsonl", "report.html", "report.css",
     }  # fmt: skip
 
 
@@ -127,6 +127,8 @@ def test_draw_plans_option_generates_new_plans(torture: Torture, tmp_path: Path)
         (("gate", "--plans", "nothing.jsonl"), "torture gate --draw-plans"),
         (("gate", "--write-baseline", "--calibrate"), "only one of"),
         (("gate", "--salts", "2"), "--salts"),
+        ((*GATE, "--budget", "1m"), "--budget cannot be combined with --plans"),
+        (("gate", "--accept", ""), "--accept needs words"),
         (("gate", "--mutant", "Z99", "--plans", "plans.jsonl"), "no mutant 'Z99'"),
         (("compare",), "name BASE and HEAD"),
         (("compare", "HEAD"), "name BASE and HEAD"),

@@ -1,0 +1,88 @@
+"""Scores the regression gate on a folder of patches: `python -m benchmarks.gate_score FOLDER --budget 1m`.
+
+Each patch is applied to a private clone of HEAD, whose own gate then judges it. A patch whose name begins with "h" is
+harmless, and must pass. Any other one must fail.
+"""
+
+import json
+import resource
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+import click
+
+from harness.paxos.gate.revision import environment_for
+from harness.record.own_commit import PACKAGE_ROOT
+from harness.regression.repository import Repository
+from harness.temporary import TemporaryDirectory
+
+FAILING = (1, 4)
+
+
+class Score(NamedTuple):
+    harmless: bool
+    exit_code: int | None
+    """None if the patch does not apply."""
+    sentence: str
+
+    @property
+    def is_right(self) -> bool:
+        return self.exit_code == 0 if self.harmless else self.exit_code in FAILING
+
+
+def judge_patch(clone: Repository, patch: Path, options: list[str], results: Path | None) -> Score:
+    harmless = patch.name.startswith("h")
+    clone.git("reset", "--hard", "--quiet")
+    clone.git("clean", "-d", "--force", "--quiet")
+    applying = subprocess.run(
+        ["git", "apply", "--3way", patch.absolute()], cwd=clone.top, capture_output=True, text=True
+    )
+    if applying.returncode:
+        return Score(harmless, None, f"does not apply: {applying.stderr.strip().splitlines()[-1]}")
+    command = [sys.executable, "-m", "harness", "gate", "--base", "HEAD", "--json", *options]
+    if results is not None:
+        command += ["--store", str(results.absolute() / patch.stem)]
+    done = subprocess.run(command, cwd=clone.top, env=environment_for(clone.top), capture_output=True, text=True)
+    try:
+        printed = json.loads(done.stdout)
+    except ValueError:
+        return Score(harmless, 2, f"no result: {done.stderr.strip()[-300:]}")
+    return Score(harmless, done.returncode, f"{printed.get('schedules', 0)} runs: {printed.get('sentence')}")
+
+
+def processor_s() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+@click.command(help=__doc__)
+@click.argument("paths", nargs=-1, required=True, type=click.Path(exists=True, path_type=Path))
+@click.option("--budget", default="4m", show_default=True, help="The budget of each gate.")
+@click.option("--jobs", default=2, show_default=True)
+@click.option("--results", type=click.Path(path_type=Path), help="Keep the store of each gate in this folder.")
+def main(paths: tuple[Path, ...], budget: str, jobs: int, results: Path | None) -> None:
+    patches = [patch for path in paths for patch in (sorted(path.glob("*.patch")) if path.is_dir() else [path])]
+    scores = []
+    with TemporaryDirectory() as scratch:
+        Repository(scratch).git("clone", "--quiet", "--shared", str(PACKAGE_ROOT), "clone")
+        for patch in patches:
+            began_s = time.monotonic()
+            used_s = processor_s()
+            score = judge_patch(
+                Repository(scratch / "clone"), patch, ["--budget", budget, "--jobs", str(jobs)], results
+            )
+            scores.append(score)
+            times = f"{time.monotonic() - began_s:.0f} s, {processor_s() - used_s:.0f} processor s"
+            mark = "right" if score.is_right else "WRONG"
+            click.echo(f"{mark}  {patch.stem}: exit code {score.exit_code}, {times}, {score.sentence[:200]}")
+    for harmless, outcome in ((False, "bad patches caught"), (True, "harmless patches passed")):
+        applied = [score for score in scores if score.harmless == harmless and score.exit_code is not None]
+        click.echo(f"{sum(score.is_right for score in applied)} of {len(applied)} {outcome}")
+    sys.exit(0 if all(score.is_right for score in scores) else 1)
+
+
+if __name__ == "__main__":
+    main()

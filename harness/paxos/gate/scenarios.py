@@ -1,0 +1,240 @@
+"""The scenarios whose costs the gate compares, and the plans that it checks on real processes.
+
+A plan names only what its scenario is about. Everything else, above all the timeouts, is each revision's own default.
+"""
+
+from typing import Any, NamedTuple
+
+import msgspec
+
+from harness.paxos.meters import requests
+from harness.paxos.meters.requests import Measure
+from harness.regression.samples import Cost
+from nemesis.plan import MILLISECOND
+
+Json = dict[str, Any]
+
+SIMULATED_COSTS = (
+    Cost(requests.SYNCS, "", 0.05, slack=0.01),
+    Cost(requests.WRITTEN, "bytes", 0.05),
+    Cost(requests.READ, "bytes", 0.10, slack=10),
+    Cost(requests.MESSAGES, "", 0.03),
+    Cost(requests.SENT, "bytes", 0.05),
+    Cost(requests.WORK, "", 0.10),
+    Cost(requests.ALLOCATED, "bytes", 0.15),
+    Cost(requests.PROCESSOR, "", 0.40, exact=False),
+    Cost(requests.SLEEPS, "", 0.10),
+    Cost(requests.MEMORY, "bytes", 0.15),
+    Cost(requests.LEAK, "bytes", 0.25, slack=2000),
+    Cost(requests.DISK, "bytes", 0.15),
+    Cost(requests.MEDIAN, "ns", 0.05),
+    Cost(requests.MEAN, "ns", 0.08),
+    Cost(requests.LAG, "ns", 0.20, slack=MILLISECOND),
+    Cost(requests.GAP, "ns", 0.20, slack=10 * MILLISECOND, steady=False),
+    Cost(requests.LOST, "share", 0.10, slack=0.01),
+)
+REAL_COSTS = (
+    Cost(requests.SYNCS, "", 0.25, exact=False),
+    Cost(requests.SLEEPS, "", 0.25, slack=0.02, exact=False),
+    Cost(requests.WORK, "", 0.25, exact=False),
+    Cost(requests.MEMORY, "bytes", 0.20, exact=False),
+    Cost(requests.OPEN_FILES, "", 0.25, exact=False),
+    Cost(requests.MEDIAN, "ns", 0.50, exact=False),
+)
+
+
+class CostScenario(NamedTuple):
+    name: str
+    plan: Json
+    from_ms: int = 300
+    """The end of the warm-up, which includes the first election."""
+    traced_ms: int = 250
+    """For how long allocations are measured, which is slow."""
+    headlines: tuple[str, ...] = ()
+
+    @property
+    def steady(self) -> bool:
+        return not self.plan.get("faults")
+
+    def encoded(self, seed: int) -> bytes:
+        return msgspec.json.encode({"seed": seed} | self.plan)
+
+    def request(self, seed: int, store: str = "") -> Measure:
+        traced_until_ms = self.from_ms + self.traced_ms
+        return Measure(self.encoded(seed), self.from_ms * MILLISECOND, traced_until_ms * MILLISECOND, store)
+
+
+def _plan(duration_ms: int, workload: Json, **fields: Any) -> Json:
+    load = {"rate": 200.0, "keys": 5, "value_bytes": 64, "mix": _STEADY_MIX} | workload
+    return {"duration_ns": duration_ms * MILLISECOND, "workload": load} | fields
+
+
+def _fault(kind: str, target: str, at_ms: int, duration_ms: int, **params: Any) -> Json:
+    times = {"at_ns": at_ms * MILLISECOND, "duration_ns": duration_ms * MILLISECOND}
+    return {"kind": kind, "target": target, "params": params} | times
+
+
+def _repeated(kind: str, target: str, times: int, every_ms: int, duration_ms: int, **params: Any) -> list[Json]:
+    return [_fault(kind, target, 400 + number * every_ms, duration_ms, **params) for number in range(times)]
+
+
+_STEADY_MIX = {"read": 0.3, "local-read": 0.05, "write": 0.4, "cas": 0.15, "delete": 0.1}
+"""It has no appends, so the state does not grow."""
+_WRITES = {"write": 1.0}
+_READS = {"read": 0.9, "write": 0.1}
+_MULTI_KEY = {"txn-register": 0.3, "bank": 0.3, "counter": 0.1, "append": 0.1, "guarded": 0.2}
+_OFTEN = {"snapshot_every": 40, "keep_slots": 10}
+"""Limits with which a short run has many snapshots."""
+_BLOCKING = {"sync_blocks": True}
+_FAR_APART = {"latency_ns": 10 * MILLISECOND}
+_WORK = (requests.WORK, requests.ALLOCATED)
+
+SIMULATED = (
+    CostScenario(
+        "small state",
+        _plan(2700, {"rate": 250.0}, limits=_OFTEN),
+        headlines=(
+            requests.MEDIAN,
+            requests.SYNCS,
+            requests.WRITTEN,
+            requests.MESSAGES,
+            requests.SENT,
+            *_WORK,
+            requests.MEMORY,
+            requests.LEAK,
+        ),
+    ),
+    CostScenario(
+        "large state",
+        _plan(
+            1500,
+            {"rate": 3000.0, "keys": 10_000, "clients": 500, "mix": {"write": 0.85, "read": 0.1, "cas": 0.05}},
+            limits={"snapshot_every": 0},
+            disk=_BLOCKING,
+        ),
+        from_ms=1350,
+        traced_ms=40,
+        headlines=_WORK,
+    ),
+    CostScenario(
+        "saturated",
+        _plan(450, {"rate": 0.0, "clients": 64, "keys": 100}, disk=_BLOCKING),
+        traced_ms=40,
+    ),
+    CostScenario(
+        "catch-up from the log",
+        _plan(1900, {}, limits={"page_bytes": 4096}, faults=_repeated("kill", "one", 2, 750, 400)),
+        from_ms=700,
+        traced_ms=300,
+    ),
+    CostScenario(
+        "catch-up from a snapshot",
+        _plan(
+            1900,
+            {"keys": 1000, "value_bytes": 2000, "mix": _WRITES},
+            limits=_OFTEN,
+            faults=_repeated("kill", "one", 2, 750, 400),
+        ),
+        from_ms=700,
+        traced_ms=300,
+    ),
+    CostScenario(
+        "leader changes",
+        _plan(4000, {"rate": 50.0}, limits=_OFTEN, faults=_repeated("pause", "leader", 6, 600, 350)),
+        traced_ms=700,
+    ),
+    CostScenario("default limits", _plan(2800, {"rate": 250.0}), traced_ms=100),
+    CostScenario("separate roles", _plan(1300, {}, cluster={"deployment": "classic"}, limits=_OFTEN)),
+    CostScenario("lease reads", _plan(1300, {"mix": _READS}, cluster={"reads": "lease"})),
+    CostScenario("index reads", _plan(1300, {"mix": _READS}, cluster={"reads": "index"})),
+    CostScenario("large values", _plan(1300, {"keys": 50, "value_bytes": 30_000}, limits=_OFTEN)),
+    CostScenario(
+        "five distant nodes",
+        _plan(1000, {"rate": 400.0, "clients": 64}, cluster={"nodes": 5}, network=_FAR_APART),
+        from_ms=500,
+        traced_ms=80,
+    ),
+    CostScenario(
+        "lossy links", _plan(2300, {"rate": 100.0}, faults=[_fault("drop", "all", 300, 2000, probability=0.1)])
+    ),
+    CostScenario(
+        "multi-key commands and checksums",
+        _plan(1300, {"mix": _MULTI_KEY, "keys": 50, "bound": 0.2}, limits=_OFTEN | {"checksum_every": 20}),
+    ),
+    CostScenario(
+        "power cuts", _plan(2200, {"rate": 100.0}, faults=_repeated("power", "all", 3, 600, 50)), traced_ms=700
+    ),
+    CostScenario(
+        "member changes",
+        _plan(
+            2000,
+            {"rate": 60.0},
+            cluster={"spares": 1},
+            limits=_OFTEN,
+            faults=[_fault("wipe", "one", 400, 100), _fault("members", "one", 1200, 500, change="replace")],
+        ),
+        traced_ms=700,
+    ),
+    CostScenario("session turnover", _plan(1300, {"rate": 100.0, "clients": 30}, limits=_OFTEN | {"max_sessions": 20})),
+    CostScenario("idle", _plan(3300, {"rate": 3.0}), traced_ms=700),
+)
+"""The most telling scenarios come first, because a short budget may not reach the last ones."""
+
+_REAL_TIMING = {
+    "heartbeat_ns": 50 * MILLISECOND,
+    "election_timeout_ns": 300 * MILLISECOND,
+    "retransmit_ns": 100 * MILLISECOND,
+    "client_retry_ns": 200 * MILLISECOND,
+    "operation_timeout_ns": 2000 * MILLISECOND,
+}
+_PATIENT_TIMING = {name: 2 * value for name, value in _REAL_TIMING.items()}
+"""For measured runs, in which an election or a retry would be noise."""
+
+
+def _real_plan(duration_ms: int, workload: Json, *faults: Json, **fields: Any) -> Json:
+    usual = {"timing": _REAL_TIMING, "settle_ns": 10_000 * MILLISECOND, "limits": _OFTEN, "faults": faults}
+    return _plan(duration_ms, workload, **(usual | fields))
+
+
+def _measured_real_plan(workload: Json) -> Json:
+    return _real_plan(3500, workload | {"rate": 0.0}, timing=_PATIENT_TIMING, final_power_cut=False)
+
+
+REAL = (
+    CostScenario("real processes, one client", _measured_real_plan({"clients": 1, "operations": 150})),
+    CostScenario("real processes, 32 clients", _measured_real_plan({"clients": 32, "operations": 1000})),
+)
+
+REAL_CHECKS: dict[str, Json] = {
+    "power cuts": _real_plan(
+        6000,
+        {},
+        _fault("power", "all", 1500, 200),
+        _fault("kill", "leader", 3000, 700),
+        _fault("power", "all", 4800, 200, unsynced="torn"),
+    ),
+    "failing disks": _real_plan(
+        7000,
+        {"value_bytes": 2000},
+        _fault("disk_full", "one", 1200, 500),
+        _fault("sync_error", "leader", 2500, 500),
+        _fault("slow_sync", "one", 3500, 700),
+        _fault("power", "all", 4500, 200, unsynced="garbled"),
+        _fault("wipe", "one", 5800, 200),
+    ),
+    "large values": _real_plan(
+        5000,
+        {"rate": 100.0, "keys": 100, "value_bytes": 60_000, "clients": 32},
+        _fault("pause", "one", 1200, 1200),
+        _fault("kill", "leader", 3200, 700),
+    ),
+    "separate roles": _real_plan(
+        5000,
+        {"malformed": 0.05},
+        _fault("partition", "leader", 1200, 900, shape="isolate"),
+        _fault("clock_jump", "one", 2300, 500),
+        _fault("power", "all", 3300, 200, unsynced="scattered"),
+        cluster={"deployment": "classic"},
+    ),
+}
+"""Plans for real processes, by name. Every gate runs the first two."""

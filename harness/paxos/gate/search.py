@@ -1,0 +1,168 @@
+"""Searches for a violation, in the simulator and on real processes, and notes which changed lines have run."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from concurrent.futures import Future, wait
+from itertools import count
+
+import msgspec
+
+from harness.paxos.gate.revision import Answer
+from harness.paxos.gate.scenarios import REAL_CHECKS, SIMULATED
+from harness.paxos.gate.session import Session
+from harness.paxos.meters.requests import Check, Checked, Failed
+from harness.regression.aim import Aim, Choice
+from harness.regression.changed_lines import Line
+from harness.regression.result import Reach
+
+STRATEGIES = {
+    "portfolio": 12.0,
+    "combined-features": 1.5,
+    "large-values": 1.5,
+    "reads": 1.5,
+    "members": 1.5,
+    "damaged-disk": 1.5,
+    "checksums": 1.0,
+    "multi_ops": 1.0,
+    "epochs": 0.7,
+    "sizes": 1.0,
+    "malformed": 0.4,
+    "resumed-election": 0.6,
+    "long_promise": 0.6,
+    "snapshot-catch-up": 0.6,
+    "leader-behind-compaction": 0.4,
+    "extreme-sizes": 0.6,
+    "lost-replies": 0.6,
+    "bad-clocks": 0.4,
+    "crash-before-first-sync": 0.4,
+}
+"""Strategy -> its weight. The portfolio contains the others too, but has each feature in only a few of its plans."""
+SCENARIOS = {f"scenario {scenario.name!r}": scenario for scenario in SIMULATED}
+"""The cost scenarios are checked too: they are longer than generated plans, and have larger states."""
+SCENARIO_WEIGHT = 0.02
+SALT_STEP = 1_000_000
+USUAL_REAL_RUNS = 2
+REAL_TRIES = 3
+
+
+class Search:
+    def __init__(self, session: Session, lines: Sequence[Line], real: "RealChecks | None") -> None:
+        self._session = session
+        self._lines = lines
+        self._real = real
+        self._aim = Aim(STRATEGIES | dict.fromkeys(SCENARIOS, SCENARIO_WEIGHT), lines)
+        self._changed = {index for index, line in enumerate(lines) if line.changed}
+        self._runs = 0
+        self._on_target = 0
+        self._runs_by_line: Counter[int] = Counter()
+        self._simulated: set[int] = set()
+
+    def run(self, until: float) -> None:
+        """Search until that share of the budget is spent. Raises Violated."""
+        session = self._session
+        choices = session.until(until, iter(self._aim.choose, None), at_least=session.jobs)
+        for choice, answer in session.each(self._simulate, choices, "searching"):
+            self._aim.record(choice, answer.executed)
+            self._simulated |= answer.executed
+            self._count(answer.executed)
+            session.count_run(f"{choice.source}, seed {choice.seed}", _request(choice), answer.value)
+            self.collect_real_runs(block=False)
+
+    def collect_real_runs(self, *, block: bool) -> None:
+        """Without ``block``, the next run on real processes begins. With it, all required ones are waited for."""
+        if self._real is not None:
+            for executed in self._real.collect(block=block, keep_going=self.needs_real_processes and not block):
+                self._count(executed)
+
+    @property
+    def needs_real_processes(self) -> bool:
+        """Whether some changed code has run on real processes, but never in the simulator."""
+        if self._real is None:
+            return False
+        return self._real.files_changed or bool(self._changed & (self._runs_by_line.keys() - self._simulated))
+
+    @property
+    def reach(self) -> Reach:
+        changed = sorted(self._changed)
+        missed = tuple(self._lines[index] for index in changed if not self._runs_by_line[index])
+        return Reach(
+            runs=self._runs,
+            runs_on_change=self._on_target,
+            real_runs=self._real.passed if self._real else 0,
+            lines=len(changed),
+            missed=missed,
+            functions=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in self._lines)),
+        )
+
+    def _simulate(self, choice: Choice) -> Answer:
+        return self._session.probed.ask(_request(choice))
+
+    def _count(self, executed: frozenset[int]) -> None:
+        self._runs += 1
+        self._on_target += bool(executed & self._changed)
+        self._runs_by_line.update(executed)
+
+
+def _request(choice: Choice) -> Check:
+    salt = choice.salt * SALT_STEP
+    if choice.source in SCENARIOS:
+        return Check(plan=SCENARIOS[choice.source].encoded(choice.seed), salt=salt)
+    return Check(choice.source, choice.seed, salt=salt)
+
+
+class RealChecks:
+    """Runs plans on real processes, one at a time. They mostly wait, so they run beside the search.
+
+    A stalled machine can leave a run without a verdict, or make it miss a deadline. Such a run is repeated, and a
+    liveness violation counts only if every try has one. Any other violation counts at once.
+    """
+
+    def __init__(self, session: Session, files_changed: bool) -> None:
+        self._session = session
+        self.files_changed = files_changed
+        """Whether the change touches code that only real processes run."""
+        self.passed = 0
+        self.undecided: list[str] = []
+        self._plans = ((name, seed) for seed in count(1) for name in REAL_CHECKS)
+        self._required = len(REAL_CHECKS) if files_changed else USUAL_REAL_RUNS
+        self._started = 0
+        self._running: Future[tuple[str, Check, Answer]] | None = None
+
+    def collect(self, *, block: bool, keep_going: bool) -> Iterator[frozenset[int]]:
+        """Yield the executed lines of each finished run. Raises Violated."""
+        while True:
+            if self._running is None:
+                is_required = self._started == 0 or (self._started < self._required and self._session.spent() < 1)
+                if not is_required and not keep_going:
+                    return
+                self._started += 1
+                self._running = self._session.threads.submit(self._run, *next(self._plans))
+            if not wait([self._running], timeout=1.0 if block else 0).done:
+                if not block:
+                    return
+                self._session.show("real processes")
+                continue
+            name, request, answer = self._running.result()
+            self._running = None
+            yield answer.executed
+            self._count(name, request, answer.value)
+
+    def _count(self, name: str, request: Check, outcome: Checked | Failed) -> None:
+        if isinstance(outcome, Failed) or outcome.undecided:
+            self.undecided.append(f"the run {name!r} on real processes had no verdict: {outcome.sentence}")
+            return
+        self._session.count_run(f"real processes, {name}", request, outcome)
+        self.passed += 1
+
+    def _run(self, name: str, seed: int) -> tuple[str, Check, Answer]:
+        plan = msgspec.json.encode(REAL_CHECKS[name] | {"seed": seed})
+        request = Check(plan=plan, store=str(self._session.scratch / "store"))
+        undecided = None
+        for _ in range(REAL_TRIES):
+            answer = self._session.probed.ask(request)
+            outcome = answer.value
+            if isinstance(outcome, Failed) or outcome.undecided:
+                undecided = answer
+            elif not outcome.rule.startswith("liveness/"):
+                return name, request, answer
+        return name, request, undecided or answer

@@ -1,0 +1,96 @@
+"""What the stages of one gate share: the revisions, the workers, the clock, and the violations found."""
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from dataclasses import dataclass, field
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple, Self, TypeVar
+
+from harness.api.listener import Listener, Work
+from harness.paxos.gate.revision import Revision
+from harness.paxos.meters.requests import Check, Checked, Failed
+from reports.wording import count
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+MAX_STRETCH = 3
+"""However busy the machine is, the budget ends after this multiple of it in real time."""
+
+
+class Moment(NamedTuple):
+    real_s: float
+    processor_s: float
+
+    @classmethod
+    def now(cls) -> Self:
+        return cls(time.monotonic(), time.process_time())
+
+
+class Violated(Exception):
+    """A run of the newer code broke a rule, which ends the gate."""
+
+    def __init__(self, what: str, request: Check, outcome: Checked | Failed) -> None:
+        super().__init__(what)
+        self.what = what
+        self.request = request
+        self.outcome = outcome
+
+
+@dataclass
+class Session:
+    head: Revision
+    """The newer code with counters of its work, like ``base``."""
+    probed: Revision
+    """The newer code with probes at the changed lines."""
+    base: Revision | None
+    scratch: Path
+    jobs: int
+    budget_s: float
+    listener: Listener
+    threads: ThreadPoolExecutor
+    began: Moment
+    runs: int = 0
+    """The checked runs of the newer code."""
+    notes: list[str] = field(default_factory=list)
+
+    def spent(self) -> float:
+        """The share of the budget that is used up. It counts processor time, so a busy machine checks no less."""
+        workers_s = sum(revision.processor_s for revision in (self.head, self.probed, self.base) if revision)
+        per_job_s = (workers_s + time.process_time() - self.began.processor_s) / self.jobs
+        real_s = time.monotonic() - self.began.real_s
+        return max(per_job_s, real_s / MAX_STRETCH) / self.budget_s
+
+    def show(self, stage: str) -> None:
+        done = min(100, int(100 * self.spent()))
+        self.listener.work_progress(Work("gate", done, 100, "% of the budget", f"{count(self.runs, 'run')}, {stage}"))
+
+    def each(self, work: Callable[[Item], Result], items: Iterable[Item], stage: str) -> Iterator[tuple[Item, Result]]:
+        """Work on ``jobs`` items at a time. An item is taken only when a worker is free, so it can depend on results."""
+        waiting = iter(items)
+        running: dict[Future[Result], Item] = {}
+        while True:
+            for item in islice(waiting, self.jobs - len(running)):
+                running[self.threads.submit(work, item)] = item
+            if not running:
+                return
+            self.show(stage)
+            done, _ = wait(running, timeout=1.0, return_when=FIRST_COMPLETED)
+            for future in done:
+                yield running.pop(future), future.result()
+
+    def until(self, share: float, items: Iterable[Item], at_least: int = 0) -> Iterator[Item]:
+        """The items, until that share of the budget is spent."""
+        waiting = iter(items)
+        yield from islice(waiting, at_least)
+        while self.spent() < share and (taken := list(islice(waiting, 1))):
+            yield taken[0]
+
+    def count_run(self, what: str, request: Check, outcome: Checked | Failed) -> Checked:
+        """Raises Violated if the run broke a rule."""
+        self.runs += 1
+        if isinstance(outcome, Failed) or outcome.rule:
+            raise Violated(what, request, outcome)
+        return outcome

@@ -1,0 +1,114 @@
+"""Answers the gate's requests, which arrive pickled on standard input, until that ends.
+
+Each answer is followed by the processor time that has been used so far.
+
+Each request runs in a forked process. So no run sees what an earlier one left in memory, and a crash, a leak or an
+endless loop ends only that run.
+"""
+
+import contextlib
+import gc
+import os
+import pickle
+import resource
+import signal
+import sys
+import traceback
+from importlib import import_module
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.paxos.meters import real, simulated
+from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Request
+from nemesis.plan import Plan, decode_plan, encode_plan
+from nemesis.strategies import STRATEGIES, generate
+
+PROCESSOR_LIMIT_S = 60
+WAIT_LIMIT_S = 300
+MEMORY_LIMIT_BYTES = 4 << 30
+
+
+def main() -> None:
+    answers = os.fdopen(os.dup(sys.stdout.fileno()), "wb")
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # the tested code may print
+    for strategy in STRATEGIES.values():
+        import_module(strategy.module)
+    gc.freeze()
+    with contextlib.suppress(EOFError):
+        while True:
+            answers.write(_answer_in_child(pickle.load(sys.stdin.buffer)))
+            used = os.times()
+            answers.write(pickle.dumps(used.user + used.system + used.children_user + used.children_system))
+            answers.flush()
+
+
+def _answer_in_child(request: Request) -> bytes:
+    reading, writing = os.pipe()
+    child = os.fork()
+    if child == 0:
+        try:
+            with os.fdopen(writing, "wb") as pipe:
+                pipe.write(pickle.dumps(_guarded_answer(request)))
+        finally:
+            os._exit(0)
+    os.close(writing)
+    with os.fdopen(reading, "rb") as pipe:
+        answer = pipe.read()
+    _, status = os.waitpid(child, 0)
+    if answer:
+        return answer
+    code = os.waitstatus_to_exitcode(status)
+    if code in (-signal.SIGXCPU, -signal.SIGALRM):
+        limits = f"{PROCESSOR_LIMIT_S} s of processor time or {WAIT_LIMIT_S} s of real time"
+        return pickle.dumps(Failed("harness/hang", f"the run did not end within {limits}"))
+    return pickle.dumps(Failed("harness/died", f"the process of the run ended with status {code}"))
+
+
+def _guarded_answer(request: Request) -> object:
+    if not request.store:  # a run on real processes has its own watchdog
+        signal.alarm(WAIT_LIMIT_S)
+        _lower_limit(resource.RLIMIT_CORE, 0)
+        _lower_limit(resource.RLIMIT_CPU, PROCESSOR_LIMIT_S)
+        _lower_limit(resource.RLIMIT_AS, MEMORY_LIMIT_BYTES)
+    try:
+        return _check(request) if isinstance(request, Check) else _measure(request)
+    except Exception as error:
+        place = traceback.extract_tb(error.__traceback__)[-1]
+        where = f"{Path(place.filename).name}, line {place.lineno}"
+        return Failed("harness/error", f"{type(error).__name__}: {error} ({where})")
+
+
+def _lower_limit(kind: int, limit: int) -> None:
+    with contextlib.suppress(OSError, ValueError):  # it is lower already, or the system does not have it
+        resource.setrlimit(kind, (limit, resource.getrlimit(kind)[1]))
+
+
+def _check(request: Check) -> Checked:
+    plan = _plan_of(request)
+    if request.only_plan:
+        return Checked(plan=encode_plan(plan))
+    if request.store:
+        return real.check(plan, Path(request.store))
+    run, observed = simulated.observe(plan)
+    checked = Checked(observed=observed if request.observe else None)
+    if not run.violations:
+        return checked
+    first = run.violations[0]
+    return replace(checked, rule=first.rule, sentence=first.sentence, plan=encode_plan(plan))
+
+
+def _plan_of(request: Check) -> Plan:
+    plan = generate(request.strategy, request.seed) if request.strategy else decode_plan(request.plan)
+    return replace(plan, name="gate", seed=plan.seed + request.salt)
+
+
+def _measure(request: Measure) -> object:
+    plan = decode_plan(request.plan)
+    if request.store:
+        return real.measure(plan, Path(request.store))
+    return simulated.CostMeter(plan, request).run()
+
+
+if __name__ == "__main__":
+    main()

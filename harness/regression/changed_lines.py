@@ -1,0 +1,193 @@
+"""Finds the Python statements that a change affects, and compiles probes into them.
+
+Versions are compared by their syntax trees, so comments, docstrings and layout are no change. A probe is one assignment
+before a statement; all other code runs at full speed, and line numbers stay as they are.
+"""
+
+import ast
+import difflib
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+_BLOCKS = ("body", "orelse", "finalbody", "handlers", "cases")
+_FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+_HITS = "_gate_hits"
+
+
+class Line(msgspec.Struct, frozen=True, order=True):
+    """The first line of a statement inside a function."""
+
+    path: str
+    number: int
+    function: str
+    changed: bool = True
+    """If false, it is only a branch of a changed function. Runs that take it are preferred too."""
+
+
+class _Statement(NamedTuple):
+    node: ast.stmt
+    scope: str
+    """The qualified name of the enclosing function or class."""
+    in_function: bool
+    depth: int
+    starts_block: bool
+
+    @property
+    def key(self) -> tuple[str, int, str]:
+        header = [ast.dump(part) if isinstance(part, ast.AST) else repr(part) for part in _header(self.node)]
+        return self.scope, self.depth, f"{type(self.node).__name__}{header}"
+
+
+def same_code(old: str, new: str) -> bool:
+    """Whether two versions of a module differ only in comments, docstrings and layout."""
+    try:
+        return [one.key for one in _statements(old)] == [one.key for one in _statements(new)]
+    except (SyntaxError, ValueError):
+        return False
+
+
+def affected_lines(old: Mapping[str, str], new: Mapping[str, str]) -> list[Line]:
+    """``old`` maps each changed file to its earlier text, and ``new`` every file of the program to its current text.
+
+    A removed statement counts as a change of its neighbour. A changed constant or field counts as a change of the
+    statements that use its name.
+    """
+    program = {path: _statements_if_valid(text) for path, text in new.items()}
+    lines: set[Line] = set()
+    names: set[str] = set()
+    for path, text in old.items():
+        statements = program.get(path, [])
+        changed = list(_changed(_statements_if_valid(text), statements))
+        lines.update(_line(path, one) for one in changed if one.in_function)
+        for one in changed:
+            if not one.in_function:
+                names.update(_assigned_names(one.node))
+                lines.update(_line(path, entry) for entry in _entry_of(one, statements))
+    if names:
+        for path, statements in program.items():
+            lines.update(_line(path, one) for one in statements if one.in_function and names & _used_names(one.node))
+    return sorted(lines | set(_branches(lines, program)))
+
+
+def with_probes(text: str, indexes: Mapping[int, int], hits_module: str) -> ast.Module:
+    """The module with ``HITS[index] = 1`` before the statement at each line number in ``indexes``.
+
+    ``hits_module`` names the module that defines ``HITS``.
+    """
+    module = ast.parse(text)
+    for parent in list(ast.walk(module)):
+        for field in ("body", "orelse", "finalbody"):
+            block = getattr(parent, field, None)
+            if isinstance(block, list):
+                setattr(parent, field, list(_probed(block, indexes)))
+    insert_preamble(module, f"from {hits_module} import HITS as {_HITS}")
+    return module
+
+
+def insert_preamble(module: ast.Module, code: str) -> None:
+    """Insert code at the top, after what must come first."""
+    first = [node for node in module.body if is_docstring(node) or getattr(node, "module", "") == "__future__"]
+    position = next((index for index, node in enumerate(module.body) if node not in first), len(module.body))
+    module.body[position:position] = ast.parse(code).body
+
+
+def _probed(block: Sequence[ast.stmt], indexes: Mapping[int, int]) -> Iterator[ast.stmt]:
+    for node in block:
+        if node.lineno in indexes and not is_docstring(node):
+            (probe,) = ast.parse(f"{_HITS}[{indexes[node.lineno]}] = 1").body
+            yield ast.increment_lineno(probe, node.lineno - 1)
+        yield node
+
+
+def _changed(old: Sequence[_Statement], new: Sequence[_Statement]) -> Iterator[_Statement]:
+    matcher = difflib.SequenceMatcher(None, [one.key for one in old], [one.key for one in new], autojunk=False)
+    for edit, old_start, _, start, end in matcher.get_opcodes():
+        if edit == "delete":
+            removed = old[old_start]
+            neighbours = [*new[start : start + 1], *new[max(0, start - 1) : start]]
+            in_scope = [one for one in neighbours if one.scope == removed.scope and one.in_function]
+            yield from sorted(in_scope, key=lambda one: one.depth != removed.depth)[:1]
+        elif edit != "equal":
+            yield from new[start:end]
+
+
+def _entry_of(definition: _Statement, statements: Sequence[_Statement]) -> list[_Statement]:
+    """The first statement of a function, which stands for its signature."""
+    if not isinstance(definition.node, _FUNCTIONS):
+        return []
+    return [one for one in statements if one.node in definition.node.body][:1]
+
+
+def _branches(lines: set[Line], program: Mapping[str, Sequence[_Statement]]) -> Iterator[Line]:
+    functions = {(line.path, line.function) for line in lines}
+    for path, statements in program.items():
+        for one in statements:
+            if one.starts_block and (path, one.scope) in functions and _line(path, one) not in lines:
+                yield Line(path, one.node.lineno, one.scope, changed=False)
+
+
+def _line(path: str, statement: _Statement) -> Line:
+    return Line(path, statement.node.lineno, statement.scope)
+
+
+def _assigned_names(node: ast.stmt) -> set[str]:
+    names = (part for part in _header_nodes(node) if isinstance(part, ast.Name))
+    return {name.id for name in names if isinstance(name.ctx, ast.Store)}
+
+
+def _used_names(node: ast.stmt) -> set[str]:
+    parts = list(_header_nodes(node))
+    variables = {part.id for part in parts if isinstance(part, ast.Name)}
+    return variables | {part.attr for part in parts if isinstance(part, ast.Attribute)}
+
+
+def _header_nodes(node: ast.stmt) -> Iterator[ast.AST]:
+    for part in _header(node):
+        if isinstance(part, ast.AST):
+            yield from ast.walk(part)
+
+
+def _header(node: ast.AST) -> Iterator[object]:
+    """The parts of a statement, without the statements that are nested in it."""
+    for field, value in ast.iter_fields(node):
+        if field in ("handlers", "cases"):
+            for clause in value:
+                yield from _header(clause)
+        elif field in _BLOCKS:
+            yield sum(not is_docstring(one) for one in value) > 0
+        elif isinstance(value, list):
+            yield from value
+        else:
+            yield value
+
+
+def _statements_if_valid(text: str) -> list[_Statement]:
+    """Invalid code has no statements. Importing it will report the error."""
+    try:
+        return _statements(text)
+    except (SyntaxError, ValueError):
+        return []
+
+
+def _statements(text: str) -> list[_Statement]:
+    return list(_nested(ast.parse(text), scope="", in_function=False, depth=0))
+
+
+def _nested(parent: ast.AST, scope: str, in_function: bool, depth: int) -> Iterator[_Statement]:
+    """The statements below ``parent``, in the order of the source. Each kind of block has its own ``depth``."""
+    if isinstance(parent, (*_FUNCTIONS, ast.ClassDef)):
+        scope = f"{scope}.{parent.name}" if scope else parent.name
+        in_function = in_function or isinstance(parent, _FUNCTIONS)
+    for field in ("body", "handlers", "cases", "orelse", "finalbody"):
+        block = [node for node in getattr(parent, field, ()) if not is_docstring(node)]
+        level = depth + _BLOCKS.index(field)
+        for node in block:
+            if isinstance(node, ast.stmt):
+                yield _Statement(node, scope, in_function, level, starts_block=in_function and node is block[0])
+            yield from _nested(node, scope, in_function, level + len(_BLOCKS))
+
+
+def is_docstring(node: ast.AST) -> bool:
+    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant) and isinstance(node.value.value, str)

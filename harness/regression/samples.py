@@ -1,0 +1,170 @@
+"""Compares the costs of two versions, such as syncs for each command, and names what grew.
+
+A *sample* holds the costs of one run of one scenario. Base and head are sampled in pairs, with the same seed. Equal
+behaviour gives equal counts, so one pair usually settles a scenario. But a harmless change can also shift the random
+delays. So a cost that exceeds its tolerance is only a suspect, and further pairs are run until a t-test confirms it or
+its mean falls within the tolerance.
+"""
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from statistics import fmean, stdev
+
+import msgspec
+
+from harness.regression.result import Decision, Finding
+from harness.regression.units import Unit, change_between, written
+from reports.wording import count
+
+MIN_PAIRS = 3
+MAX_PAIRS = 8
+_CRITICAL_T = {3: 22.33, 4: 10.21, 5: 7.17, 6: 5.89, 7: 5.21, 8: 4.79}
+"""By the number of pairs: Student's t for a one-sided error probability of 0.001."""
+MAX_CAUSES = 3
+CAUSE_SHARE = 0.15
+"""A part is named if it accounts for this share of the growth."""
+
+
+class Cost(msgspec.Struct, frozen=True):
+    """A quantity of which less is better."""
+
+    name: str
+    unit: Unit
+    tolerance: float
+    """The relative increase that is no regression."""
+    slack: float = 0.0
+    """The absolute increase that is no regression, for costs near zero."""
+    exact: bool = True
+    """False if it depends on the machine or its load. It is then shown only if it is worse."""
+    steady: bool = True
+    """False if it depends on the random delays even without faults."""
+
+
+Sample = Mapping[str, Mapping[str, float]]
+"""The name of a cost -> its parts, such as functions -> their amounts. The part "" is not attributed to anything."""
+
+
+class Scenario(msgspec.Struct):
+    """The samples of one scenario. ``base`` stays empty if there is no base."""
+
+    name: str
+    costs: Sequence[Cost]
+    headlines: Sequence[str] = ()
+    """The costs that are shown even if they have not changed."""
+    steady: bool = True
+    """False if it has faults, whose cost depends on the random delays."""
+    base: list[Sample] = []
+    head: list[Sample] = []
+    details: tuple[Sample, Sample] = ({}, {})
+    """For costs whose usual samples have no parts: a pair of samples that has them."""
+
+    def findings(self) -> list[Finding]:
+        return [self._finding(cost) for cost in self._measured()]
+
+    def suspicion(self) -> float:
+        """How many tolerances the worst undecided cost has grown by; 0 if no further pair is needed."""
+        if not self.base or len(self.head) >= MAX_PAIRS:
+            return 0.0
+        suspects = [cost for cost in self._measured() if self._decision(cost) == "unknown"]
+        return max((self._excess(cost) for cost in suspects), default=0.0)
+
+    def is_worse(self, name: str) -> bool:
+        costs = [cost for cost in self._measured() if cost.name == name]
+        return bool(self.base) and any(self._decision(cost) == "worse" for cost in costs)
+
+    def _measured(self) -> list[Cost]:
+        samples = [*self.base, *self.head]
+        return [cost for cost in self.costs if samples and all(cost.name in sample for sample in samples)]
+
+    def _excess(self, cost: Cost) -> float:
+        """The mean growth, as a multiple of what is tolerated."""
+        before = fmean(_totals(self.base, cost))
+        after = fmean(_totals(self.head, cost))
+        return (after - before) / _tolerated(cost, before)
+
+    def _decision(self, cost: Cost) -> Decision:
+        excess = self._excess(cost)
+        if excess < -1 and cost.exact:
+            return "better"
+        if excess <= 1:
+            return "same"
+        if self._is_significant(cost):
+            return "worse"
+        return "unknown" if len(self.head) < MAX_PAIRS else "same"
+
+    def _is_significant(self, cost: Cost) -> bool:
+        """Whether the pairs show that the cost has grown by at least half of what is tolerated."""
+        pairs = list(zip(_totals(self.base, cost), _totals(self.head, cost), strict=True))
+        if len(pairs) < MIN_PAIRS:
+            return False
+        growths = [math.log((after + 1e-12) / (before + _tolerated(cost, before) / 2)) for before, after in pairs]
+        error = stdev(growths) / math.sqrt(len(growths))
+        return fmean(growths) > _CRITICAL_T[min(len(pairs), MAX_PAIRS)] * error
+
+    def _finding(self, cost: Cost) -> Finding:
+        after = fmean(_totals(self.head, cost))
+        finding = Finding(
+            metric=f"{cost.name} ({self.name})",
+            base="-",
+            head=written(after, cost.unit),
+            decision="same",
+            sentence="not compared",
+            interval=None,
+            head_value=after,
+            unit=cost.unit,
+            scenario=self.name,
+            headline=cost.name in self.headlines,
+            exact=cost.exact,
+            tolerance=cost.tolerance,
+            slack=cost.slack,
+            steady=self.steady and cost.steady,
+        )
+        if not self.base:
+            return finding
+        before = fmean(_totals(self.base, cost))
+        decision = self._decision(cost)
+        return msgspec.structs.replace(
+            finding,
+            base=written(before, cost.unit),
+            base_value=before,
+            decision=decision,
+            sentence=f"{change_between(before, after)} ({self._reason(cost, decision)})",
+            causes=tuple(self._causes(cost)) if decision in ("worse", "unknown") else (),
+        )
+
+    def _reason(self, cost: Cost, decision: Decision) -> str:
+        pairs = f"{count(len(self.head), 'pair')} of runs"
+        if decision == "unknown":
+            return f"not confirmed, {pairs}"
+        if decision == "same" and self._excess(cost) > 1:
+            return f"within the variation of {pairs}"
+        if cost.slack > cost.tolerance * fmean(_totals(self.base, cost)):
+            return f"tolerance {written(cost.slack, cost.unit)}"
+        return f"tolerance {100 * cost.tolerance:.0f} %"
+
+    def _causes(self, cost: Cost) -> Iterator[str]:
+        before = _mean_parts(self.base, cost)
+        after = _mean_parts(self.head, cost)
+        if cost.name in self.details[0]:
+            before, after = (sample[cost.name] for sample in self.details)
+        growth = {part: amount - before.get(part, 0) for part, amount in after.items() if part}
+        total = sum(after.values()) - sum(before.values())
+        for part in sorted(growth, key=growth.__getitem__, reverse=True)[:MAX_CAUSES]:
+            if growth[part] >= CAUSE_SHARE * total > 0:
+                yield f"{part}: +{written(growth[part], cost.unit)}"
+
+
+def _tolerated(cost: Cost, before: float) -> float:
+    return max(cost.tolerance * before, cost.slack, 1e-9)
+
+
+def _totals(samples: Sequence[Sample], cost: Cost) -> list[float]:
+    return [sum(sample[cost.name].values()) for sample in samples]
+
+
+def _mean_parts(samples: Sequence[Sample], cost: Cost) -> Mapping[str, float]:
+    parts: Counter[str] = Counter()
+    for sample in samples:
+        parts.update({part: amount / len(samples) for part, amount in sample[cost.name].items()})
+    return parts

@@ -1,0 +1,141 @@
+"""The gate on plain edits to a copy of the project."""
+
+import ast
+import shutil
+
+import pytest
+from msgspec.structs import replace
+
+from harness.api.listener import Listener
+from harness.paxos.gate import recovery, scenarios, search, sources
+from harness.paxos.gate.judge import Options, judge
+from harness.record.own_commit import PACKAGE_ROOT
+from harness.regression.change import TARGET_VARIABLES
+from nemesis.plan import decode_plan
+from tests.harness.regression.repositories import commit, new_repository
+
+IN_VERSION_0_3 = {
+    "harness.paxos.backends.simulated.disk",
+    "harness.paxos.backends.simulated.simulation",
+    "harness.record.rows",
+    "harness.runs.execute",
+    "nemesis.plan",
+    "nemesis.strategies",
+    "paxos_impl.messages",
+    "paxos_impl.node",
+}
+WASTEFUL = """
+
+def _wasteful_sync(self, begin_sync=Log.begin_sync):
+    self.files.sync_directory()
+    self.remembered = [*getattr(self, "remembered", ())]
+    self.remembered.append(len(bytes(100_000)) + 1)
+    if self.files is None:
+        raise AssertionError
+    begin_sync(self)
+
+
+Log.begin_sync = _wasteful_sync
+"""
+SENDS_BEFORE_THE_SYNC = """
+
+def _send_at_once(self, target, message, send=Gate.send):
+    if target == self.node:
+        return send(self, target, message)
+    self.outbox.append((target, message))
+
+
+Gate.send = _send_at_once
+"""
+
+
+@pytest.fixture(autouse=True)
+def _outside_a_pull_request(monkeypatch):
+    for variable in TARGET_VARIABLES:
+        monkeypatch.delenv(variable, raising=False)
+
+
+@pytest.fixture
+def project(tmp_path):
+    repository = new_repository(tmp_path / "project")
+    for package in sources.PACKAGES:
+        shutil.copytree(PACKAGE_ROOT / package, repository.top / package)
+    commit(repository, {".gitignore": "__pycache__\n"})
+    return repository
+
+
+def append(project, path, text):
+    with (project.top / path).open("a") as file:
+        file.write(text)
+
+
+def judged(project, budget_s):
+    store = project.top.with_name("store")
+    (store / "gate").mkdir(parents=True)
+    return judge(Options(store, budget_s, jobs=1), Listener(), project.top)
+
+
+def test_change_to_comments_and_other_packages_runs_nothing(tmp_path):
+    project = new_repository(tmp_path / "project")
+    commit(project, {"paxos_impl/log.py": "SIZE = 1\n"})
+    commit(
+        project, {"paxos_impl/log.py": "SIZE = 1  # bytes\n", "reports/page.py": "", "paxos_impl/mutants/a.py": "A = 1"}
+    )
+    result = judged(project, 600)
+    assert (result.exit_code, result.unaffected, result.schedules) == (0, True, 0)
+
+
+def test_every_scenario_is_a_valid_plan():
+    for scenario in (*scenarios.SIMULATED, *scenarios.REAL):
+        plan = decode_plan(scenario.encoded(1))
+        assert scenario.request(1).traced_until_ns < plan.duration_ns
+
+
+def test_meters_import_only_released_modules():
+    """Otherwise they could not measure an older base."""
+    for file in (PACKAGE_ROOT / "harness/paxos/meters").glob("*.py"):
+        imports = [node.module for node in ast.walk(ast.parse(file.read_text())) if isinstance(node, ast.ImportFrom)]
+        ours = {name for name in imports if name.startswith(sources.PACKAGES)}
+        assert {name for name in ours if not name.startswith("harness.paxos.meters")} <= IN_VERSION_0_3
+
+
+@pytest.mark.slow
+def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
+    shortest = scenarios.SIMULATED[0]
+    monkeypatch.setattr(scenarios, "SIMULATED", [shortest._replace(plan=shortest.plan | {"duration_ns": 10**9})])
+    monkeypatch.setattr(recovery, "MIN_PLANS", 5)
+    monkeypatch.setattr(recovery, "ROUNDS", (5,))
+    monkeypatch.setattr(search, "REAL_TRIES", 1)
+    shutil.rmtree(project.top / "harness/paxos/meters")  # as in an older release
+    commit(project, {})
+    append(project, "paxos_impl/log.py", WASTEFUL)
+    result = judged(project, 1)
+    assert result.exit_code == 4
+    findings = {one.metric.removesuffix(" (small state)"): one for one in result.comparisons[-1].findings}
+    assert findings["syncs per command"].causes[0].startswith("_wasteful_sync in paxos_impl/log.py")
+    assert findings["bytes allocated per command"].causes[0].startswith("_wasteful_sync in paxos_impl/log.py")
+    assert findings["memory growth"].causes[0].startswith("Log.remembered in paxos_impl/log.py")
+    assert findings["messages per command"].base == findings["messages per command"].head
+    (missed,) = result.reach.missed
+    assert "raise" in (project.top / missed.path).read_text().splitlines()[missed.number - 1]
+    assert replace(result, accepted=("all",)).exit_code in (0, 3)
+
+
+@pytest.mark.slow
+def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
+    append(project, "paxos_impl/gate.py", SENDS_BEFORE_THE_SYNC)
+    result = judged(project, 600)
+    assert (result.exit_code, result.comparisons) == (1, ())
+    (broken,) = result.broken
+    assert "the base breaks" not in broken.what
+    kept = {file.name for file in (project.top / broken.run_directory).iterdir()}
+    assert {"plan.json", "report.html", "explanation.json"} <= kept
+
+
+@pytest.mark.slow
+def test_code_that_cannot_be_imported_fails_the_gate(project):
+    append(project, "paxos_impl/log.py", "\nraise KeyError('oops')\n")
+    result = judged(project, 600)
+    assert result.exit_code == 1
+    assert "oops" in result.sentence
+    assert "paxos_impl/log.py" in result.sentence
