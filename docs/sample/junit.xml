@@ -8,31 +8,36 @@
       <property name="world" value="simulated" />
       <property name="deployment" value="collapsed" />
       <property name="reproduce" value="torture replay --backend simulator docs/sample/plan.json" />
+      <property name="availability" value="0.5882985926071973" />
+      <property name="served_share" value="0.9491525423728814" />
+      <property name="no_majority_outage_ns" value="93210137" />
+      <property name="avoidable_outage_ns" value="512679507" />
+      <property name="longest_outage_ns" value="351591499" />
     </properties>
     <testcase name="record" classname="sample.simulated" time="0" />
     <testcase name="crashes" classname="sample.simulated" time="0" />
     <testcase name="agreement" classname="sample.simulated" time="0">
-      <failure type="agreement/two-values" message="slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) chosen cas key4 'v25.............' (client 2, operation 10)">slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) chosen cas key4 'v25.............' (client 2, operation 10)
-agreement/two-values: slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) chosen cas key4 'v25.............' (client 2, operation 10)
-agreement/two-values: slot 2 holds two values: r2 (incarnation 1) learned open (client 3, operation 0), the same learner after a restart (incarnation 2) chosen open (client 4, operation 0)
-agreement/two-values: slot 3 holds two values: r2 (incarnation 1) learned open (client 2, operation 0), the same learner after a restart (incarnation 2) chosen read key4 (client 4, operation 1)
-agreement/two-values: slot 4 holds two values: r2 (incarnation 1) learned write key2 'v1..............' (client 1, operation 1), the same learner after a restart (incarnation 2) chosen cas key0 'v26.............' (client 1, operation 18)
-agreement/two-values: slot 5 holds two values: r2 (incarnation 1) learned write key4 'v3..............' (client 3, operation 1), the same learner after a restart (incarnation 2) chosen read key0 (client 4, operation 2)
-agreement/two-values: slot 6 holds two values: r2 (incarnation 1) learned cas key1 'v2..............' (client 2, operation 1), the same learner after a restart (incarnation 2) chosen open (client 5, operation 0)
-agreement/two-values: slot 7 holds two values: r2 (incarnation 1) learned write key0 'v4..............' (client 1, operation 2), the same learner after a restart (incarnation 2) chosen read list3 (client 4, operation 3)
-agreement/two-values: slot 8 holds two values: r2 (incarnation 1) learned write key0 'v5..............' (client 3, operation 2), the same learner after a restart (incarnation 2) chosen cas key1 'v27.............' (client 5, operation 1)
-agreement/two-values: slot 9 holds two values: r2 (incarnation 1) learned write key4 'v6..............' (client 2, operation 2), the same learner after a restart (incarnation 2) chosen read key3 (client 3, operation 9)
-agreement/two-values: slot 10 holds two values: r2 (incarnation 1) learned write key0 'v7..............' (client 1, operation 3), the same learner after a restart (incarnation 2) chosen read key1 (client 4, operation 4)
-agreement/two-values: slot 11 holds two values: r2 (incarnation 1) learned write key4 'v8..............' (client 3, operation 3), the same learner after a restart (incarnation 2) chosen cas key4 'v28.............' (client 5, operation 2)
-agreement/two-values: slot 12 holds two values: r2 (incarnation 1) learned write key2 'v9..............' (client 1, operation 4), the same learner after a restart (incarnation 2) chosen open (client 6, operation 0)
-agreement/two-values: slot 13 holds two values: r2 (incarnation 1) learned append list0 'v10.............' (client 2, operation 3), the same learner after a restart (incarnation 2) chosen write key3 'v30.............' (client 4, operation 5)
-agreement/two-values: slot 14 holds two values: r2 (incarnation 1) learned append list4 'v11.............' (client 3, operation 4), the same learner after a restart (incarnation 2) chosen write key0 'v31.............' (client 5, operation 3)
-agreement/two-values: slot 15 holds two values: r2 (incarnation 1) learned read key2 (client 1, operation 5), the same learner after a restart (incarnation 2) chosen cas key3 'v29.............' (client 6, operation 1)
-agreement/two-values: slot 16 holds two values: r2 (incarnation 1) learned write key2 'v12.............' (client 2, operation 4), the same learner after a restart (incarnation 2) chosen read key4 (client 4, operation 6)
-agreement/two-values: slot 17 holds two values: r2 (incarnation 1) learned read key4 (client 3, operation 5), the same learner after a restart (incarnation 2) chosen read key3 (client 5, operation 4)
-agreement/two-values: slot 18 holds two values: r2 (incarnation 1) learned cas key1 'v13.............' (client 1, operation 6), the same learner after a restart (incarnation 2) chosen read list2 (client 6, operation 2)
-agreement/two-values: slot 19 holds two values: r0 (incarnation 1) learned cas key4 'v15.............' (client 1, operation 7), r2 (incarnation 2) chosen write key4 'v32.............' (client 4, operation 7)
-agreement/two-values: slot 20 holds two values: r0 (incarnation 1) learned read list2 (client 1, operation 8), r2 (incarnation 2) chosen read list3 (client 5, operation 5)</failure>
+      <failure type="agreement/two-values" message="slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) learned cas key4 'v25.............' (client 2, operation 10)">slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) learned cas key4 'v25.............' (client 2, operation 10)
+agreement/two-values: slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) learned cas key4 'v25.............' (client 2, operation 10)
+agreement/two-values: slot 2 holds two values: r2 (incarnation 1) learned open (client 3, operation 0), the same learner after a restart (incarnation 2) learned open (client 4, operation 0)
+agreement/two-values: slot 3 holds two values: r2 (incarnation 1) learned open (client 2, operation 0), the same learner after a restart (incarnation 2) learned read key4 (client 4, operation 1)
+agreement/two-values: slot 4 holds two values: r2 (incarnation 1) learned write key2 'v1..............' (client 1, operation 1), the same learner after a restart (incarnation 2) learned cas key0 'v26.............' (client 1, operation 18)
+agreement/two-values: slot 5 holds two values: r2 (incarnation 1) learned write key4 'v3..............' (client 3, operation 1), the same learner after a restart (incarnation 2) learned read key0 (client 4, operation 2)
+agreement/two-values: slot 6 holds two values: r2 (incarnation 1) learned cas key1 'v2..............' (client 2, operation 1), the same learner after a restart (incarnation 2) learned open (client 5, operation 0)
+agreement/two-values: slot 7 holds two values: r2 (incarnation 1) learned write key0 'v4..............' (client 1, operation 2), the same learner after a restart (incarnation 2) learned read list3 (client 4, operation 3)
+agreement/two-values: slot 8 holds two values: r2 (incarnation 1) learned write key0 'v5..............' (client 3, operation 2), the same learner after a restart (incarnation 2) learned cas key1 'v27.............' (client 5, operation 1)
+agreement/two-values: slot 9 holds two values: r2 (incarnation 1) learned write key4 'v6..............' (client 2, operation 2), the same learner after a restart (incarnation 2) learned read key3 (client 3, operation 9)
+agreement/two-values: slot 10 holds two values: r2 (incarnation 1) learned write key0 'v7..............' (client 1, operation 3), the same learner after a restart (incarnation 2) learned read key1 (client 4, operation 4)
+agreement/two-values: slot 11 holds two values: r2 (incarnation 1) learned write key4 'v8..............' (client 3, operation 3), the same learner after a restart (incarnation 2) learned cas key4 'v28.............' (client 5, operation 2)
+agreement/two-values: slot 12 holds two values: r2 (incarnation 1) learned write key2 'v9..............' (client 1, operation 4), the same learner after a restart (incarnation 2) learned open (client 6, operation 0)
+agreement/two-values: slot 13 holds two values: r2 (incarnation 1) learned append list0 'v10.............' (client 2, operation 3), the same learner after a restart (incarnation 2) learned write key3 'v30.............' (client 4, operation 5)
+agreement/two-values: slot 14 holds two values: r2 (incarnation 1) learned append list4 'v11.............' (client 3, operation 4), the same learner after a restart (incarnation 2) learned write key0 'v31.............' (client 5, operation 3)
+agreement/two-values: slot 15 holds two values: r2 (incarnation 1) learned read key2 (client 1, operation 5), the same learner after a restart (incarnation 2) learned cas key3 'v29.............' (client 6, operation 1)
+agreement/two-values: slot 16 holds two values: r2 (incarnation 1) learned write key2 'v12.............' (client 2, operation 4), the same learner after a restart (incarnation 2) learned read key4 (client 4, operation 6)
+agreement/two-values: slot 17 holds two values: r2 (incarnation 1) learned read key4 (client 3, operation 5), the same learner after a restart (incarnation 2) learned read key3 (client 5, operation 4)
+agreement/two-values: slot 18 holds two values: r2 (incarnation 1) learned cas key1 'v13.............' (client 1, operation 6), the same learner after a restart (incarnation 2) learned read list2 (client 6, operation 2)
+agreement/two-values: slot 19 holds two values: r0 (incarnation 1) learned cas key4 'v15.............' (client 1, operation 7), r2 (incarnation 2) learned write key4 'v32.............' (client 4, operation 7)
+agreement/two-values: slot 20 holds two values: r0 (incarnation 1) learned read list2 (client 1, operation 8), r2 (incarnation 2) learned read list3 (client 5, operation 5)</failure>
     </testcase>
     <testcase name="validity" classname="sample.simulated" time="0" />
     <testcase name="exactly-once" classname="sample.simulated" time="0" />
@@ -42,7 +47,7 @@ agreement/two-values: slot 20 holds two values: r0 (incarnation 1) learned read 
 applied-order/not-chosen: r2 (incarnation 2) applied cas key4 'v25.............' (client 2, operation 10) in slot 1, where open (client 1, operation 0) is chosen
 applied-order/not-chosen: r1 (incarnation 2) applied cas key4 'v25.............' (client 2, operation 10) in slot 1, where open (client 1, operation 0) is chosen
 applied-order/not-chosen: r0 (incarnation 2) applied cas key4 'v25.............' (client 2, operation 10) in slot 1, where open (client 1, operation 0) is chosen
-applied-order/outcomes-differ: r0 (incarnation 1) and r0 (incarnation 2) applied slot 1 with different outcomes: they skipped different commands: {} and {0: 'expired'}
+applied-order/outcomes-differ: r0 (incarnation 1) and r0 (incarnation 2) applied slot 1 with different outcomes: they skipped different commands: none and number 1 (expired)
 applied-order/not-chosen: r2 (incarnation 2) applied open (client 4, operation 0) in slot 2, where open (client 3, operation 0) is chosen
 applied-order/not-chosen: r0 (incarnation 2) applied open (client 4, operation 0) in slot 2, where open (client 3, operation 0) is chosen
 applied-order/outcomes-differ: r0 (incarnation 1) and r0 (incarnation 2) applied slot 2 with different outcomes: their results differ
@@ -52,7 +57,7 @@ applied-order/not-chosen: r2 (incarnation 2) applied cas key0 'v26.............'
 applied-order/not-chosen: r0 (incarnation 2) applied read key4 (client 4, operation 1) in slot 3, where open (client 2, operation 0) is chosen
 applied-order/not-chosen: r0 (incarnation 2) applied cas key0 'v26.............' (client 1, operation 18) in slot 4, where write key2 'v1..............' (client 1, operation 1) is chosen
 applied-order/outcomes-differ: r0 (incarnation 1) and r0 (incarnation 2) applied slot 3 with different outcomes: their results differ
-applied-order/outcomes-differ: r0 (incarnation 1) and r0 (incarnation 2) applied slot 4 with different outcomes: they skipped different commands: {} and {0: 'expired'}
+applied-order/outcomes-differ: r0 (incarnation 1) and r0 (incarnation 2) applied slot 4 with different outcomes: they skipped different commands: none and number 1 (expired)
 applied-order/not-chosen: r1 (incarnation 2) applied read key4 (client 4, operation 1) in slot 3, where open (client 2, operation 0) is chosen
 applied-order/not-chosen: r1 (incarnation 2) applied cas key0 'v26.............' (client 1, operation 18) in slot 4, where write key2 'v1..............' (client 1, operation 1) is chosen
 applied-order/not-chosen: r2 (incarnation 2) applied read key0 (client 4, operation 2) in slot 5, where write key4 'v3..............' (client 3, operation 1) is chosen
