@@ -18,9 +18,11 @@ from harness.regression.units import Unit, change_between, written
 from reports.wording import count
 
 MIN_PAIRS = 3
-MAX_PAIRS = 8
-_CRITICAL_T = {3: 22.33, 4: 10.21, 5: 7.17, 6: 5.89, 7: 5.21, 8: 4.79}
+MAX_PAIRS = 9
+_CRITICAL_T = {3: 22.33, 4: 10.21, 5: 7.17, 6: 5.89, 7: 5.21, 8: 4.79, 9: 4.50}
 """By the number of pairs: Student's t for a one-sided error probability of 0.001."""
+MIN_EFFECT_SIZE = 0.8
+"""Even ``MAX_PAIRS`` would hardly confirm a suspect whose growth is this small against its variation."""
 MAX_CAUSES = 3
 CAUSE_SHARE = 0.15
 """A part is named if it accounts for this share of the growth."""
@@ -89,18 +91,19 @@ class Scenario(msgspec.Struct):
             return "better"
         if excess <= 1:
             return "same"
-        if self._is_significant(cost):
+        pairs = len(self.head)
+        if pairs < MIN_PAIRS:
+            return "unknown"
+        effect = self._effect_size(cost)
+        if effect * math.sqrt(pairs) > _CRITICAL_T[min(pairs, MAX_PAIRS)]:
             return "worse"
-        return "unknown" if len(self.head) < MAX_PAIRS else "same"
+        return "unknown" if pairs < MAX_PAIRS and effect >= MIN_EFFECT_SIZE else "same"
 
-    def _is_significant(self, cost: Cost) -> bool:
-        """Whether the pairs show that the cost has grown by at least half of what is tolerated."""
-        pairs = list(zip(_totals(self.base, cost), _totals(self.head, cost), strict=True))
-        if len(pairs) < MIN_PAIRS:
-            return False
+    def _effect_size(self, cost: Cost) -> float:
+        """By how many standard deviations the growth exceeds half of what is tolerated."""
+        pairs = zip(_totals(self.base, cost), _totals(self.head, cost), strict=True)
         growths = [math.log((after + 1e-12) / (before + _tolerated(cost, before) / 2)) for before, after in pairs]
-        error = stdev(growths) / math.sqrt(len(growths))
-        return fmean(growths) > _CRITICAL_T[min(len(pairs), MAX_PAIRS)] * error
+        return fmean(growths) / max(stdev(growths), 1e-9)
 
     def _finding(self, cost: Cost) -> Finding:
         after = fmean(_totals(self.head, cost))

@@ -38,7 +38,7 @@ REAL_COSTS = (
     Cost(requests.SLEEPS, "", 0.25, slack=0.02, exact=False),
     Cost(requests.WORK, "", 0.25, exact=False),
     Cost(requests.MEMORY, "bytes", 0.20, exact=False),
-    Cost(requests.OPEN_FILES, "", 0.25, exact=False),
+    Cost(requests.OPEN_FILES, "", 0.10, exact=False),
     Cost(requests.MEDIAN, "ns", 0.50, exact=False),
 )
 
@@ -76,6 +76,12 @@ def _fault(kind: str, target: str, at_ms: int, duration_ms: int, **params: Any) 
 
 def _repeated(kind: str, target: str, times: int, every_ms: int, duration_ms: int, **params: Any) -> list[Json]:
     return [_fault(kind, target, 400 + number * every_ms, duration_ms, **params) for number in range(times)]
+
+
+def _at_a_follower(kind: str, times: int, every_ms: int, duration_ms: int, **params: Any) -> list[Json]:
+    """The node misses the first election, so it does not lead."""
+    first = _fault("partition", "agent:r2", 0, 280, shape="isolate")
+    return [first, *_repeated(kind, "agent:r2", times, every_ms, duration_ms, **params)]
 
 
 _STEADY_MIX = {"read": 0.3, "local-read": 0.05, "write": 0.4, "cas": 0.15, "delete": 0.1}
@@ -123,7 +129,7 @@ SIMULATED = (
     ),
     CostScenario(
         "catch-up from the log",
-        _plan(1900, {}, limits={"page_bytes": 4096}, faults=_repeated("kill", "one", 2, 750, 400)),
+        _plan(1900, {}, limits={"page_bytes": 4096}, faults=_at_a_follower("kill", 2, 750, 400)),
         from_ms=700,
         traced_ms=300,
     ),
@@ -133,7 +139,7 @@ SIMULATED = (
             1900,
             {"keys": 1000, "value_bytes": 2000, "mix": _WRITES},
             limits=_OFTEN,
-            faults=_repeated("kill", "one", 2, 750, 400),
+            faults=_at_a_follower("kill", 2, 750, 400),
         ),
         from_ms=700,
         traced_ms=300,
@@ -171,11 +177,26 @@ SIMULATED = (
             {"rate": 60.0},
             cluster={"spares": 1},
             limits=_OFTEN,
-            faults=[_fault("wipe", "one", 400, 100), _fault("members", "one", 1200, 500, change="replace")],
+            faults=[*_at_a_follower("wipe", 1, 0, 100), _fault("members", "agent:r2", 1200, 500, change="replace")],
         ),
         traced_ms=700,
     ),
-    CostScenario("session turnover", _plan(1300, {"rate": 100.0, "clients": 30}, limits=_OFTEN | {"max_sessions": 20})),
+    CostScenario(
+        "session turnover", _plan(1300, {"rate": 100.0, "clients": 200}, limits=_OFTEN | {"max_sessions": 20})
+    ),
+    CostScenario(
+        "catch-up over lossy links",
+        _plan(
+            2400,
+            {"rate": 100.0, "keys": 200, "value_bytes": 500, "mix": _WRITES},
+            limits={"snapshot_every": 20, "keep_slots": 5, "page_bytes": 4096},
+            faults=[*_at_a_follower("kill", 2, 1000, 400), _fault("drop", "all", 300, 2100, probability=0.1)],
+        ),
+    ),
+    CostScenario(
+        "isolated nodes",
+        _plan(2400, {"rate": 60.0}, faults=_at_a_follower("partition", 3, 650, 450, shape="isolate")),
+    ),
     CostScenario("idle", _plan(3300, {"rate": 3.0}), traced_ms=700),
 )
 """The most telling scenarios come first, because a short budget may not reach the last ones."""

@@ -1,16 +1,16 @@
 """Measures a real agent from inside. In the gate's checkouts, importing ``paxos_impl`` calls ``install``."""
 
 import fcntl
-import gc
+import inspect
 import json
 import os
 import time
 from collections import Counter
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from harness.paxos.meters import requests
-from harness.paxos.meters.calls import count_calls
+from harness.paxos.meters.calls import SYSTEM, count_calls
 from harness.paxos.meters.memory import kept_bytes
 from harness.paxos.meters.work import work_done
 
@@ -27,25 +27,39 @@ def install() -> None:
     for name in ("write", "pwrite", "writev"):
         count_calls(os, name, syncs, _is_synchronous)
     count_calls(time, "sleep", sleeps)
+    hosts = _remember_hosts()
     exit_now = os._exit
 
     def report_and_exit(status: int) -> NoReturn:
         try:
-            _report(directory / f"{os.getpid()}.json", {requests.SYNCS: syncs, requests.SLEEPS: sleeps})
+            if hosts:
+                _report(directory / f"{os.getpid()}.json", hosts, {requests.SYNCS: syncs, requests.SLEEPS: sleeps})
         finally:
             exit_now(status)
 
     os._exit = report_and_exit
 
 
-def _report(file: Path, counts: dict[str, Counter[str]]) -> None:
-    # An agent's objects refer to each other, so they outlive its main function.
-    objects = [one for one in gc.get_objects() if str(type(one).__module__).startswith("paxos_impl")]
-    if not any(type(one).__name__ == "Node" for one in objects):
-        return
+def _remember_hosts() -> list[object]:
+    """The list gets the objects whose methods start a node. They reach all that the agent keeps."""
+    from paxos_impl.node import Node
+
+    hosts: list[object] = []
+    start = Node.start
+
+    def remembering_start(*arguments: Any) -> None:
+        callers = [caller.frame for caller in inspect.stack(context=0) if caller.filename.startswith(SYSTEM)]
+        hosts.extend(frame.f_locals.get("self") for frame in callers)
+        start(*arguments)
+
+    Node.start = remembering_start  # type: ignore[method-assign]
+    return hosts
+
+
+def _report(file: Path, hosts: list[object], counts: dict[str, Counter[str]]) -> None:
     costs = {
         requests.WORK: work_done(),
-        requests.MEMORY: kept_bytes(one for one in objects if hasattr(one, "__dict__")),
+        requests.MEMORY: kept_bytes(hosts),
         requests.OPEN_FILES: {"": len(list(Path("/proc/self/fd").iterdir()))},
     }
     file.write_text(json.dumps(costs | counts))
