@@ -27,6 +27,7 @@ from harness.record.explanation import Event, Explanation
 from harness.record.results import Violation, leading_violation, read_results
 from harness.record.store import read_environment
 from harness.reproducing.runner import HANG_S
+from harness.workers.deadline import seconds_left
 from harness.workers.time_limit import Hang, time_limit
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
@@ -40,6 +41,8 @@ MAX_STEPS_BEFORE = 12
 """The protocol steps that are shown before the one that broke a rule."""
 MAX_STEPS_AFTER = 6
 REPLAYS_S = 3 * HANG_S
+REPLAYS_SHARE = 0.7
+"""Under a deadline, the rest of the time is kept for explaining from the record."""
 
 
 def explain_paxos(
@@ -81,11 +84,12 @@ def explain_paxos(
 def _try_replay(
     plan: Plan, violation: Violation, zero_ns: int, progress: Callable[[str], None], notes: list[str]
 ) -> Replayed | None:
+    limit_s = max(1.0, min(REPLAYS_S, seconds_left() * REPLAYS_SHARE))
     try:
-        with time_limit(REPLAYS_S):
+        with time_limit(limit_s):
             return replay_failure(plan, violation, zero_ns, progress)
     except Hang:
-        why = f"it took over {REPLAYS_S:g} s"
+        why = f"it took over {limit_s:.0f} s."
     except UserError as error:
         why = str(error)
     notes.append(f"This comes from the record alone. The plan could not be replayed in the simulator: {why}")

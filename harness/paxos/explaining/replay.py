@@ -12,6 +12,7 @@ from functools import partial
 from itertools import count
 from typing import Any
 
+from harness.paxos.backends.simulated.observer import Stopped
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.explaining.branches import Path, following
@@ -29,24 +30,37 @@ from paxos_impl.node import Node
 from paxos_impl.parts import Parts
 
 
-def observe(plan: Plan, until_ns: int, follow: Collection[int] = ()) -> tuple[Journal, str]:
+def observe(plan: Plan, until_ns: int, turns: Collection[int] = ()) -> tuple[Journal, str]:
     """Returns the journal up to and including ``until_ns``, and the digest of the whole run.
 
-    ``follow``: the numbers of the turns to follow line by line.
+    ``turns``: the numbers of the turns to follow line by line.
     """
-    replay = _Replay(plan, until_ns, follow)
+    replay = _Replay(plan, until_ns, turns)
     run = replay.simulation.run()
     replay.read_waits()
     return replay.journal, run.digest
 
 
+def follow(plan: Plan, until_ns: int, turns: Collection[int]) -> Journal:
+    """Like ``observe``, but ends at ``until_ns``."""
+
+    def stop(*_unused: Any) -> None:
+        raise Stopped
+
+    replay = _Replay(plan, until_ns, turns)
+    replay.simulation.loop.at(until_ns + 1, stop)
+    replay.simulation.run()
+    replay.read_waits()
+    return replay.journal
+
+
 class _Replay:
-    def __init__(self, plan: Plan, until_ns: int, follow: Collection[int]) -> None:
+    def __init__(self, plan: Plan, until_ns: int, turns: Collection[int]) -> None:
         self.simulation = Simulation(plan, make_process=partial(_ProbedProcess, self, plan.seed))
         self.journal = Journal([process.name for process in self.simulation.processes])
         self._loop = self.simulation.loop
         self._until_ns = until_ns
-        self._follow = follow
+        self._follow = turns
         self._numbers = count()
         self._turn: Turn | None = None
         self._tracing: Action | None = None

@@ -7,7 +7,7 @@ from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.explaining.account import Account, Narrator
 from harness.paxos.explaining.broken_step import explain_step
 from harness.paxos.explaining.journal import Journal
-from harness.paxos.explaining.replay import observe
+from harness.paxos.explaining.replay import follow, observe
 from harness.paxos.explaining.stall import Stall, explain_stall
 from harness.record.results import Violation
 from harness.record.rows import Operation
@@ -69,7 +69,7 @@ def replay_failure(plan: Plan, wanted: Violation, zero_ns: int, progress: Callab
     if not journal.to_follow:
         return Replayed(digest, 2, cause, account, journal)
     progress("replay 3: following the decisive steps line by line")
-    journal, digest = observe(plan, until_ns, follow=journal.to_follow)
+    journal = follow(plan, until_ns, journal.to_follow)
     return Replayed(digest, 3, cause, account_of(journal), journal)
 
 

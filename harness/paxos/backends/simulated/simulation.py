@@ -73,11 +73,13 @@ class Simulation:
         return self.cluster.steps + self.cluster.load.steps
 
     def run(self) -> SimulatedRun:
+        is_complete = False
         with contextlib.suppress(Stopped), _rare_collections():
             self._run()
+            is_complete = True
         with contextlib.suppress(Stopped):
             self.observer.flush_digest()
-            if self._has_passed_all_checks():
+            if is_complete and self._has_passed_all_checks():
                 self.endings = compare_learners(self.cluster)
         if self.observer.recording is not None:
             self.observer.recording.clients = self.clients.places

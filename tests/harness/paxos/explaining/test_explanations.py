@@ -124,5 +124,5 @@ def test_follower_that_lies_in_its_trace_is_caught_by_reads(tmp_path):
 @pytest.mark.parametrize("strategy", ["critical-steps", "members", "checksums", "large-values"])
 def test_probes_do_not_change_the_run(strategy):
     plan = generate(strategy, 3, Frame(duration_ns=400 * MILLISECOND, workload=Workload(clients=3, rate=100.0)))
-    _, digest = observe(plan, until_ns=plan.duration_ns + 10 * MILLISECOND, follow=range(0, 100_000, 50))
+    _, digest = observe(plan, until_ns=plan.duration_ns + 10 * MILLISECOND, turns=range(0, 100_000, 50))
     assert digest == simulate(plan).digest
