@@ -64,7 +64,7 @@ def command(
     """Compare HEAD with BASE: violations, metrics in virtual time, and real-time performance.
 
     BASE and HEAD are git revisions of this project (`.` is the working tree); each runs the built-in Paxos in its own
-    worktree. They can also be recordings of any system: two baselines from `torture gate`, two run directories, or two
+    checkout. They can also be recordings of any system: two baselines from `torture gate`, two run directories, or two
     directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of
     `torture gate`.
     """

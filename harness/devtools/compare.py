@@ -2,7 +2,7 @@
 
 ``harness.regression.decision`` decides whether one is worse.
 
-* Each revision runs in its own worktree, through its own command line (``revisions.py``). In virtual time both run the
+* Each revision runs in its own checkout, through its own command line (``revisions.py``). In virtual time both run the
   current stored plans with the same salts. In real time, fault-free runs alternate base, head, head, base, so that
   drift affects both.
 * Earlier recordings can be compared too: two baselines, or two sets of runs. Those runs did not alternate, so their

@@ -1,4 +1,4 @@
-"""Runs git revisions of this project side by side, each in its own worktree and process. ``.`` is the working tree.
+"""Runs git revisions of this project side by side, each in its own directory and process. ``.`` is the working tree.
 
 Nothing is imported from the other version: it is run through its command line, with its own tree as the import path.
 """
@@ -6,7 +6,6 @@ Nothing is imported from the other version: it is run through its command line, 
 import json
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,6 +15,8 @@ import msgspec
 
 from harness.errors import HarnessFault, UserError
 from harness.record.own_commit import git_environment
+from harness.regression import checkout
+from harness.regression.repository import Repository
 
 WORKING_TREE = "."
 PROBE = "import harness, pathlib; print(pathlib.Path(harness.__file__).resolve().parent.parent)"
@@ -43,24 +44,22 @@ class Answer(msgspec.Struct, frozen=True):
 
 @contextmanager
 def checked_out(name: str, repository: Path) -> Iterator[Revision]:
-    """Check out ``name`` in a temporary worktree, or use the working tree for ``.``.
+    """Check out ``name`` into a temporary directory, or use the working tree for ``.``.
 
     Raises UserError if it cannot be run.
     """
-    top = Path(_git(repository, "rev-parse", "--show-toplevel"))
+    try:
+        clone = Repository(Path(Repository(repository).git("rev-parse", "--show-toplevel")))
+        commit = clone.commit("HEAD" if name == WORKING_TREE else name)
+    except UserError as error:
+        raise UserError(f"{error}. You can also give two directories of recorded runs, or two baselines") from None
     if name == WORKING_TREE:
-        yield Revision(name, _git(top, "rev-parse", "--short", "HEAD") + "+", top)
+        yield Revision(name, f"{commit.short}+", clone.top)
         return
-    commit = _git(top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}")
-    with tempfile.TemporaryDirectory(prefix="torture-revision-") as scratch:
-        tree = Path(scratch) / "tree"
-        _git(top, "worktree", "add", "--detach", "--quiet", str(tree), commit)
-        try:
-            revision = Revision(name, _git(top, "rev-parse", "--short", commit), tree)
-            _check_import_path(revision)
-            yield revision
-        finally:
-            _run_git(top, "worktree", "remove", "--force", str(tree))
+    with checkout.checked_out(clone, commit) as tree:
+        revision = Revision(name, commit.short, tree)
+        _check_import_path(revision)
+        yield revision
 
 
 def ask(revision: Revision, arguments: Sequence[str], timeout_s: float) -> Answer:
@@ -77,7 +76,7 @@ def ask(revision: Revision, arguments: Sequence[str], timeout_s: float) -> Answe
 
 
 def _check_import_path(revision: Revision) -> None:
-    """Check that Python imports the code of the worktree, and not an installed copy."""
+    """Check that Python imports the code of the checkout, and not an installed copy."""
     done = _python(revision.tree, ["-c", PROBE], PROBE_TIMEOUT_S)
     if done.returncode:
         raise UserError(f"{revision.name} ({revision.commit}) is not a runnable version of this project")
@@ -96,22 +95,3 @@ def _python(tree: Path, arguments: Sequence[str], timeout_s: float) -> subproces
         timeout=timeout_s,
         check=False,
     )
-
-
-def _git(where: Path, *arguments: str) -> str:
-    try:
-        done = _run_git(where, *arguments)
-    except FileNotFoundError:
-        raise UserError("git is not installed; install it to compare revisions") from None
-    if done.returncode:
-        what = arguments[-1].removesuffix("^{commit}")
-        raise UserError(
-            f"git {arguments[0]} {what}: {done.stderr.strip() or 'no such revision'}; name a commit, a branch or `.`, "
-            "or give two directories of recorded runs or two baselines"
-        )
-    return done.stdout.strip()
-
-
-def _run_git(where: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    command = ["git", "-C", str(where), *arguments]
-    return subprocess.run(command, env=git_environment(), capture_output=True, text=True, check=False)

@@ -18,6 +18,7 @@ from harness.errors import UserError
 from harness.paxos.gate import scenarios, sources
 from harness.paxos.gate.costs import CostStage
 from harness.paxos.gate.evidence import keep
+from harness.paxos.gate.real_checks import RealChecks
 from harness.paxos.gate.recovery import RecoveryStage
 from harness.paxos.gate.revision import (
     CannotRun,
@@ -28,7 +29,7 @@ from harness.paxos.gate.revision import (
     borrow_compiled,
     copy_packages,
 )
-from harness.paxos.gate.search import RealChecks, Search
+from harness.paxos.gate.search import Search
 from harness.paxos.gate.session import Moment, Session, Violated
 from harness.paxos.meters.requests import Check, Failed
 from harness.record.own_commit import PACKAGE_ROOT

@@ -1,16 +1,13 @@
 """Searches for a violation, in the simulator and on real processes, and notes which changed lines have run."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, wait
-from itertools import count
+from collections.abc import Sequence
 
-import msgspec
-
+from harness.paxos.gate.real_checks import RealChecks
 from harness.paxos.gate.revision import Answer
-from harness.paxos.gate.scenarios import REAL_CHECKS, SIMULATED
+from harness.paxos.gate.scenarios import SIMULATED
 from harness.paxos.gate.session import Session
-from harness.paxos.meters.requests import Check, Checked, Failed
+from harness.paxos.meters.requests import Check
 from harness.regression.aim import Aim, Choice
 from harness.regression.changed_lines import Line
 from harness.regression.result import Reach
@@ -41,12 +38,10 @@ SCENARIOS = {f"scenario {scenario.name!r}": scenario for scenario in SIMULATED}
 """The cost scenarios are checked too: they are longer than generated plans, and have larger states."""
 SCENARIO_WEIGHT = 0.02
 SALT_STEP = 1_000_000
-USUAL_REAL_RUNS = 2
-REAL_TRIES = 3
 
 
 class Search:
-    def __init__(self, session: Session, lines: Sequence[Line], real: "RealChecks | None") -> None:
+    def __init__(self, session: Session, lines: Sequence[Line], real: RealChecks | None) -> None:
         self._session = session
         self._lines = lines
         self._real = real
@@ -108,61 +103,3 @@ def _request(choice: Choice) -> Check:
     if choice.source in SCENARIOS:
         return Check(plan=SCENARIOS[choice.source].encoded(choice.seed), salt=salt)
     return Check(choice.source, choice.seed, salt=salt)
-
-
-class RealChecks:
-    """Runs plans on real processes, one at a time. They mostly wait, so they run beside the search.
-
-    A stalled machine can leave a run without a verdict, or make it miss a deadline. Such a run is repeated, and a
-    liveness violation counts only if every try has one. Any other violation counts at once.
-    """
-
-    def __init__(self, session: Session, files_changed: bool) -> None:
-        self._session = session
-        self.files_changed = files_changed
-        """Whether the change touches code that only real processes run."""
-        self.passed = 0
-        self.undecided: list[str] = []
-        self._plans = ((name, seed) for seed in count(1) for name in REAL_CHECKS)
-        self._required = len(REAL_CHECKS) if files_changed else USUAL_REAL_RUNS
-        self._started = 0
-        self._running: Future[tuple[str, Check, Answer]] | None = None
-
-    def collect(self, *, block: bool, keep_going: bool) -> Iterator[frozenset[int]]:
-        """Yield the executed lines of each finished run. Raises Violated."""
-        while True:
-            if self._running is None:
-                is_required = self._started == 0 or (self._started < self._required and self._session.spent() < 1)
-                if not is_required and not keep_going:
-                    return
-                self._started += 1
-                self._running = self._session.threads.submit(self._run, *next(self._plans))
-            if not wait([self._running], timeout=1.0 if block else 0).done:
-                if not block:
-                    return
-                self._session.show("real processes")
-                continue
-            name, request, answer = self._running.result()
-            self._running = None
-            yield answer.executed
-            self._count(name, request, answer.value)
-
-    def _count(self, name: str, request: Check, outcome: Checked | Failed) -> None:
-        if isinstance(outcome, Failed) or outcome.undecided:
-            self.undecided.append(f"the run {name!r} on real processes had no verdict: {outcome.sentence}")
-            return
-        self._session.count_run(f"real processes, {name}", request, outcome)
-        self.passed += 1
-
-    def _run(self, name: str, seed: int) -> tuple[str, Check, Answer]:
-        plan = msgspec.json.encode(REAL_CHECKS[name] | {"seed": seed})
-        request = Check(plan=plan, store=str(self._session.scratch / "store"))
-        undecided = None
-        for _ in range(REAL_TRIES):
-            answer = self._session.probed.ask(request)
-            outcome = answer.value
-            if isinstance(outcome, Failed) or outcome.undecided:
-                undecided = answer
-            elif not outcome.rule.startswith("liveness/"):
-                return name, request, answer
-        return name, request, undecided or answer

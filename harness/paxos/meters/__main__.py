@@ -84,7 +84,7 @@ def _lower_limit(kind: int, limit: int) -> None:
         resource.setrlimit(kind, (limit, resource.getrlimit(kind)[1]))
 
 
-def _check(request: Check) -> Checked:
+def _check(request: Check) -> Checked | Failed:
     plan = _plan_of(request)
     if request.only_plan:
         return Checked(plan=encode_plan(plan))

@@ -17,9 +17,11 @@ _TOTALS = (requests.MEMORY, requests.OPEN_FILES)
 """The costs that are not divided by the number of commands."""
 
 
-def check(plan: Plan, store: Path) -> Checked:
+def check(plan: Plan, store: Path) -> Checked | Failed:
     done = execute(plan, store, backend="processes", report=False)
     results = done.results
+    if results.verdict == "ERROR":
+        return Failed("harness/error", results.sentence)
     if not results.violations:
         return Checked(sentence=results.sentence, undecided=results.verdict != "PASS", directory=str(done.directory))
     first = results.violations[0]

@@ -1,4 +1,4 @@
-"""Each git revision runs from its own worktree, which is removed afterwards."""
+"""Each git revision runs from its own checkout, which is removed afterwards."""
 
 from __future__ import annotations
 

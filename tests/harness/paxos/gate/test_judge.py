@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
-from harness.paxos.gate import recovery, scenarios, search, sources
+from harness.paxos.gate import real_checks, recovery, scenarios, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import TARGET_VARIABLES
@@ -105,7 +105,7 @@ def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
     monkeypatch.setattr(scenarios, "SIMULATED", [shortest._replace(plan=shortest.plan | {"duration_ns": 10**9})])
     monkeypatch.setattr(recovery, "MIN_PLANS", 5)
     monkeypatch.setattr(recovery, "ROUNDS", (5,))
-    monkeypatch.setattr(search, "REAL_TRIES", 1)
+    monkeypatch.setattr(real_checks, "REAL_TRIES", 1)
     shutil.rmtree(project.top / "harness/paxos/meters")  # as in an older release
     commit(project, {})
     append(project, "paxos_impl/log.py", WASTEFUL)
