@@ -10,9 +10,10 @@ UV_EVERY_PYTHON := --universal --python-version 3.11 --upgrade
 USUAL := not slow and not nightly
 # With unpinned versions, deprecation warnings between third-party packages must not fail the tests.
 WARNED := -W default::DeprecationWarning
-TORTURE_RUN := --duration 60s
+TORTURE_RUN := --duration 50s
+TORTURE_ROLES := --duration 25s
 # Lockstep needs real processes, and so Linux.
-TORTURE_SIMULATE := --for 35s $(if $(filter Linux,$(shell uname -s)),--lockstep 5)
+TORTURE_SIMULATE := --for 25s $(if $(filter Linux,$(shell uname -s)),--lockstep 5)
 TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk=17 openjdk
 SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
 # Rates depend on the machine, so `make nightly` measures the search beside that of version 0.2.
@@ -38,9 +39,14 @@ lock: set-up ## update constraints.txt, which `make` installs from, to the newes
 	@$(UV_COMPILE) $(UV_EVERY_PYTHON) --custom-compile-command 'make lock' --output-file constraints.txt
 
 torture: set-up ## test the built-in Paxos on real processes and in the simulator, and write reports (about two minutes)
-	@$(BIN)/torture run $(TORTURE_RUN); run=$$?; echo; \
-	[ $$run = 130 ] || $(BIN)/torture simulate $(TORTURE_SIMULATE); simulated=$$?; echo; \
-	$(BIN)/python -m harness.commands.make_summary $$run $$simulated
+	@echo "1 of 3: three replicas"; \
+	$(BIN)/torture run $(TORTURE_RUN); run=$$?; roles=$$run; echo; \
+	[ $$run = 130 ] || { echo "2 of 3: separate proposers, acceptors and learners"; \
+		$(BIN)/torture run --deployment classic --store store/roles $(TORTURE_ROLES); roles=$$?; echo; }; \
+	seed=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' '); \
+	[ $$roles = 130 ] || { echo "3 of 3: simulated runs, from seed $$seed"; \
+		$(BIN)/torture simulate --seed $$seed $(TORTURE_SIMULATE); }; simulated=$$?; echo; \
+	$(BIN)/python -m harness.commands.make_summary $$run $$simulated $$roles
 
 test: set-up ## run the tests (limit: five minutes on two cores)
 	@$(BIN)/pytest -q -n $$(($(JOBS) + 1)) --dist worksteal -m "$(USUAL)"

@@ -16,7 +16,7 @@ concurrency:
 
 jobs:
   checks:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 60 }}
     steps:
       - uses: actions/checkout@v5
@@ -29,10 +29,9 @@ jobs:
           cache-dependency-path: constraints.txt
       - name: Allow user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Install micromamba
-        run: |
-          "$CONDA/bin/conda" create --quiet --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
-          sudo install "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: .ci/run
         if: github.event_name != 'schedule'
       - run: exec make nightly

@@ -1,7 +1,7 @@
-"""The last lines of `make torture`: a summary of the real run and the simulation, and where their reports are.
+"""The last lines of `make torture`: a summary of its three parts, and where their reports are.
 
-Run it as ``python -m harness.commands.make_summary RUN SIMULATE`` with the exit codes of `torture run` and `torture
-simulate`. It exits with the worse of the two codes.
+Run it as ``python -m harness.commands.make_summary RUN SIMULATE ROLES`` with the exit codes of `torture run`, `torture
+simulate` and the run with separate roles. It exits with the worst of them.
 """
 
 import sys
@@ -18,7 +18,8 @@ from reports.wording import count, printed
 
 REAL = Path("latest")
 SIMULATED = Path("campaign", "latest")
-"""The links in the store to the newest run and the newest campaign."""
+ROLES = Path("roles", "latest")
+"""The links in the store to the newest run, campaign, and run with separate roles."""
 _WORST_FIRST = (
     EXIT_CODES[Verdict.FAIL],
     EXIT_INTERRUPTED,
@@ -40,11 +41,15 @@ def worst_exit_code(codes: tuple[int, ...]) -> int:
     return next((code for code in _WORST_FIRST if code in codes), max(codes))
 
 
-def summary_lines(store: Path, run: int, simulated: int) -> list[str]:
+def summary_lines(store: Path, run: int, simulated: int, roles: int | None = None) -> list[str]:
     lines = ["Summary", _line(run, "Real processes", lambda: _describe_run(run, read_results(store / REAL)))]
-    if run != EXIT_INTERRUPTED:
+    pages = {REAL: "the run on real processes"}
+    if run != EXIT_INTERRUPTED and roles is not None:
+        lines.append(_line(roles, "Separate roles", lambda: _describe_run(roles, read_results(store / ROLES))))
+        pages[ROLES] = "the run with separate roles"
+    if EXIT_INTERRUPTED not in (run, roles):
         lines.append(_line(simulated, "Simulator", lambda: _describe_campaign(store / SIMULATED / "campaign.json")))
-    pages = {REAL: "the run on real processes", SIMULATED: "the simulated runs"}
+        pages[SIMULATED] = "the simulated runs"
     pages = {folder: about for folder, about in pages.items() if (store / folder / "report.html").is_file()}
     if pages:
         lines += ["Reports", *(f"  {store / folder / 'report.html'!s:36} {about}" for folder, about in pages.items())]
@@ -83,6 +88,6 @@ def _describe_campaign(path: Path) -> str:
 
 
 if __name__ == "__main__":
-    codes = int(sys.argv[1]), int(sys.argv[2])
+    codes = tuple(map(int, sys.argv[1:]))
     print("\n".join(summary_lines(Path("store"), *codes)))
     sys.exit(worst_exit_code(codes))

@@ -18,7 +18,7 @@ from rich.text import Text
 
 COMMAND = "make torture"
 COLUMNS = 80
-DURING = re.compile(r"0:[45]\d of 1:00.*\n.*\nfaults +(?!none)\w")
+DURING = re.compile(r"0:[34]\d of 0:50.*\n.*\nfaults +(?!none)\w")
 """A moment late in the run at which a fault is active."""
 ENDED = "the command has ended"
 LIMIT_S = 900
@@ -57,7 +57,7 @@ def picture(during: Text, at_end: Text) -> str:
     console.print(during, end="\n\n")
     console.rule("at the end", style="dim")
     console.print()
-    console.print(Text("\n").join(at_end.split()[2:]))  # the first two lines are above already
+    console.print(Text("\n").join(at_end.split()[3:]))  # the first three lines are above already
     svg = console.export_svg(title=COMMAND, theme=MONOKAI, unique_id="screen")
     return re.sub(r"@font-face \{.*?\}", "", svg, flags=re.DOTALL)  # the picture must not fetch a font
 

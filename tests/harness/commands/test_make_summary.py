@@ -58,6 +58,10 @@ def test_summary_of_an_interrupted_run_omits_the_simulator_result(store: Path) -
     ]
 
 
+def test_summary_has_a_line_for_the_run_with_separate_roles(store: Path) -> None:
+    assert summary_lines(store, 0, 0, roles=130)[2:4] == ["  NOT DONE     Separate roles: was interrupted", "Reports"]
+
+
 def test_summary_invents_nothing_if_results_are_missing(tmp_path: Path) -> None:
     assert summary_lines(tmp_path, 70, 70) == [
         "Summary",
