@@ -26,6 +26,7 @@ from benchmarks.measure import (
 from benchmarks.peers import PeerFailed, System
 from benchmarks.peers.built_in import BuiltInPaxos
 from benchmarks.peers.etcd import Etcd
+from benchmarks.peers.library import PaxosLibrary
 from benchmarks.peers.paxos_package import PaxosPackage
 from benchmarks.peers.pysyncobj_cluster import PySyncObjCluster
 
@@ -52,6 +53,7 @@ class Contest(msgspec.Struct, frozen=True):
     outstanding: tuple[int, ...]
 
 
+LIBRARY = PaxosLibrary()
 BUILT_IN = BuiltInPaxos()
 PYSYNCOBJ = PySyncObjCluster()
 ETCD = Etcd()
@@ -60,8 +62,8 @@ PAXOS = PaxosPackage()
 CLASSIC = BuiltInPaxos("classic")
 CLASSIC_SINGLE = BuiltInPaxos("classic", batch=1)
 CONTESTS = (
-    Contest("Logs in memory", (BUILT_IN, PYSYNCOBJ), "memory", (1, 16, 64)),
-    Contest("Logs on disk", (BUILT_IN, ETCD, PYSYNCOBJ), "disk", (1, 16, 64)),
+    Contest("Logs in memory", (LIBRARY, BUILT_IN, PYSYNCOBJ), "memory", (1, 16, 64)),
+    Contest("Logs on disk", (LIBRARY, BUILT_IN, ETCD, PYSYNCOBJ), "disk", (1, 16, 64)),
     Contest("Separate roles, logs in memory", (CLASSIC, CLASSIC_SINGLE, PAXOS), "memory", (64,)),
 )
 
@@ -153,7 +155,7 @@ def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
     columns = (
         "outstanding",
         "system",
-        "built-in / this system",
+        "first system / this one",
         "commits/s",
         "p50 ms",
         "p99 ms",

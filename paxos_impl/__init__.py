@@ -1,12 +1,12 @@
-"""The built-in Multi-Paxos, written without any I/O.
+"""Multi-Paxos as a library: implement a ``StateMachine``, and run it with ``Cluster`` or ``serve``.
 
-Start with ``messages``, then the roles ``acceptor``, ``proposer`` and ``learner``, and ``replica``, which combines them
-in one process. The parts of the proposer and the learner are in ``proposing`` and ``learning``; ``proposing.phases``
-holds phases 1 and 2. ``log`` and ``gate`` make state durable before a message relies on it, and ``node`` is the
-interface to a host.
+To read the protocol, start with ``messages``, then the roles ``acceptor``, ``proposer`` and ``learner``, and
+``replica``, which combines them in one process. The parts of the proposer and the learner are in ``proposing`` and
+``learning``; ``proposing.phases`` holds phases 1 and 2. ``log`` and ``gate`` make state durable before a message relies
+on it, and ``node`` is the interface to an event loop.
 
-Nothing here reads a clock, creates its own random numbers, or opens a socket or file;
-``tests/paxos_impl`` verifies that.
+Only ``process`` and ``ipc`` read a clock, create random numbers, or open a socket or file; ``tests/paxos_impl`` verifies
+that.
 
 Size limits
 -----------
@@ -24,6 +24,71 @@ Three steps still grow with the state: loading a snapshot (about 1 s per million
 (0.2 s at 1.4 million keys), and scanning the votes for a Prepare (0.1 s for 300,000).
 """
 
+from importlib import import_module
+
 from harness._compat import install
 
+TYPE_CHECKING = False  # importing `typing` would slow down every process that needs only the queues
+if TYPE_CHECKING:
+    from paxos_impl.errors import (
+        CallError,
+        CommandFailed,
+        NodeFailed,
+        NotExecuted,
+        OutcomeUnknown,
+        PaxosError,
+        SetupError,
+    )
+    from paxos_impl.kv import KeyValueStore
+    from paxos_impl.process.client import Client
+    from paxos_impl.process.cluster import Cluster
+    from paxos_impl.process.tcp.client_network import connect
+    from paxos_impl.process.tcp.server import serve
+    from paxos_impl.settings import Settings
+    from paxos_impl.state_machine import StateMachine
+
+__all__ = [
+    "CallError",
+    "Client",
+    "Cluster",
+    "CommandFailed",
+    "KeyValueStore",
+    "NodeFailed",
+    "NotExecuted",
+    "OutcomeUnknown",
+    "PaxosError",
+    "Settings",
+    "SetupError",
+    "StateMachine",
+    "connect",
+    "serve",
+]
+_MODULES = {
+    "CallError": "errors",
+    "Client": "process.client",
+    "Cluster": "process.cluster",
+    "CommandFailed": "errors",
+    "KeyValueStore": "kv",
+    "NodeFailed": "errors",
+    "NotExecuted": "errors",
+    "OutcomeUnknown": "errors",
+    "PaxosError": "errors",
+    "Settings": "settings",
+    "SetupError": "errors",
+    "StateMachine": "state_machine",
+    "connect": "process.tcp.client_network",
+    "serve": "process.tcp.server",
+}
+
 install(__name__)
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name):
+        """Import a public name on first use."""
+        if name not in _MODULES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
+
+    def __dir__():
+        return sorted({*globals(), *__all__})

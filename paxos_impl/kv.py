@@ -22,6 +22,7 @@ from typing import Any, cast
 
 from paxos_impl.messages import Command
 from paxos_impl.multi_op import MultiOps, problem_with_multi
+from paxos_impl.state_machine import StateMachine
 
 MAX_LIST = 1000
 MAX_TEXT_BYTES = 65_536
@@ -82,9 +83,31 @@ def length_of(value: Any) -> int:
     return sum(length_of(one) for one in value)
 
 
-class KeyValueStore(MultiOps):
+class KeyValueStore(MultiOps, StateMachine):
+    """A state machine whose keys and values are strings of up to 65,536 bytes.
+
+    Its commands are ``("read", key)``, ``("write", key, value)``, ``("cas", key, expected, value)``,
+    ``("append", key, value)``, ``("delete", key)`` and ``("multi", guard, then, otherwise)``.
+    """
+
     def __init__(self) -> None:
         self.data: MutableMapping[str, Any] = {}
+
+    def apply(self, operation: str, *args: Any) -> Any:
+        match operation, args:
+            case ("read" | "delete", (key,)):
+                command = Command(0, 0, 0, operation, key)
+            case ("write" | "append", (key, value)):
+                command = Command(0, 0, 0, operation, key, value)
+            case ("cas", (key, expected, value)):
+                command = Command(0, 0, 0, operation, key, value, expected)
+            case ("multi", (guard, then, otherwise)):
+                command = Command(0, 0, 0, operation, "", [then, otherwise], guard)
+            case _:
+                raise ValueError(f"no such command with {len(args)} arguments; this store knows {', '.join(FUNCTIONS)}")
+        if problem := problem_with(command):
+            raise ValueError(problem)
+        return self.execute(command)
 
     def execute(self, command: Command) -> Any:
         if command.f not in FUNCTIONS:

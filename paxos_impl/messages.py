@@ -406,6 +406,8 @@ def command_bytes(command: Command) -> int:
             return _COMMAND_OVERHEAD_BYTES + len(key)
         if type(value) is str and value.isascii():
             return _COMMAND_OVERHEAD_BYTES + len(key) + len(value)
+        if type(value) is bytes:
+            return _COMMAND_OVERHEAD_BYTES + len(key) + len(value)
     return _COMMAND_OVERHEAD_BYTES + _text_bytes(key) + _text_bytes(value) + _text_bytes(command.expected)
 
 
@@ -428,6 +430,8 @@ def page_of_values(values: Mapping[int, Value], slot: int, page_bytes: int) -> t
 def _text_bytes(text: Any) -> int:
     if text is None:
         return 0
+    if isinstance(text, bytes):
+        return len(text)
     if not isinstance(text, str):
         text = str(text)
     return len(text) if text.isascii() else 4 * len(text)

@@ -35,7 +35,7 @@ class BuiltInPaxos:
         return ""
 
     def remark(self, load: Load) -> str:
-        return "built-in: clients in a separate process; every operation and every protocol step is recorded"
+        return "built-in: as `torture run` runs it, on queues; every operation and every protocol step is recorded"
 
     def plan(self, place: Place, outstanding: int, seconds: float) -> Plan:
         return Plan(

@@ -573,6 +573,12 @@ NAMES: dict[str, dict[str, str]] = {
         "SECTOR_BYTES": "harness.backends.disk_model.unsynced:SECTOR_BYTES",
     },
     "harness.paxos.backends.real.switchboard": {
+        "ADDRESS_BYTES": "paxos_impl.process.router:ADDRESS_BYTES",
+        "EVENTS_AT_ONCE": "paxos_impl.process.router:EVENTS_AT_ONCE",
+        "Endpoint": "paxos_impl.process.router:Endpoint",
+        "FRAMES_AT_ONCE": "paxos_impl.process.router:FRAMES_AT_ONCE",
+        "QUEUE_BYTES_MAX": "paxos_impl.process.router:QUEUE_BYTES_MAX",
+        "QUEUE_FRAMES_MAX": "paxos_impl.process.router:QUEUE_FRAMES_MAX",
         "Line": "harness.backends.link_proxy:ProxyConnection",
         "ANSWER_S": "harness.backends.link_proxy:ANSWER_S",
     },
@@ -1014,6 +1020,7 @@ NAMES: dict[str, dict[str, str]] = {
     "paxos_impl.process.host": {
         "Host": "harness._compat.paxos_host:Host",
         "say": "print_to_log",
+        "FRAMES_AT_ONCE": "paxos_impl.process.network:FRAMES_AT_ONCE",
         "LONGEST_HOLD_S": "harness.paxos.backends.real.agent_monitor:MAX_HOLD_S",
         "EXIT_MEANINGS": "harness.paxos.backends.real.agent_monitor:EXIT_MEANINGS",
         "EXIT_RECORD": "harness.paxos.backends.real.agent_monitor:EXIT_RECORD",

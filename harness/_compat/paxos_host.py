@@ -19,6 +19,7 @@ from paxos_impl.parts import CORRECT, Parts
 from paxos_impl.process.agent_process import collect_only_young_objects
 from paxos_impl.process.host import EventLoop
 from paxos_impl.process.mailbox import Mailbox
+from paxos_impl.process.network import QueueNetwork
 
 
 class Host:
@@ -41,7 +42,8 @@ class Host:
 
     def run(self) -> int:
         with closing(self.files):
-            return EventLoop(self.node, self.mailbox, self._monitor).run()
+            network = QueueNetwork(self.mailbox, self._monitor.on_unreadable)
+            return EventLoop(self.node, network, self._monitor).run()
 
 
 def run_agent(

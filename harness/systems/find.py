@@ -36,7 +36,7 @@ FOLDER = Path(__file__).parent
 BUNDLED = (
     *("etcd", "redis", "zookeeper", "rabbitmq", "nats", "beanstalkd", "gearmand", "mosquitto", "memcached"),
     *("postgresql", "mariadb", "tarantool", "antietcd", "pysyncobj", "pyraft", "paxos_package", "raft_kv", "maelstrom"),
-    *("mongodb", "patroni", "ovsdb"),
+    *("mongodb", "patroni", "ovsdb", "paxos_server"),
 )
 """The bundled systems. Each is a module in this package, with one class."""
 DEFAULT_SYSTEM = "multi-paxos"

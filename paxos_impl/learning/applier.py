@@ -40,8 +40,11 @@ class Applier(Component):
             self.machine.forget_long_results()
         self.applied = slot
         if outcomes:
-            self.outcomes = zlib.crc32(_encode(outcomes), self.outcomes)
+            self.note_outcomes(outcomes)
         self.trace("applied", None, slot, value, [self.outcomes, skipped])
+
+    def note_outcomes(self, outcomes: list[Outcome]) -> None:
+        self.outcomes = zlib.crc32(_encode(outcomes), self.outcomes)
 
     def answer(self, command: Command, outcome: Outcome) -> None:
         """A client is answered only when its command is chosen and applied."""

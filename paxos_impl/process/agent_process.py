@@ -16,7 +16,7 @@ from paxos_impl.process.files import DirectoryFiles
 from paxos_impl.process.host import EventLoop
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
-from paxos_impl.process.network import Network
+from paxos_impl.process.network import Network, QueueNetwork
 
 _YOUNG_OBJECTS = 5000
 _NEVER = 2**31 - 1
@@ -70,4 +70,5 @@ class AgentProcess(ForkProcess):
     def run(self) -> None:
         mailbox = Mailbox(self._queue, self.config.node, self.incarnation)
         monitor = self._prepare(mailbox)
-        sys.exit(run_node(self.config, self.incarnation, self.directory, mailbox, monitor, self._draw, self._parts))
+        network = QueueNetwork(mailbox, monitor.on_unreadable)
+        sys.exit(run_node(self.config, self.incarnation, self.directory, network, monitor, self._draw, self._parts))

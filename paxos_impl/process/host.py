@@ -1,13 +1,11 @@
-"""The event loop that runs one agent in an operating-system process.
+"""The event loop that runs one agent in an operating-system process, on queues or on TCP.
 
 Rules
 * Events are batched: all available frames are handled before the log is written and synced once.
-* Received messages are handled before timers, and agents' messages before clients',
-  because a busy machine may have a large backlog.
+* Received messages are handled before timers, because a busy machine may have a large backlog.
 * Messages that need not wait for the sync (above all, a leader's Accepts) are sent before it.
   Postponed work comes last.
 * A storage fault or a safety violation ends the process with its own exit code.
-* An undecodable request is refused, and any other undecodable message counts as lost.
 * The loop ends when it is told to stop, or when its network is gone.
 """
 
@@ -15,17 +13,12 @@ import traceback
 from typing import Any
 
 from paxos_impl.agent import Agent, ProtocolViolation
-from paxos_impl.ipc.frames import decode_control
 from paxos_impl.learner import Learner
 from paxos_impl.log import StorageFault
-from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MALFORMED, AnyMessage, Reply
 from paxos_impl.node import Node
-from paxos_impl.process.mailbox import UNREADABLE, decode_frame, decode_readable, is_control, is_from_client
 from paxos_impl.process.monitor import Monitor, print_to_log
-from paxos_impl.process.network import Network
+from paxos_impl.process.network import Network, StopRequested
 from paxos_impl.replica import Replica
-
-FRAMES_AT_ONCE = 512
 
 EXIT_STOPPED = 0
 EXIT_CRASHED = 1
@@ -69,16 +62,20 @@ class EventLoop:
         monitor = self.monitor
         read_clock = monitor.now_ns
         send = monitor.send
-        receive_all = network.receive_all
+        receive = node.receive
         gate = node.gate
         now_ns = read_clock()
         deadline_ns = node.deadline_ns()
         while True:
-            frames = receive_all(FRAMES_AT_ONCE, self._timeout_ms(now_ns, deadline_ns))
-            now_ns = read_clock()
-            if not self._deliver(frames, now_ns):
+            try:
+                deliveries = network.receive(self._timeout_ms(now_ns, deadline_ns))
+            except StopRequested:
                 return
-            if not frames or (deadline_ns is not None and deadline_ns <= now_ns):
+            now_ns = read_clock()
+            for source, incarnation, messages in deliveries:
+                for message in messages:
+                    receive(source, incarnation, message, now_ns)
+            if not deliveries or (deadline_ns is not None and deadline_ns <= now_ns):
                 node.wake(now_ns)
             node.flush()
             if gate.outbox:
@@ -97,34 +94,6 @@ class EventLoop:
             node.settle()
             monitor.on_idle()
             deadline_ns = node.deadline_ns()
-
-    def _deliver(self, frames: list[bytes], now_ns: int) -> bool:
-        """Pass the frames' messages to the node, those of its peers first. Returns False if the loop must stop."""
-        receive = self.node.receive
-        if len(frames) > 1:
-            frames.sort(key=is_from_client)
-        for frame in frames:
-            if is_control(frame):
-                if decode_control(frame)[0] == "stop":
-                    return False
-                continue
-            try:
-                source, incarnation, messages = decode_frame(frame)
-            except UNREADABLE:
-                source, incarnation, messages = self._decode_damaged(frame)
-            for message in messages:
-                receive(source, incarnation, message, now_ns)
-        return True
-
-    def _decode_damaged(self, frame: bytes) -> tuple[int, int, list[AnyMessage]]:
-        """Decode a damaged frame: refuse undecodable requests, and drop other undecodable messages."""
-        source, incarnation, messages, unreadable = decode_readable(frame)
-        for problem, asked_for in unreadable:
-            self.monitor.trace("unreadable", None, 0, None, [source, problem])
-            if asked_for is not None and source >= FIRST_CLIENT_ADDRESS:
-                reply = Reply(*asked_for, MALFORMED, f"cannot be read: {problem}", self.node.id)
-                self.network.send_all([(source, reply)])
-        return source, incarnation, messages
 
     def _timeout_ms(self, now_ns: int, deadline_ns: int | None) -> float | None:
         """How long to wait for the next frame. ``now_ns`` is the last clock reading."""
@@ -145,7 +114,7 @@ class EventLoop:
         if code == EXIT_CRASHED:
             print_to_log(traceback.format_exc())
         else:
-            print_to_log(f"{type(error).__name__}: {error}")
+            self.monitor.log(f"{type(error).__name__}: {error}")
         return self.monitor.on_exit(code, error)
 
 

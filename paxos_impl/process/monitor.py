@@ -13,6 +13,10 @@ LOG_LINES = {
     "state_doubted": "states differ after slot {slot}, and no majority agrees on one. "
     "Start the replicas that are down, or restart this one: its disk is not corrupted",
     "state_trusted": "the state matches the other replicas again, up to slot {slot}",
+    "results_differ": "got other results than {extra}",
+    "memory_lost": "will not vote until it is readmitted, because {extra}",
+    "rejoined": "was readmitted, and votes from slot {slot} on",
+    "checkpoint_failed": "could not write a snapshot, and will try again later: {extra}",
 }
 """The events that are printed to the process's log."""
 
@@ -24,7 +28,15 @@ def print_to_log(text: str) -> None:
 
 
 class Monitor:
-    """The event loop calls these methods. This base class uses the real clock, and only prints ``LOG_LINES``."""
+    """The event loop calls these methods. This base class uses the real clock, and only prints ``log_lines``."""
+
+    log_lines = LOG_LINES
+
+    def __init__(self, name: str = "") -> None:
+        self._prefix = f"{name}: " if name else ""
+
+    def log(self, text: str) -> None:
+        print_to_log(self._prefix + text)
 
     def now_ns(self) -> int:
         """The agent's clock."""
@@ -38,8 +50,11 @@ class Monitor:
         self, kind: str, ballot: Ballot | None = None, slot: int = 0, value: Value | None = None, extra: Any = None, /
     ) -> None:
         """The agent has taken a step of the protocol."""
-        if kind in LOG_LINES:
-            print_to_log(LOG_LINES[kind].format(slot=slot))
+        if kind in self.log_lines:
+            self.log(self.log_lines[kind].format(ballot=ballot, slot=slot, extra=extra))
+
+    def on_unreadable(self, sender: int, problem: str) -> None:
+        self.trace("unreadable", None, 0, None, [sender, problem])
 
     def send(self, network: Network, outbox: list[tuple[int, AnyMessage]]) -> None:
         """Pass the agent's messages to the network."""

@@ -1,9 +1,20 @@
-"""What the event loop needs from a network. ``mailbox.py`` provides it on one machine."""
+"""What the event loop and the client need from a network, and the network of one machine. ``tcp/`` has the other."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from paxos_impl.messages import AnyMessage
+from paxos_impl.ipc.frames import decode_control
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MALFORMED, AnyMessage, Reply
+from paxos_impl.process.mailbox import UNREADABLE, Mailbox, decode_frame, decode_readable, is_control, is_from_client
+
+FRAMES_AT_ONCE = 512
+
+Delivery = tuple[int, int, Sequence[AnyMessage]]
+"""(sender, its incarnation, messages)."""
+
+
+class StopRequested(Exception):
+    """The supervisor has told this agent to stop."""
 
 
 class Network(Protocol):
@@ -12,8 +23,48 @@ class Network(Protocol):
     def send_all(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
         """Send (target, message) pairs without waiting."""
 
-    def receive_all(self, limit: int, timeout_ms: float | None = 0) -> list[bytes]:
-        """About ``limit`` frames at most, waiting ``timeout_ms`` (None: forever) for the first.
+    def receive(self, timeout_ms: float | None) -> list[Delivery]:
+        """Wait ``timeout_ms`` at most (None: forever), and return what has arrived.
 
-        Raises EOFError if the network is gone.
+        Agents' messages come before clients', because a busy machine may have a large backlog. Raises EOFError if the
+        network is gone, and StopRequested.
         """
+
+
+class QueueNetwork:
+    """A ``Network`` on a mailbox. It refuses an undecodable request, and drops any other undecodable message.
+
+    ``on_unreadable`` is called with the sender of such a message, and the problem.
+    """
+
+    def __init__(self, mailbox: Mailbox, on_unreadable: Callable[[int, str], None] = lambda *_: None) -> None:
+        self._mailbox = mailbox
+        self._on_unreadable = on_unreadable
+
+    def send_all(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
+        self._mailbox.send_all(outbox)
+
+    def receive(self, timeout_ms: float | None) -> list[Delivery]:
+        frames = self._mailbox.receive_all(FRAMES_AT_ONCE, timeout_ms)
+        if len(frames) > 1:
+            frames.sort(key=is_from_client)
+        deliveries: list[Delivery] = []
+        for frame in frames:
+            if is_control(frame):
+                if decode_control(frame)[0] == "stop":
+                    raise StopRequested
+                continue
+            try:
+                deliveries.append(decode_frame(frame))
+            except UNREADABLE:
+                deliveries.append(self._decode_damaged(frame))
+        return deliveries
+
+    def _decode_damaged(self, frame: bytes) -> Delivery:
+        source, incarnation, messages, unreadable = decode_readable(frame)
+        for problem, asked_for in unreadable:
+            self._on_unreadable(source, problem)
+            if asked_for is not None and source >= FIRST_CLIENT_ADDRESS:
+                reply = Reply(*asked_for, MALFORMED, f"cannot be read: {problem}", self._mailbox.address)
+                self.send_all([(source, reply)])
+        return source, incarnation, messages

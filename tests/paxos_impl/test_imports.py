@@ -10,8 +10,8 @@ import pytest
 import paxos_impl
 
 PACKAGE = Path(paxos_impl.__file__).parent
-HOSTED = {"process", "ipc"}
-"""The packages that run agents in operating-system processes. They may do what the others must not."""
+HOSTED = {"process", "ipc", "__init__.py", "__main__.py"}
+"""The parts that run agents in operating-system processes, or export them. They may do what the others must not."""
 FORBIDDEN = {
     "asyncio", "builtins.open", "concurrent", "ctypes", "datetime", "io", "mmap", "multiprocessing", "os", "pathlib",
     "queue", "random", "secrets", "select", "selectors", "shutil", "signal", "socket", "subprocess", "tempfile",
@@ -41,7 +41,7 @@ def imported(tree: ast.AST) -> set[str]:
 @pytest.mark.parametrize("path", MODULES, ids=lambda path: str(path.relative_to(PACKAGE)))
 def test_protocol_code_imports_no_clock_randomness_or_io(path: Path) -> None:
     text = path.read_text().replace("from io import BytesIO\n", "")  # memory, not a file
-    tree = ast.parse(text.replace("from harness._compat import install\n", ""))  # the import hook for released names
+    tree = ast.parse(text)
     allowed = TOOLING.get(str(path.relative_to(PACKAGE)), set())
     assert not imported(tree) & (FORBIDDEN - allowed)
     assert not imported(tree) & (OUTSIDERS | {"process"})
@@ -50,6 +50,12 @@ def test_protocol_code_imports_no_clock_randomness_or_io(path: Path) -> None:
             node.func.id for node in ast.walk(tree) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)
         }
         assert not called & {"open", "print", "input", "exec", "eval", "id", "hash", "__import__"}
+
+
+def test_only_the_hook_for_old_names_comes_from_the_harness() -> None:
+    for path in PACKAGE.rglob("*.py"):
+        text = path.read_text().replace("from harness._compat import install\n", "")
+        assert not imported(ast.parse(text)) & OUTSIDERS, path
 
 
 def test_import_check_covers_the_protocol_modules() -> None:

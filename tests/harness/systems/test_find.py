@@ -114,7 +114,7 @@ def test_every_bundled_system_loads_and_declares_its_operations() -> None:
         system = load(SystemUsed(name))
         assert system.about
         assert offers(system)
-        assert system.missing or name == "raft_kv"  # its server is part of the project
+        assert system.missing or name in ("raft_kv", "paxos_server")  # their servers are part of the project
 
 
 def test_triggers_on_unobservable_events_are_refused(write) -> None:

@@ -31,6 +31,7 @@ from paxos_impl.process.agent_process import run_node
 from paxos_impl.process.host import EXIT_STOPPED
 from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
 from paxos_impl.process.monitor import Monitor
+from paxos_impl.process.network import QueueNetwork
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 WAIT_S = 20.0
@@ -41,6 +42,7 @@ class Recorder(Monitor):
     """Records the kinds of the traced events."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.kinds: list[str] = []
 
     def trace(self, kind: str, *rest: Any) -> None:
@@ -48,7 +50,9 @@ class Recorder(Monitor):
 
 
 def run(config, mailbox, directory, monitor):
-    return run_node(config, 1, directory, mailbox, monitor, random.Random(1).random, CORRECT)
+    return run_node(
+        config, 1, directory, QueueNetwork(mailbox, monitor.on_unreadable), monitor, random.Random(1).random, CORRECT
+    )
 
 
 class Alone:

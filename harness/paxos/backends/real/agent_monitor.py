@@ -52,6 +52,7 @@ class AgentMonitor(Monitor):
     def __init__(
         self, mailbox: Mailbox, panel: Panel, recorder: Recorder, trials: TrialRecoveries | None = None
     ) -> None:
+        super().__init__()
         self._mailbox = mailbox
         self._recorder = recorder
         self._trials = trials

@@ -29,6 +29,7 @@ from harness.paxos.backends.real.switchboard import Switchboard
 from harness.paxos.clients.process import run_client
 from nemesis.plan import decode_plan
 from paxos_impl.ipc.seq_queue import SeqQueue
+from paxos_impl.process.router import attach_to_router
 
 DEATH_S = 30.0
 """How long the launcher may take to exit."""
@@ -91,8 +92,7 @@ class _Server:
             self._notify(started, [near.fileno()])
             self.attach_far.close()
         else:
-            header = request.address.to_bytes(4, "little") + request.incarnation.to_bytes(4, "little")
-            socket.send_fds(self.attach, [header], [near.fileno()])
+            attach_to_router(self.attach, request.address, request.incarnation, near)
             self._notify(started)
         near.close()
 

@@ -14,13 +14,14 @@ import msgspec
 import pytest
 
 from harness.backends.link_proxy import ProxyConnection
-from harness.paxos.backends.real.switchboard import QUEUE_FRAMES_MAX, Switchboard
+from harness.paxos.backends.real.switchboard import Switchboard
 from nemesis.faults import KINDS, Parameter
 from nemesis.port import LinkRule
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import Command, Prepare, Reply, Request
 from paxos_impl.process.mailbox import Mailbox, decode_frame
+from paxos_impl.process.router import QUEUE_FRAMES_MAX
 from tests.processes import wait_until
 
 WAIT_S = 30.0

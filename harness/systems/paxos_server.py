@@ -1,0 +1,75 @@
+"""The library's TCP server, tested from outside like any other program. Subclass it to test your own state machine."""
+
+import inspect
+import sys
+from collections.abc import Iterable
+from functools import partial
+from typing import Any, ClassVar
+
+from harness.systems.settings import OneOf
+from harness.systems.system import Cluster, Node, Refused, System
+from paxos_impl import KeyValueStore, NotExecuted, StateMachine, connect
+
+PORT = 7000
+TIMEOUT_S = 1.5
+"""The client gives up before the harness does, so that it can report a command that was certainly not executed."""
+
+
+class PaxosServer(System):
+    name = "paxos_server"
+    about = "the TCP server of paxos_impl, without knowledge of its insides"
+    machine: ClassVar[type[StateMachine]] = KeyValueStore
+    isolated = True
+    settings: ClassVar[dict[str, tuple[str, ...]]] = {"snapshot_every": OneOf("20", "200", "5000")}
+    log_events: ClassVar[dict[str, str]] = {
+        "elected": "is now the leader",
+        "snapshot": "took a snapshot",
+        "installed": "installed a peer's",
+    }
+    bug_line = "ResultsDiffer|ProtocolViolation"
+
+    def command(self, node: Node, cluster: Cluster) -> list[str]:
+        command = [sys.executable, "-m", "paxos_impl", f"--address={node.address}:{PORT}"]
+        command.append("--addresses=" + ",".join(f"{one.address}:{PORT}" for one in cluster.nodes))
+        command += [f"--directory={node.folder}", f"--snapshot-every={self.setting('snapshot_every')}"]
+        if node.replaces:
+            command.append("--rejoin")
+        if self.machine is not KeyValueStore:
+            command.append(f"{inspect.getfile(self.machine)}:{self.machine.__name__}")
+        return command
+
+    def connect(self, node: Node, cluster: Cluster) -> "Client":
+        return Client(node, cluster)
+
+    def replace(self, node: Node, cluster: Cluster) -> None:
+        """The leader readmits a node that was started with ``--rejoin``, so an operator does nothing else."""
+
+
+class MachineClient:
+    """Has a method for each of ``operations``, which sends it as a command."""
+
+    def __init__(self, node: Node, cluster: Cluster, operations: Iterable[str] = ()) -> None:
+        nodes = [node, *(other for other in cluster.nodes if other != node)]  # an isolated node gets requests too
+        self._client = connect([f"{one.address}:{PORT}" for one in nodes], timeout_s=TIMEOUT_S)
+        for operation in operations:
+            setattr(self, operation, partial(self._call, operation))
+
+    def _call(self, operation: str, *args: Any) -> Any:
+        try:
+            return self._client.call(operation, *args)
+        except NotExecuted as error:
+            raise Refused(str(error)) from error
+
+    def close(self) -> None:
+        self._client.close()
+
+
+class Client(MachineClient):
+    def read(self, key: str) -> Any:
+        return self._call("read", key)
+
+    def write(self, key: str, value: str) -> None:
+        self._call("write", key, value)
+
+    def cas(self, key: str, expected: Any, new: str) -> Any:
+        return self._call("cas", key, expected, new)

@@ -1,0 +1,1 @@
+"""A node and a client over TCP, with or without TLS."""

@@ -1,0 +1,111 @@
+"""Runs one node of a cluster on a TCP address."""
+
+import os
+import random
+import socket
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack, closing
+from pathlib import Path
+from ssl import SSLContext
+from typing import NoReturn
+
+from paxos_impl.errors import NodeFailed, SetupError
+from paxos_impl.process.agent_process import run_node
+from paxos_impl.process.identity import DirectoryLock, begin_incarnation, make_directory, open_identity
+from paxos_impl.process.monitor import Monitor
+from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
+from paxos_impl.process.tcp.admission import Admission
+from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
+from paxos_impl.settings import Settings, make_configs, make_parts
+from paxos_impl.state_machine import StateMachine
+
+CLUSTER_NAME_LENGTH_MAX = 80
+_PROGRESS_LINES = {
+    "leader": "is now the leader, with ballot {ballot}",
+    "step_down": "is no longer a leader or candidate: {extra}",
+    "snapshot": "took a snapshot of slot {slot}",
+    "installed": "installed a peer's snapshot of slot {slot}",
+}
+
+
+def serve(
+    machine: Callable[[], StateMachine],
+    address: str,
+    addresses: str | Iterable[str],
+    directory: str | os.PathLike[str],
+    *,
+    cluster: str = DEFAULT_CLUSTER,
+    listen: str | None = None,
+    rejoin: bool = False,
+    ssl: SSLContext | None = None,
+    peer_ssl: SSLContext | None = None,
+    settings: Settings | None = None,
+) -> NoReturn:
+    """Run the node at ``address`` in this process, until the process is killed or interrupted.
+
+    Give every node the same ``addresses``, in the same order. The node listens only on ``listen``, by default its
+    address. With ``rejoin``, an empty ``directory`` means that the node has lost its data, so it votes only after the
+    others have readmitted it. ``ssl`` is the context for accepting connections, and ``peer_ssl`` that for making them.
+
+    Raises SetupError if it cannot start, and NodeFailed if it must stop.
+    """
+    own = parse_address(address)
+    everyone = parse_addresses(addresses)
+    _check_arguments(own, everyone, cluster, ssl, peer_ssl)
+    node = everyone.index(own)
+    config = make_configs(len(everyone), False, settings or Settings())[node]
+    name = config.names[node]
+    parts = make_parts(machine)
+    path = Path(directory).absolute()
+    where = parse_address(listen) if listen else own
+    with ExitStack() as cleanup:
+        listener = cleanup.enter_context(_listen(where))
+        try:
+            make_directory(path)
+            cleanup.enter_context(closing(DirectoryLock(path)))
+            identity = open_identity(path, cluster, name, list(config.names), rejoin)
+            incarnation = begin_incarnation(path, identity)
+        except OSError as error:
+            raise SetupError(f"cannot use the directory {path}: {error}") from error
+        monitor = _ServerMonitor(name, where)
+        admission = Admission(node, everyone, identity, path)
+        network = cleanup.enter_context(closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl)))
+        run_node(config, incarnation, path, network, monitor, random.Random().random, parts)
+    raise NodeFailed(f"{name} has stopped: {monitor.error}") from monitor.error
+
+
+def _check_arguments(
+    own: Address, everyone: list[Address], cluster: str, ssl: SSLContext | None, peer_ssl: SSLContext | None
+) -> None:
+    if own not in everyone:
+        raise SetupError(f"the node's address {own} must be among the addresses ({', '.join(map(str, everyone))})")
+    if not 0 < len(cluster) <= CLUSTER_NAME_LENGTH_MAX or not cluster.isprintable():
+        raise SetupError(f"a cluster's name has 1 to {CLUSTER_NAME_LENGTH_MAX} printable characters")
+    if (ssl is None) != (peer_ssl is None) and len(everyone) > 1:
+        raise SetupError(
+            "TLS needs both ssl, a server's context, and peer_ssl, a client's context for calling the peers"
+        )
+
+
+def _listen(address: Address) -> socket.socket:
+    try:
+        (family, target), *_ = address.resolve()
+        return socket.create_server(target, family=socket.AddressFamily(family), backlog=CONNECTIONS_MAX)
+    except OSError as error:
+        raise SetupError(f"cannot listen on {address}: {error.strerror or error}") from error
+
+
+class _ServerMonitor(Monitor):
+    def __init__(self, name: str, address: Address) -> None:
+        super().__init__(name)
+        self.error: Exception | None = None
+        self._address = address
+        self.log_lines = self.log_lines | _PROGRESS_LINES
+
+    def on_ready(self) -> None:
+        self.log(f"is listening on {self._address}")
+
+    def on_exit(self, code: int, error: Exception | None) -> int:
+        self.error = error
+        return code

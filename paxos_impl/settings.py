@@ -1,0 +1,94 @@
+"""Settings: what a user of the library can tune, and the agents' configuration that follows from it."""
+
+import dataclasses
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from paxos_impl.agent import Config
+from paxos_impl.calls import CallApplier, CallRequests, StateMachineError, make_store
+from paxos_impl.comparing import ComparingLearner
+from paxos_impl.errors import SetupError
+from paxos_impl.parts import CORRECT, Parts
+from paxos_impl.state_machine import StateMachine
+
+NODES_MAX = 15
+_ROLES = ("proposer", "acceptor", "learner")
+
+
+@dataclasses.dataclass(frozen=True)
+class Settings:
+    """Give every node of a cluster the same settings."""
+
+    election_timeout_s: float = 0.3
+    """A leader that is silent for one to two times this long is replaced. Its ``apply`` and ``snapshot`` must be faster."""
+    heartbeat_s: float = 0.05
+    """The time between a leader's heartbeats. A lost message is sent again after twice this time."""
+    snapshot_every: int = 5000
+    """How many slots (batches of commands) lie between two snapshots. A large state is saved less often."""
+
+    def __post_init__(self) -> None:
+        if not 0 < self.heartbeat_s <= self.election_timeout_s / 2:
+            raise SetupError(
+                f"heartbeat_s is {self.heartbeat_s}; it must be above 0, and at most half of "
+                f"election_timeout_s ({self.election_timeout_s})"
+            )
+        if self.snapshot_every < 1:
+            raise SetupError(f"snapshot_every is {self.snapshot_every}; it must be at least 1")
+
+    @property
+    def heartbeat_ns(self) -> int:
+        return round(self.heartbeat_s * 1e9)
+
+    @property
+    def election_timeout_ns(self) -> int:
+        return round(self.election_timeout_s * 1e9)
+
+    @property
+    def retransmit_ns(self) -> int:
+        return 2 * self.heartbeat_ns
+
+
+def make_configs(nodes: int, separate_roles: bool, settings: Settings) -> list[Config]:
+    """The configuration of each agent: ``nodes`` replicas, or that many of each role. Raises SetupError."""
+    if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
+        raise SetupError(f"a cluster has 1 to {NODES_MAX} nodes, not {nodes!r}")
+    kinds = _ROLES if separate_roles else ("replica",)
+    roles = [role for role in kinds for _ in range(nodes)]
+
+    def playing(wanted: str) -> tuple[int, ...]:
+        return tuple(agent for agent, role in enumerate(roles) if role in (wanted, "replica"))
+
+    return [
+        Config(
+            node=agent,
+            role=role,
+            names=tuple(f"{kind[0]}{number}" for kind in kinds for number in range(nodes)),
+            proposers=playing("proposer"),
+            acceptors=playing("acceptor"),
+            learners=playing("learner"),
+            collapsed=not separate_roles,
+            heartbeat_ns=settings.heartbeat_ns,
+            election_timeout_ns=settings.election_timeout_ns,
+            retransmit_ns=settings.retransmit_ns,
+            snapshot_every=settings.snapshot_every,
+            by_decree=not separate_roles,
+            founded=True,
+        )
+        for agent, role in enumerate(roles)
+    ]
+
+
+def make_parts(machine: Callable[[], StateMachine]) -> Parts:
+    """The classes of an agent that runs this state machine.
+
+    Raises SetupError if a new machine cannot be saved and restored, which would otherwise show only much later.
+    """
+    store: Any = partial(make_store, machine)
+    try:
+        store().restore(store().snapshot())
+    except StateMachineError as error:
+        raise SetupError(str(error)) from error.__cause__
+    return dataclasses.replace(
+        CORRECT, store=store, requests=CallRequests, applier=CallApplier, learner=ComparingLearner
+    )
