@@ -150,7 +150,7 @@ class CallApplier(Applier):
     """Leaves the text of errors out of the checksum of results: it may differ between versions of Python or the code."""
 
     def note_outcomes(self, outcomes: list[Any]) -> None:
-        compared = [
+        compared: list[Any] = [
             None if type(outcome.result) is list and outcome.result[0] is None else outcome for outcome in outcomes
         ]
         super().note_outcomes(compared)
