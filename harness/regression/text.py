@@ -70,7 +70,8 @@ def title(comparison: Comparison) -> str:
 
 
 def judgement(finding: Finding) -> str:
-    if finding.decision == "same":
+    is_unconfirmed_cost = finding.decision == "unknown" and bool(finding.scenario)
+    if finding.decision == "same" or is_unconfirmed_cost:
         return finding.sentence
     return f"{DECISION_WORDS[finding.decision]}: {finding.sentence}"
 

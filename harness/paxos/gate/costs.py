@@ -12,6 +12,9 @@ from harness.regression.result import Finding, is_accepted
 from harness.regression.samples import Cost, Scenario
 from reports.wording import count, joined
 
+CLEAR_SUSPICION = 3.0
+"""A cost that has grown by this many tolerances is nearly always confirmed."""
+
 
 class _Pair(NamedTuple):
     scenario: CostScenario
@@ -69,12 +72,14 @@ class CostStage:
         return any(one.decision == "worse" and not is_accepted(one.metric, accepted) for one in self.findings)
 
     def _prime_suspect(self) -> CostScenario | None:
-        """Scenarios with faults vary most, so those without come first."""
+        """Scenarios with faults vary most, so those without come first. Of the clear suspects, take the first."""
         candidates = [one for one in self._scenarios if one.name not in self._unmeasurable]
         suspects = [one for one in candidates if self._samples[one.name].suspicion()]
-        if not suspects:
-            return None
-        return max(suspects, key=lambda one: (one.steady, self._samples[one.name].suspicion()))
+
+        def priority(scenario: CostScenario) -> tuple[bool, float]:
+            return scenario.steady, min(CLEAR_SUSPICION, self._samples[scenario.name].suspicion())
+
+        return max(suspects, key=priority, default=None)
 
     def _measure(self, pairs: Iterator[_Pair]) -> None:
         for pair, (base, head) in self._session.each(self._run_pair, pairs, "measuring costs"):
