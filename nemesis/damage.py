@@ -7,11 +7,6 @@ def minority_of(nodes: int) -> int:
     return (nodes - 1) // 2
 
 
-def may_stop_service(damaged: int, nodes: int, *, fails_over: bool = True) -> bool:
-    """Whether a correct system may be unavailable after that many of its nodes were damaged."""
-    return damaged > (minority_of(nodes) if fails_over else 0)
-
-
 def may_reorder(targets: Sequence[int], at_risk: Collection[int], nodes: int, members: int) -> bool:
     """Whether a power cut may reorder the targets' writes. ``at_risk``: the nodes that may refuse their files already.
 

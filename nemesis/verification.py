@@ -9,7 +9,7 @@ from typing import Literal, cast
 
 import msgspec
 
-from nemesis.damage import may_stop_service
+from nemesis.damage import minority_of
 from nemesis.deadline import Deadline
 from nemesis.evidence import took_effect
 from nemesis.faults.clients import ClientHost
@@ -188,7 +188,7 @@ class Verification:
             return False
         members = len(down) + len(self._in_service(up=True))
         damaged = self._nodes.damaged
-        return not damaged.issuperset(down) or may_stop_service(len(damaged), members)
+        return not damaged.issuperset(down) or len(damaged) > minority_of(members)
 
     def cancel(self, why: str) -> Evidence:
         if not self.running:

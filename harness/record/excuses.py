@@ -92,7 +92,8 @@ RULES = {
     ),
     "outage/damaged-majority": Rule(
         "an outage",
-        "faults have damaged the files of half the nodes or more, or of any node if `failover_s` is 0",
+        "the nodes with undamaged files are no majority, or fewer than `quorum_sizes` asks for. "
+        "If `failover_s` is 0, any damaged node counts",
         is_inconclusive=True,
     ),
     "outage/overload": Rule(

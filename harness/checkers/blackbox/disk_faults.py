@@ -12,7 +12,7 @@ from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of
 from harness.checkers.case import Case
 from harness.record.availability import READS, kind_of
 from harness.record.rows import FaultEvent, joint_evidence
-from nemesis.damage import may_stop_service
+from harness.systems.declared import QUORUM_NOTE
 from nemesis.evidence import NOT_LANDED
 from nemesis.faults.disks import AFFECTED_CALLS
 
@@ -77,8 +77,11 @@ def damaged_majority(case: Case, time_ns: int) -> list[str]:
     """The damaged nodes, if they are so many that the system need not serve at that time; otherwise empty."""
     names = case.roster.names
     damaged = [name for name in names if damages(case, name, time_ns)]
-    fails_over = note(case, "workload").get("failover_s") != 0
-    return damaged if may_stop_service(len(damaged), len(names), fails_over=fails_over) else []
+    if note(case, "workload").get("failover_s") == 0:  # it may need any one node
+        return damaged
+    quorums = note(case, QUORUM_NOTE).get("quorums") or [(names, len(names) // 2 + 1)]
+    lacks_quorum = any(len(set(nodes) - set(damaged)) < size for nodes, size in quorums)
+    return damaged if lacks_quorum else []
 
 
 def io_errors(case: Case, name: str, time_ns: float) -> list[DiskFault]:

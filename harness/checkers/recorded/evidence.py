@@ -211,6 +211,7 @@ def _excuses(faults: tuple[FaultResult, ...]) -> Iterator[Excuse]:
     for fault in faults:
         if not fault.landed:
             why = "other faults masked it" if "overshadowed_by" in fault.evidence else _why_no_effect(fault)
+            why = why.removeprefix("not_begun: ")
             yield Excuse("fault/no-effect", f"fault {fault.index} ({fault.kind}): {why}")
         for node, error in fault.evidence.get("raised", {}).items():
             yield Excuse("unknown/action", f"fault {fault.index} on {node} raised `{error}`")

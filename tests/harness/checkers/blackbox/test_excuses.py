@@ -219,6 +219,13 @@ def system_without_failover_may_need_every_node(run, failover_s):
     run.note(20.9, "settled", every_client_progressed=False)
 
 
+@edge("outage/damaged-majority", "recovery/no-progress", 3, 2)
+def declared_quorum_replaces_the_majority(run, size):
+    run.note(-2, "quorum", quorums=[[NODES, size]])
+    run.fault("corrupt", 2, 3, "n2")
+    run.note(20.9, "settled", every_client_progressed=False)
+
+
 @edge("outage/starved", "recovery/no-progress", {STARVED: {"waited_ns": 80, "starved_ns": 75}}, {})
 def starvation_must_be_measured(run, evidence):
     run.note(20.9, "settled", every_client_progressed=False, **evidence)
@@ -347,6 +354,7 @@ def test_every_excuse_is_tested():
     """Those of the built-in Paxos are in tests/harness/paxos/checkers."""
     tested = {case.values[0] for case in EDGES} | {excuse for excuse, *_ in LISTED}
     tested |= {"outage/read-only", "unknown/action", "fault/no-effect"}
+    tested.add("exit/reordered-writes")  # in test_refused_disks.py
     assert tested == {rule for rule in RULES if not rule.startswith("paxos/")}
 
 
