@@ -12,6 +12,7 @@ import msgspec
 
 from nemesis.faults import Fault
 from nemesis.reproducer import Reproducer
+from paxos_impl import defaults
 
 PLAN_VERSION = 1
 MILLISECOND = 1_000_000
@@ -111,41 +112,41 @@ class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     scale: float = 1.0
     """In a real-time run, all times in the plan are multiplied by this factor."""
-    heartbeat_ns: int = 20 * MILLISECOND
+    heartbeat_ns: int = defaults.HEARTBEAT_NS
     """The interval between a leader's heartbeats."""
-    election_timeout_ns: int = 100 * MILLISECOND
+    election_timeout_ns: int = defaults.ELECTION_TIMEOUT_NS
     """How long a node waits for a leader before it starts an election.
 
     Each wait is random, between this and twice this.
     """
-    retransmit_ns: int = 40 * MILLISECOND
+    retransmit_ns: int = defaults.RETRANSMIT_NS
     """How long a node waits for a reply before it resends a message."""
-    client_retry_ns: int = 60 * MILLISECOND
+    client_retry_ns: int = defaults.CLIENT_RETRY_NS
     """How long a client waits for a reply before it retries at another node."""
-    operation_timeout_ns: int = 500 * MILLISECOND
+    operation_timeout_ns: int = defaults.OPERATION_TIMEOUT_NS
     """How long a client waits before it gives up and records the operation as ``info``."""
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Bounds of the protocol."""
 
-    window: int = 16
+    window: int = defaults.WINDOW
     """The maximum number of slots that a leader has in flight."""
-    batch_commands: int = 64
+    batch_commands: int = defaults.BATCH_COMMANDS
     """The maximum number of commands in one slot."""
-    batch_bytes: int = 65_536
+    batch_bytes: int = defaults.BATCH_BYTES
     """The approximate maximum size of one slot."""
-    snapshot_every: int = 500
+    snapshot_every: int = defaults.SNAPSHOT_EVERY
     """Slots between two snapshots; 0: no snapshots."""
-    keep_slots: int = 100
+    keep_slots: int = defaults.KEEP_SLOTS
     """How many slots stay in the log after a snapshot covers them, for nodes that are slightly behind."""
-    max_sessions: int = 4096
+    max_sessions: int = defaults.MAX_SESSIONS
     """The number of client sessions that a learner keeps. With more active clients than this, sessions are evicted."""
-    page_bytes: int = 65_536
+    page_bytes: int = defaults.PAGE_BYTES
     """Size of the pages in which promises, chosen values and snapshots are sent."""
-    queue_commands: int = 4096
+    queue_commands: int = defaults.QUEUE_COMMANDS
     """The maximum number of commands queued at the leader. It refuses further ones."""
-    rounds_kept: int = 256
+    rounds_kept: int = defaults.ROUNDS_KEPT
     """In a ``classic`` deployment, how many ballot rounds a proposer logs before it writes a checkpoint."""
     checksum_every: int = 0
     """Replicas compare the checksums of their states every this many slots, to detect corrupted memory. 0: never."""

@@ -15,6 +15,7 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 import msgspec
 
+from paxos_impl import defaults
 from paxos_impl.gate import Gate
 from paxos_impl.log import AnyRecord, Checkpoint, Log
 from paxos_impl.marker import Marker
@@ -38,22 +39,22 @@ class Config(msgspec.Struct, frozen=True):
     learners: tuple[int, ...]
     collapsed: bool
     """True if each process plays all roles (co-located roles); False if each plays one (the ``classic`` deployment)."""
-    heartbeat_ns: int = 20_000_000
-    election_timeout_ns: int = 100_000_000
-    retransmit_ns: int = 40_000_000
-    window: int = 16
+    heartbeat_ns: int = defaults.HEARTBEAT_NS
+    election_timeout_ns: int = defaults.ELECTION_TIMEOUT_NS
+    retransmit_ns: int = defaults.RETRANSMIT_NS
+    window: int = defaults.WINDOW
     """How many slots a leader may be ahead of its commit index."""
-    batch_commands: int = 64
-    batch_bytes: int = 65_536
-    queue_commands: int = 4096
-    snapshot_every: int = 500
+    batch_commands: int = defaults.BATCH_COMMANDS
+    batch_bytes: int = defaults.BATCH_BYTES
+    queue_commands: int = defaults.QUEUE_COMMANDS
+    snapshot_every: int = defaults.SNAPSHOT_EVERY
     """Slots between two snapshots; 0 disables them."""
-    keep_slots: int = 100
+    keep_slots: int = defaults.KEEP_SLOTS
     """How many slots before a snapshot survive compaction, for peers that lag a little."""
-    max_sessions: int = 4096
-    page_bytes: int = 65_536
+    max_sessions: int = defaults.MAX_SESSIONS
+    page_bytes: int = defaults.PAGE_BYTES
     """Promises, chosen values and snapshots are sent in pages of about this size."""
-    rounds_kept: int = 256
+    rounds_kept: int = defaults.ROUNDS_KEPT
     """A separate proposer compacts its log when it holds more rounds than this."""
     checksum_every: int = 0
     """Slots between two log entries that make replicas compare state checksums (``checksums.py``); 0 disables them."""

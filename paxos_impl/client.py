@@ -18,6 +18,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from paxos_impl import defaults
 from paxos_impl.epochs import EPOCH_QUERY_SEQ, WHICH_EPOCH, bound_to, needs_epoch
 from paxos_impl.messages import (
     BUSY,
@@ -53,8 +54,8 @@ class ClientConfig(msgspec.Struct, frozen=True):
     servers: tuple[int, ...]
     readers: tuple[int, ...] = ()
     """The agents that answer local reads (replicas, or learners)."""
-    retry_ns: int = 60_000_000
-    timeout_ns: int = 500_000_000
+    retry_ns: int = defaults.CLIENT_RETRY_NS
+    timeout_ns: int = defaults.OPERATION_TIMEOUT_NS
     pause_ns: int = 5_000_000
     """How long to wait before asking the next server, after a refusal that does not name a leader."""
     links_may_duplicate: bool = False

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from paxos_impl import defaults
 from paxos_impl.agent import Config
 from paxos_impl.calls import CallApplier, CallRequests, StateMachineError, make_store
 from paxos_impl.comparing import ComparingLearner
@@ -20,9 +21,9 @@ _ROLES = ("proposer", "acceptor", "learner")
 class Settings:
     """Give every node of a cluster the same settings."""
 
-    election_timeout_s: float = 0.3
+    election_timeout_s: float = defaults.REAL_ELECTION_TIMEOUT_NS / 1e9
     """A leader that is silent for one to two times this long is replaced. Its ``apply`` and ``snapshot`` must be faster."""
-    heartbeat_s: float = 0.05
+    heartbeat_s: float = defaults.REAL_HEARTBEAT_NS / 1e9
     """The time between a leader's heartbeats. A lost message is sent again after twice this time."""
     snapshot_every: int = 5000
     """How many slots (batches of commands) lie between two snapshots. A large state is saved less often."""
@@ -46,7 +47,7 @@ class Settings:
 
     @property
     def retransmit_ns(self) -> int:
-        return 2 * self.heartbeat_ns
+        return self.heartbeat_ns * defaults.RETRANSMIT_NS // defaults.HEARTBEAT_NS
 
 
 def make_configs(nodes: int, separate_roles: bool, settings: Settings) -> list[Config]:

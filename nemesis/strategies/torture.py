@@ -17,17 +17,17 @@ from nemesis.faults.throttle import fewer_than_heartbeats
 from nemesis.plan import MILLISECOND, SECOND, Plan, Timing
 from nemesis.strategies.frame import Frame, cluster_of, spread, stepped
 from nemesis.strategies.moves import random_params
+from paxos_impl import defaults
 
 DURATION_NS = 60 * SECOND
 SETTLE_NS = 10 * SECOND
 TIMING = Timing(
-    heartbeat_ns=50 * MILLISECOND,
-    election_timeout_ns=300 * MILLISECOND,
-    retransmit_ns=100 * MILLISECOND,
-    client_retry_ns=200 * MILLISECOND,
+    heartbeat_ns=defaults.REAL_HEARTBEAT_NS,
+    election_timeout_ns=defaults.REAL_ELECTION_TIMEOUT_NS,
+    retransmit_ns=defaults.REAL_RETRANSMIT_NS,
+    client_retry_ns=defaults.REAL_CLIENT_RETRY_NS,
     operation_timeout_ns=2 * SECOND,
 )
-"""A busy machine can delay a process by 10 ms or more. Timeouts of ten times that avoid spurious elections."""
 
 _EPISODE_NS = 4_500 * MILLISECOND
 _SHORTEST_NS = 300 * MILLISECOND

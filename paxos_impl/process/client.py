@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Protocol, Self
 
+from paxos_impl import defaults
 from paxos_impl.calls import CALL, UNENCODABLE, decode, encode, problem_with_call
 from paxos_impl.client import ClientConfig, ClientSession, Finished
 from paxos_impl.errors import CallError, CommandFailed, NotExecuted, OutcomeUnknown, SetupError
@@ -14,7 +15,7 @@ from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, NO_NOD
 from paxos_impl.process.network import Network
 
 TIMEOUT_S = 10.0
-RETRY_NS = 200_000_000
+RETRY_NS = defaults.REAL_CLIENT_RETRY_NS
 """How long a client waits for a node before it asks the next."""
 PAUSE_NS = 20_000_000
 AT_ONCE_MAX = 1024

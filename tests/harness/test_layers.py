@@ -48,7 +48,7 @@ LAYERS = (
     {"harness.credentials"},
     {"harness.abridging", "harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
     {"nemesis", "paxos_impl"},
-    {"harness.ipc", "paxos_impl.ipc"},
+    {"harness.ipc", "paxos_impl.ipc", "paxos_impl.defaults"},
     {"harness.plugins"},
 )
 """From the top down. Packages in one layer do not import each other."""
@@ -98,9 +98,9 @@ def package_of(module: str) -> str:
         "harness.devtools.documents"
     ):  # above the rest of its package, because it describes the commands
         return "harness.devtools.documents"
-    if module.startswith("paxos_impl.ipc"):  # below the rest of its package, because every backend uses the queues
-        return "paxos_impl.ipc"
     names = module.split(".")
+    if module.startswith(("paxos_impl.ipc", "paxos_impl.defaults")):  # every backend and every plan uses these
+        return ".".join(names[:2])
     return ".".join(names[: 2 if names[0] == "harness" else 1])
 
 
@@ -250,5 +250,5 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
     assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
-    loaded.discard("paxos_impl")  # the parent of the queues' package
+    loaded.discard("paxos_impl")  # the parent of the queues and the defaults
     assert [module for module in loaded if package_of(module) in PAXOS] == []
