@@ -254,14 +254,14 @@ class _Timers(dict[str, int]):
         super().__init__(timers)
         self._note = note
 
-    def pop(self, name: str, *default: Any) -> Any:  # type: ignore[override]
+    def pop(self, name: str, *default: Any) -> Any:
         self._note("clear_timer", name)
         return super().pop(name, *default)
 
 
 def _watch_queues(gate: Gate, on_queued: Callable[[str, Any], None]) -> None:
     """Report each message that enters a queue of the gate, even if the code bypasses ``send`` or replaces the queue."""
-    queue_types = {"outbox": _List, "held": _Deque, "loopback": _Deque}
+    queue_types: dict[str, type[_List] | type[_Deque]] = {"outbox": _List, "held": _Deque, "loopback": _Deque}
 
     def set_attribute(self: Gate, name: str, value: Any) -> None:
         if name in queue_types:
