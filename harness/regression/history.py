@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from harness.record import state_file
+from harness.regression.decision import MUST_DETECT
 from harness.regression.repository import Commit
 from harness.regression.result import Broken, Finding, GateResult
 from harness.regression.units import Unit
@@ -71,11 +72,15 @@ def entries_of(result: GateResult, series: str, commit: Commit | None = None) ->
 
 def tracked_findings(result: GateResult) -> list[Finding]:
     """The findings whose values depend neither on the machine nor on the budget."""
-    findings = list(result.tracked)
+    over_plans = list(result.tracked)
+    costs: list[Finding] = []
     for comparison in result.comparisons:
-        if comparison.kind == "costs" or result.reach is None:
-            findings += [finding for finding in comparison.findings if finding.exact]
-    return findings
+        if comparison.kind == "costs":
+            costs += [finding for finding in comparison.findings if finding.exact]
+        elif result.reach is None:  # a baseline always has the same plans
+            over_plans += comparison.findings
+    # The history has no confidence intervals, so only a large change of a mean over plans is clear.
+    return [msgspec.structs.replace(one, steady=True, tolerance=MUST_DETECT) for one in over_plans] + costs
 
 
 def _entry(series: str, commit: Commit | None, values: Sequence[tuple[Finding, float | None]]) -> Entry:

@@ -110,7 +110,6 @@ def _trend(finding: Finding, history: Sequence[Entry], reference: Entry | None) 
     before = reference.readings[finding.metric].value
     after = finding.head_value
     trend = trend._replace(before=written(before, finding.unit), change=change_between(before, after))
-    # Without faults, a cost hardly varies. With them, one value against another proves nothing.
     if finding.steady and abs(after - before) > max(finding.tolerance * before, finding.slack):
         return trend._replace(direction="worse" if after > before else "better")
     return trend

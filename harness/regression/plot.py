@@ -100,7 +100,9 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
     panel.axvline(1.0, color=INK, linewidth=1.0)
     for index, row in enumerate(rows):
         _draw_row(panel, index, row, low, high)
-    unit = f"{title(comparison)}; a dot is a {comparison.unit}"
+    unit = title(comparison)
+    if any(row.pairs for row in rows):
+        unit += f"; a dot is a {comparison.unit}"
     panel.set_title(unit, loc="left", fontsize=8.5, color=QUIET, pad=5)
     handles = [
         Line2D([], [], color=INK, marker="o", label="ratio and interval"),

@@ -170,7 +170,8 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"It looks worse than {self.base} in {', '.join(advice)} (advisory)."
         if self.unaffected:
             return f"Nothing that can affect the system has changed since {self.base}."
-        if accepted := [name for comparison in self.comparisons for name in comparison.having("worse")]:
+        grown = [name for one in self.comparisons for name in (*one.having("worse"), *one.having("unknown"))]
+        if accepted := [name for name in grown if is_accepted(name, self.accepted)]:
             return f"Worse than {self.base} only in what was accepted: {_listed(accepted)}."
         return f"Not worse than {self.base}."
 

@@ -13,7 +13,7 @@ from statistics import fmean, stdev
 
 import msgspec
 
-from harness.regression.result import Decision, Finding
+from harness.regression.result import Decision, Finding, is_accepted
 from harness.regression.units import Unit, change_between, written
 from reports.wording import count
 
@@ -64,16 +64,20 @@ class Scenario(msgspec.Struct):
     def findings(self) -> list[Finding]:
         return [self._finding(cost) for cost in self._measured()]
 
-    def suspicion(self) -> float:
+    def suspicion(self, accepted: Sequence[str] = ()) -> float:
         """How many tolerances the worst undecided cost has grown by; 0 if no further pair is needed."""
         if not self.base or len(self.head) >= MAX_PAIRS:
             return 0.0
         suspects = [cost for cost in self._measured() if self._decision(cost) == "unknown"]
-        return max((self._excess(cost) for cost in suspects), default=0.0)
+        excesses = (self._excess(cost) for cost in suspects if not is_accepted(self._metric(cost), accepted))
+        return max(excesses, default=0.0)
 
     def is_worse(self, name: str) -> bool:
         costs = [cost for cost in self._measured() if cost.name == name]
         return bool(self.base) and any(self._decision(cost) == "worse" for cost in costs)
+
+    def _metric(self, cost: Cost) -> str:
+        return f"{cost.name} ({self.name})"
 
     def _measured(self) -> list[Cost]:
         samples = [*self.base, *self.head]
@@ -108,7 +112,7 @@ class Scenario(msgspec.Struct):
     def _finding(self, cost: Cost) -> Finding:
         after = fmean(_totals(self.head, cost))
         finding = Finding(
-            metric=f"{cost.name} ({self.name})",
+            metric=self._metric(cost),
             base="-",
             head=written(after, cost.unit),
             decision="same",

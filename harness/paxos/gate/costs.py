@@ -51,7 +51,7 @@ class CostStage:
         skipped = [name for name, samples in self._samples.items() if not samples.head]
         if skipped := [name for name in skipped if name not in self._unmeasurable]:
             self._session.notes.append(f"the budget left no time for {_named(skipped)}")
-        while not self._has_regression(accepted) and (suspect := self._prime_suspect()):
+        while not self._has_regression(accepted) and (suspect := self._prime_suspect(accepted)):
             measured = len(self._samples[suspect.name].head)
             self._measure(_Pair(suspect, measured + number) for number in (1, 2))
         for scenario in self._scenarios:
@@ -71,13 +71,13 @@ class CostStage:
     def _has_regression(self, accepted: Sequence[str]) -> bool:
         return any(one.decision == "worse" and not is_accepted(one.metric, accepted) for one in self.findings)
 
-    def _prime_suspect(self) -> CostScenario | None:
+    def _prime_suspect(self, accepted: Sequence[str]) -> CostScenario | None:
         """Scenarios with faults vary most, so those without come first. Of the clear suspects, take the first."""
         candidates = [one for one in self._scenarios if one.name not in self._unmeasurable]
-        suspects = [one for one in candidates if self._samples[one.name].suspicion()]
+        suspects = [one for one in candidates if self._samples[one.name].suspicion(accepted)]
 
         def priority(scenario: CostScenario) -> tuple[bool, float]:
-            return scenario.steady, min(CLEAR_SUSPICION, self._samples[scenario.name].suspicion())
+            return scenario.steady, min(CLEAR_SUSPICION, self._samples[scenario.name].suspicion(accepted))
 
         return max(suspects, key=priority, default=None)
 

@@ -40,6 +40,12 @@ def test_growth_is_confirmed_and_names_its_cause():
     assert finding.causes == ("open: +1.00",)
 
 
+def test_accepted_cost_needs_no_confirmation():
+    scenario = Scenario("small", [SYNCS], base=[{"syncs": {"": 1.0}}], head=[{"syncs": {"": 2.0}}])
+    assert scenario.suspicion(["latency"]) > 0
+    assert scenario.suspicion(["(small)"]) == 0
+
+
 def test_growth_within_the_tolerance_or_the_slack_passes():
     assert measured(lambda: {"": 100.0}, lambda: {"": 104.0})[0].decision == "same"
     assert measured(dict, lambda: {"": 9.0}, replace(SYNCS, slack=10))[0].decision == "same"
