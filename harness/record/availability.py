@@ -23,7 +23,7 @@ Attempt = tuple[int, int, bool, bool]
 MIN_THRESHOLD_NS = 100_000_000
 MAX_THRESHOLD_NS = 1_000_000_000
 THRESHOLD_LATENCIES = 5
-"""Within those limits, the threshold is this multiple of the latency that the fastest tenth of the successes had."""
+"""Within those limits, the threshold is this multiple of the latency of the fastest success."""
 MAX_WINDOWS = 120
 READ_ONLY_TXN = "read-only txn"
 READS = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN})
@@ -100,9 +100,8 @@ def availability(
 
 
 def _threshold_ns(operations: Sequence[tuple[int, int, bool]]) -> int:
-    """A system that is always slow is not always out. Faults hardly move the fastest tenth of its latencies."""
-    latencies_ns = sorted(ended_ns - due_ns for due_ns, ended_ns, ok in operations if ok)
-    fast_ns = latencies_ns[len(latencies_ns) // 10] if latencies_ns else 0
+    """A system that is always slow is not always out. Unlike a quantile, its best latency does not grow with a backlog."""
+    fast_ns = min((ended_ns - due_ns for due_ns, ended_ns, ok in operations if ok), default=0)
     return min(max(THRESHOLD_LATENCIES * fast_ns, MIN_THRESHOLD_NS), MAX_THRESHOLD_NS)
 
 

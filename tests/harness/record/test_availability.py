@@ -59,6 +59,11 @@ def test_usual_latency_of_a_slow_system_is_no_outage_but_a_long_wait_is():
     assert outages_ms([*slow, (3000, 4600, True)]) == [(3000, 4600)]
 
 
+def test_backlog_does_not_raise_the_threshold():
+    queued = [(due, due + 900, True) for due in [*range(0, 1000, 25), *range(1500, 2000, 25)]]
+    assert (1875, 2400) in outages_ms([(0, 2, True), *queued])
+
+
 def test_outage_counts_in_full_if_it_began_before_the_final_heal():
     operations = [*steady(0, 1000), (1000, 3000, True), (4000, 9000, True)]
     assert outages_ms(operations, until_ms=2000) == [(1000, 3000)]
