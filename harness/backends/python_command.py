@@ -16,7 +16,7 @@ def python(module: str) -> list[str]:
     """
     paths = [path for path in sys.path if path]
     if not any(os.path.realpath(path) == str(ROOT) for path in paths):
-        paths.insert(0, str(ROOT))
+        paths.append(str(ROOT))  # an editable install finds the packages only after all of sys.path
     code = (
         f"import runpy, sys; sys.path[:] = {paths!r}; runpy.run_module({module!r}, run_name='__main__', alter_sys=True)"
     )

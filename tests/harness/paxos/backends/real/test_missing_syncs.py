@@ -53,7 +53,7 @@ def run_with(tmp_path, file, source, final_power_cut=False):
         "results = execute(load_plan(Path('plan.json')), Path('store'), report=False).results\n"
         "print(results.verdict, *(violation.rule for check in results.checks for violation in check.violations))"
     )
-    environment = os.environ | {"PYTHONPATH": f"{tmp_path / 'edited'}{os.pathsep}{PACKAGE.parent}"}
+    environment = os.environ | {"PYTHONPATH": str(tmp_path / "edited")}
     ran = subprocess.run([sys.executable, "-c", code], cwd=tmp_path, env=environment, capture_output=True, text=True)
     assert ran.returncode == 0, ran.stderr
     return ran.stdout.split()
