@@ -148,3 +148,11 @@ def test_system_file_with_a_private_key_is_not_bundled(project):
         file.write(f"KEY = {pem('inline')!r}\n")
     with pytest.raises(UserError, match="contains a private key"):
         harness.bundle(failed_run(project), trial=False)
+
+
+@pytest.mark.nightly
+def test_campaign_has_no_secret(project):
+    shared = project.parent / "shared"
+    options = {"faults": "kill", "duration": "2s", "rate": 10, "shrink_for": 0, "explain": False}
+    assert harness.simulate("store.py", runs=1, jobs=1, store=shared, **options).verdict == "FAIL"
+    assert leaks_in(shared) == {}
