@@ -66,6 +66,7 @@ def affected_lines(old: Mapping[str, str], new: Mapping[str, str]) -> list[Line]
                 names.update(_assigned_names(one.node))
                 lines.update(_line(path, entry) for entry in _entry_of(one, statements))
     if names:
+        names = _with_derived_names(names, program)
         for path, statements in program.items():
             lines.update(_line(path, one) for one in statements if one.in_function and names & _used_names(one.node))
     return sorted(lines | set(_branches(lines, program)))
@@ -111,6 +112,16 @@ def _changed(old: Sequence[_Statement], new: Sequence[_Statement]) -> Iterator[_
             yield from sorted(in_scope, key=lambda one: one.depth != removed.depth)[:1]
         elif edit != "equal":
             yield from new[start:end]
+
+
+def _with_derived_names(names: set[str], program: Mapping[str, Sequence[_Statement]]) -> set[str]:
+    """Add the constants and fields that are defined in terms of these."""
+    definitions = [one.node for statements in program.values() for one in statements if not one.in_function]
+    while True:
+        derived = {name for node in definitions if names & _used_names(node) for name in _assigned_names(node)}
+        if derived <= names:
+            return names
+        names = names | derived
 
 
 def _entry_of(definition: _Statement, statements: Sequence[_Statement]) -> list[_Statement]:

@@ -21,6 +21,8 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
     session.show("explaining a violation")
     outcome = violated.outcome
     what = violated.what
+    if violated.request.library:
+        return Broken(f"{what} (harness/paxos/meters/library.py)", outcome.rule, outcome.sentence)
     if isinstance(outcome, Failed):
         return Broken(what, outcome.rule, outcome.sentence, _keep_plan(violated.request, session.head, store))
     if outcome.directory:

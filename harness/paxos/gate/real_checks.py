@@ -11,7 +11,8 @@ from harness.paxos.gate.scenarios import REAL_CHECKS
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import Check, Checked, Failed
 
-USUAL_REAL_RUNS = 2
+LIBRARY = "as a library"
+USUAL_REAL_RUNS = 3
 REAL_TRIES = 3
 
 
@@ -28,8 +29,10 @@ class RealChecks:
         """Whether the change touches code that only real processes run."""
         self.passed = 0
         self.undecided: list[str] = []
-        self._plans = ((name, seed) for seed in count(1) for name in REAL_CHECKS)
-        self._required = len(REAL_CHECKS) if files_changed else USUAL_REAL_RUNS
+        first, *others = REAL_CHECKS
+        names = (first, LIBRARY, *others)
+        self._plans = ((name, seed) for seed in count(1) for name in names)
+        self._required = len(names) if files_changed else USUAL_REAL_RUNS
         self._started = 0
         self._running: Future[tuple[str, Check, Answer]] | None = None
 
@@ -70,8 +73,11 @@ class RealChecks:
         return isinstance(outcome, Checked) and not outcome.rule and not outcome.undecided
 
     def _run(self, name: str, seed: int) -> tuple[str, Check, Answer]:
-        plan = msgspec.json.encode(REAL_CHECKS[name] | {"seed": seed})
-        request = Check(plan=plan, store=str(self._session.scratch / "store"))
+        store = str(self._session.scratch)
+        if name == LIBRARY:
+            request = Check(library=True, store=store)
+        else:
+            request = Check(plan=msgspec.json.encode(REAL_CHECKS[name] | {"seed": seed}), store=store)
         tries = []
         for _ in range(REAL_TRIES):
             tries.append(self._session.probed.ask(request))

@@ -51,6 +51,7 @@ class CostScenario(NamedTuple):
     traced_ms: int = 250
     """For how long allocations are measured, which is slow."""
     headlines: tuple[str, ...] = ()
+    real_timeouts: bool = False
 
     @property
     def steady(self) -> bool:
@@ -60,8 +61,9 @@ class CostScenario(NamedTuple):
         return msgspec.json.encode({"seed": seed} | self.plan)
 
     def request(self, seed: int, store: str = "") -> Measure:
-        traced_until_ms = self.from_ms + self.traced_ms
-        return Measure(self.encoded(seed), self.from_ms * MILLISECOND, traced_until_ms * MILLISECOND, store)
+        from_ns = self.from_ms * MILLISECOND
+        traced_until_ns = from_ns + self.traced_ms * MILLISECOND
+        return Measure(self.encoded(seed), from_ns, traced_until_ns, store, real_timeouts=self.real_timeouts)
 
 
 def _plan(duration_ms: int, workload: Json, **fields: Any) -> Json:
@@ -197,6 +199,11 @@ SIMULATED = (
         "isolated nodes",
         _plan(2400, {"rate": 60.0}, faults=_at_a_follower("partition", 3, 650, 450, shape="isolate")),
     ),
+    CostScenario(
+        "timeouts of real processes",
+        _plan(9000, {"rate": 15.0}, faults=_repeated("kill", "leader", 6, 1450, 1000)),
+        real_timeouts=True,
+    ),
     CostScenario("idle", _plan(3300, {"rate": 3.0}), traced_ms=700),
 )
 """The most telling scenarios come first, because a short budget may not reach the last ones."""
@@ -258,4 +265,4 @@ REAL_CHECKS: dict[str, Json] = {
         cluster={"deployment": "classic"},
     ),
 }
-"""Plans for real processes, by name. Every gate runs the first two."""
+"""Plans for real processes, by name. A change to other code gets only the first two."""

@@ -19,13 +19,15 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.paxos.meters import real, simulated
+from harness.paxos.meters import library, real, simulated
 from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Request
 from nemesis.plan import Plan, decode_plan, encode_plan
 from nemesis.strategies import STRATEGIES, generate
+from nemesis.strategies.torture import TIMING
 
 PROCESSOR_LIMIT_S = 60
 WAIT_LIMIT_S = 300
+LIBRARY_LIMIT_S = 90
 MEMORY_LIMIT_BYTES = 4 << 30
 
 
@@ -60,8 +62,8 @@ def _answer_in_child(request: Request) -> bytes:
         return answer
     code = os.waitstatus_to_exitcode(status)
     if code in (-signal.SIGXCPU, -signal.SIGALRM):
-        limits = f"{PROCESSOR_LIMIT_S} s of processor time or {WAIT_LIMIT_S} s of real time"
-        return pickle.dumps(Failed("harness/hang", f"the run did not end within {limits}"))
+        limit = "processor time" if code == -signal.SIGXCPU else "real time"
+        return pickle.dumps(Failed("harness/hang", f"the run did not end within its limit of {limit}"))
     return pickle.dumps(Failed("harness/died", f"the process of the run ended with status {code}"))
 
 
@@ -85,6 +87,9 @@ def _lower_limit(kind: int, limit: int) -> None:
 
 
 def _check(request: Check) -> Checked | Failed:
+    if request.library:
+        signal.alarm(LIBRARY_LIMIT_S)
+        return library.check(request.store)
     plan = _plan_of(request)
     if request.only_plan:
         return Checked(plan=encode_plan(plan))
@@ -105,6 +110,8 @@ def _plan_of(request: Check) -> Plan:
 
 def _measure(request: Measure) -> object:
     plan = decode_plan(request.plan)
+    if request.real_timeouts:
+        plan = replace(plan, timing=TIMING)
     if request.store:
         return real.measure(plan, Path(request.store))
     return simulated.CostMeter(plan, request).run()

@@ -47,6 +47,8 @@ class Check(msgspec.Struct, frozen=True):
     """Whether the answer has ``observed``."""
     only_plan: bool = False
     """Return the plan without running it."""
+    library: bool = False
+    """Run no plan, but use ``paxos_impl`` as a library, with its files in ``store``."""
 
 
 class Observed(msgspec.Struct, frozen=True):
@@ -88,6 +90,8 @@ class Measure(msgspec.Struct, frozen=True):
     """If set, the plan runs on real processes and is recorded there."""
     by_function: bool = False
     """Measure only the allocations, but for each function."""
+    real_timeouts: bool = False
+    """Use the revision's timeouts for real processes."""
 
 
 class Failed(msgspec.Struct, frozen=True):

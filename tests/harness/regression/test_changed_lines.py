@@ -64,7 +64,7 @@ def test_removed_statement_counts_as_its_neighbour_in_the_same_block():
 
 
 def test_changed_constant_counts_as_its_uses_in_all_files():
-    user = "import a\ndef size():\n    print()\n    return a.LIMIT\n"
+    user = "TWICE = 2 * a.LIMIT\ndef size():\n    print()\n    return TWICE\n"
     assert changed_numbers(OLD.replace("5", "6"), user=user) == [("a.py", 8), ("user", 4)]
 
 

@@ -2,6 +2,7 @@
 
 import ast
 import shutil
+from contextlib import closing
 
 import pytest
 from msgspec.structs import replace
@@ -9,6 +10,8 @@ from msgspec.structs import replace
 from harness.api.listener import Listener
 from harness.paxos.gate import real_checks, recovery, scenarios, sources
 from harness.paxos.gate.judge import Options, judge
+from harness.paxos.gate.revision import Revision
+from harness.paxos.meters.requests import Check
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import TARGET_VARIABLES
 from nemesis.plan import decode_plan
@@ -21,6 +24,7 @@ IN_VERSION_0_3 = {
     "harness.runs.execute",
     "nemesis.plan",
     "nemesis.strategies",
+    "nemesis.strategies.torture",
     "paxos_impl.messages",
     "paxos_impl.node",
 }
@@ -36,6 +40,15 @@ def _wasteful_sync(self, begin_sync=Log.begin_sync):
 
 
 Log.begin_sync = _wasteful_sync
+"""
+SWAPS_RESULTS = """
+
+def _swapping(self, commands, at_once=64, call_many=Client.call_many):
+    for index, result in call_many(self, commands, at_once):
+        yield index ^ 1, result
+
+
+Client.call_many = _swapping
 """
 SENDS_BEFORE_THE_SYNC = """
 
@@ -130,6 +143,17 @@ def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
     assert "the base breaks" not in broken.what
     kept = {file.name for file in (project.top / broken.run_directory).iterdir()}
     assert {"plan.json", "report.html", "explanation.json"} <= kept
+
+
+@pytest.mark.slow
+def test_library_check_rejects_swapped_results_and_accepts_the_real_client(project, tmp_path):
+    request = Check(library=True, store=str(tmp_path))
+    outcomes = []
+    for edit in ("", SWAPS_RESULTS):
+        append(project, "paxos_impl/process/client.py", edit)
+        with closing(Revision(project.top)) as revision:
+            outcomes.append(revision.ask(request).value.rule)
+    assert outcomes == ["", "library/wrong-result"]
 
 
 @pytest.mark.slow

@@ -1,0 +1,65 @@
+"""Checks the built-in Paxos as a library, whose cluster, router and client no plan runs."""
+
+import tempfile
+from typing import Any
+
+import paxos_impl
+from harness.paxos.meters.requests import Checked
+
+COMMANDS_PER_ROUND = 100
+TIMEOUT_S = 20.0
+NODES = ("r0", "r1", "r2")
+
+
+class _Journal:
+    """A state machine. The result of a command is its position."""
+
+    def __init__(self) -> None:
+        self.entries: list[int] = []
+
+    def apply(self, operation: str, *arguments: Any) -> Any:
+        if operation == "read":
+            return self.entries
+        self.entries.extend(arguments)
+        return len(self.entries) - 1
+
+    def snapshot(self) -> Any:
+        return list(self.entries)
+
+    def restore(self, snapshot: Any) -> None:
+        self.entries = list(snapshot)
+
+
+def check(store: str) -> Checked:
+    """Append while each node is down in turn, restart the whole cluster, and read back."""
+    if not hasattr(paxos_impl, "Cluster"):
+        return Checked()
+    try:
+        positions, entries = _append_and_read(tempfile.mkdtemp(dir=store))
+    except paxos_impl.NodeFailed as error:
+        return Checked("crash/library", str(error))
+    except (paxos_impl.NotExecuted, paxos_impl.OutcomeUnknown) as error:
+        return Checked("liveness/library", f"with a majority of the nodes running, {error}")
+    if len(entries) == len(positions) and positions == {entry: place for place, entry in enumerate(entries)}:
+        return Checked()
+    sentence = f"after a restart, the {len(entries)} entries differ from the results of {len(positions)} appends"
+    return Checked("library/wrong-result", sentence)
+
+
+def _append_and_read(directory: str) -> tuple[dict[int, int], list[int]]:
+    settings = paxos_impl.Settings(snapshot_every=10)
+    machine = type("Journal", (_Journal, paxos_impl.StateMachine), {})  # older revisions lack the base class
+    positions = {}
+    with paxos_impl.Cluster(machine, directory=directory, settings=settings) as cluster:
+        client = cluster.client(TIMEOUT_S)
+        for number, node in enumerate(NODES):
+            entries = range(number * COMMANDS_PER_ROUND, (number + 1) * COMMANDS_PER_ROUND)
+            for index, result in client.call_many([("append", entry) for entry in entries], at_once=8):
+                if isinstance(result, Exception):
+                    raise result
+                positions[entries[index]] = result
+                if index == COMMANDS_PER_ROUND // 2:
+                    cluster.kill(node)
+            cluster.restart(node)
+    with paxos_impl.Cluster(machine, directory=directory, settings=settings) as cluster:
+        return positions, list(cluster.client(TIMEOUT_S).call("read"))
