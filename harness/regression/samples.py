@@ -23,6 +23,8 @@ _CRITICAL_T = {3: 22.33, 4: 10.21, 5: 7.17, 6: 5.89, 7: 5.21, 8: 4.79, 9: 4.50}
 """By the number of pairs: Student's t for a one-sided error probability of 0.001."""
 MIN_EFFECT_SIZE = 0.8
 """Even ``MAX_PAIRS`` would hardly confirm a suspect whose growth is this small against its variation."""
+OBVIOUS_RATIO = 1.5
+"""Without faults, random delays move a mean by a few percent. This much growth needs no second pair."""
 MAX_CAUSES = 3
 CAUSE_SHARE = 0.15
 """A part is named if it accounts for this share of the growth."""
@@ -41,6 +43,8 @@ class Cost(msgspec.Struct, frozen=True):
     """False if it depends on the machine or its load. It is then shown only if it is worse."""
     steady: bool = True
     """False if it depends on the random delays even without faults."""
+    is_mean: bool = False
+    """Whether it is averaged over all commands of a run."""
 
 
 Sample = Mapping[str, Mapping[str, float]]
@@ -55,7 +59,7 @@ class Scenario(msgspec.Struct):
     headlines: Sequence[str] = ()
     """The costs that are shown even if they have not changed."""
     steady: bool = True
-    """False if it has faults, whose cost depends on the random delays."""
+    """False if its costs depend much on the random delays, as they do with faults."""
     base: list[Sample] = []
     head: list[Sample] = []
     details: tuple[Sample, Sample] = ({}, {})
@@ -95,6 +99,8 @@ class Scenario(msgspec.Struct):
             return "better"
         if excess <= 1:
             return "same"
+        if self._is_obvious(cost):
+            return "worse"
         pairs = len(self.head)
         if pairs < MIN_PAIRS:
             return "unknown"
@@ -102,6 +108,10 @@ class Scenario(msgspec.Struct):
         if effect * math.sqrt(pairs) > _CRITICAL_T[min(pairs, MAX_PAIRS)]:
             return "worse"
         return "unknown" if pairs < MAX_PAIRS and effect >= MIN_EFFECT_SIZE else "same"
+
+    def _is_obvious(self, cost: Cost) -> bool:
+        has_grown = fmean(_totals(self.head, cost)) >= OBVIOUS_RATIO * fmean(_totals(self.base, cost))
+        return self.steady and cost.is_mean and has_grown
 
     def _effect_size(self, cost: Cost) -> float:
         """By how many standard deviations the growth exceeds half of what is tolerated."""

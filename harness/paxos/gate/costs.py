@@ -54,9 +54,9 @@ class CostStage:
         while not self._has_regression(accepted) and (suspect := self._prime_suspect(accepted)):
             measured = len(self._samples[suspect.name].head)
             self._measure(_Pair(suspect, measured + number) for number in (1, 2))
-        for scenario in self._scenarios:
-            if self._samples[scenario.name].is_worse(ALLOCATED):
-                self._find_allocating_functions(scenario)
+        allocating = [scenario for scenario in self._scenarios if self._samples[scenario.name].is_worse(ALLOCATED)]
+        if allocating:
+            self._find_allocating_functions(allocating[0])
 
     def _find_allocating_functions(self, scenario: CostScenario) -> None:
         session = self._session

@@ -15,12 +15,12 @@ from nemesis.plan import MILLISECOND
 Json = dict[str, Any]
 
 SIMULATED_COSTS = (
-    Cost(requests.SYNCS, "", 0.05, slack=0.01),
-    Cost(requests.WRITTEN, "bytes", 0.05),
+    Cost(requests.SYNCS, "", 0.05, slack=0.01, is_mean=True),
+    Cost(requests.WRITTEN, "bytes", 0.05, is_mean=True),
     Cost(requests.READ, "bytes", 0.10, slack=10),
-    Cost(requests.MESSAGES, "", 0.03),
-    Cost(requests.SENT, "bytes", 0.05),
-    Cost(requests.WORK, "", 0.10),
+    Cost(requests.MESSAGES, "", 0.03, is_mean=True),
+    Cost(requests.SENT, "bytes", 0.05, is_mean=True),
+    Cost(requests.WORK, "", 0.10, is_mean=True),
     Cost(requests.ALLOCATED, "bytes", 0.15),
     Cost(requests.PROCESSOR, "", 0.40, exact=False),
     Cost(requests.SLEEPS, "", 0.10),
@@ -52,10 +52,12 @@ class CostScenario(NamedTuple):
     """For how long allocations are measured, which is slow."""
     headlines: tuple[str, ...] = ()
     real_timeouts: bool = False
+    erratic: bool = False
+    """Its costs vary with the random delays although it has no faults."""
 
     @property
     def steady(self) -> bool:
-        return not self.plan.get("faults")
+        return not self.erratic and not self.plan.get("faults")
 
     def encoded(self, seed: int) -> bytes:
         return msgspec.json.encode({"seed": seed} | self.plan)
@@ -184,7 +186,9 @@ SIMULATED = (
         traced_ms=700,
     ),
     CostScenario(
-        "session turnover", _plan(1300, {"rate": 100.0, "clients": 200}, limits=_OFTEN | {"max_sessions": 20})
+        "session turnover",
+        _plan(1300, {"rate": 100.0, "clients": 200}, limits=_OFTEN | {"max_sessions": 20}),
+        erratic=True,
     ),
     CostScenario(
         "catch-up over lossy links",
@@ -204,7 +208,7 @@ SIMULATED = (
         _plan(9000, {"rate": 15.0}, faults=_repeated("kill", "leader", 6, 1450, 1000)),
         real_timeouts=True,
     ),
-    CostScenario("idle", _plan(3300, {"rate": 3.0}), traced_ms=700),
+    CostScenario("idle", _plan(3300, {"rate": 3.0}), traced_ms=700, erratic=True),
 )
 """The most telling scenarios come first, because a short budget may not reach the last ones."""
 

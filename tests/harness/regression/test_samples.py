@@ -40,6 +40,15 @@ def test_growth_is_confirmed_and_names_its_cause():
     assert finding.causes == ("open: +1.00",)
 
 
+@pytest.mark.parametrize(
+    ("steady", "after", "decision"), [(True, 2, "worse"), (True, 1.2, "unknown"), (False, 2, "unknown")]
+)
+def test_one_pair_decides_only_an_obvious_growth_without_faults(steady, after, decision):
+    costs = [replace(SYNCS, is_mean=True)]
+    scenario = Scenario("small", costs, steady=steady, base=[{"syncs": {"": 1.0}}], head=[{"syncs": {"": after}}])
+    assert scenario.findings()[0].decision == decision
+
+
 def test_accepted_cost_needs_no_confirmation():
     scenario = Scenario("small", [SYNCS], base=[{"syncs": {"": 1.0}}], head=[{"syncs": {"": 2.0}}])
     assert scenario.suspicion(["latency"]) > 0
