@@ -58,7 +58,7 @@ def _comparison_lines(comparison: Comparison) -> Iterator[str]:
         for finding in findings:
             name = finding.metric.removesuffix(f" ({scenario})")
             values = f"{finding.base:>8} → {finding.head:>8}"
-            yield f"    {DECISION_SIGNS[finding.decision]} {name:31} {values}  {judgement(finding)}"
+            yield f"    {sign(finding)} {name:31} {values}  {judgement(finding)}"
             for cause in finding.causes:
                 yield f"        {shown(cause, 200)}"
     for note in notes_of(comparison):
@@ -67,6 +67,11 @@ def _comparison_lines(comparison: Comparison) -> Iterator[str]:
 
 def title(comparison: Comparison) -> str:
     return comparison.kind if comparison.hard else f"{comparison.kind}, advisory"
+
+
+def sign(finding: Finding) -> str:
+    is_only_measured = finding.head_value is not None and finding.base_value is None
+    return VERDICT_SIGNS["NONE"] if is_only_measured else DECISION_SIGNS[finding.decision]
 
 
 def judgement(finding: Finding) -> str:
@@ -182,7 +187,7 @@ def _comparison_blocks(comparison: Comparison) -> Iterator[str]:
 
 def _markdown_row(finding: Finding) -> tuple[str, ...]:
     return (
-        DECISION_SIGNS[finding.decision],
+        sign(finding),
         text(finding.metric, 80),
         text(finding.base, 30),
         text(finding.head, 30),

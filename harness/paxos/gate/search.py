@@ -37,6 +37,8 @@ STRATEGIES = {
 SCENARIOS = {f"scenario {scenario.name!r}": scenario for scenario in SIMULATED}
 """The cost scenarios are checked too: they are longer than generated plans, and have larger states."""
 SCENARIO_WEIGHT = 0.02
+MIN_RUNS = len(STRATEGIES)
+"""However short the budget is, each strategy is tried."""
 SALT_STEP = 1_000_000
 
 
@@ -55,7 +57,7 @@ class Search:
     def run(self, until: float) -> None:
         """Search until that share of the budget is spent. Raises Violated."""
         session = self._session
-        choices = session.until(until, iter(self._aim.choose, None), at_least=session.jobs)
+        choices = session.until(until, iter(self._aim.choose, None), at_least=max(0, MIN_RUNS - self._runs))
         for choice, answer in session.each(self._simulate, choices, "searching"):
             self._aim.record(choice, answer.executed)
             self._simulated |= answer.executed

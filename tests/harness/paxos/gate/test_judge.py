@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
-from harness.paxos.gate import real_checks, recovery, scenarios, sources
+from harness.paxos.gate import real_checks, recovery, scenarios, search, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters.requests import Check
@@ -118,6 +118,7 @@ def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
     monkeypatch.setattr(scenarios, "SIMULATED", [shortest._replace(plan=shortest.plan | {"duration_ns": 10**9})])
     monkeypatch.setattr(recovery, "MIN_PLANS", 5)
     monkeypatch.setattr(recovery, "ROUNDS", (5,))
+    monkeypatch.setattr(search, "MIN_RUNS", 2)
     monkeypatch.setattr(real_checks, "REAL_TRIES", 1)
     shutil.rmtree(project.top / "harness/paxos/meters")  # as in an older release
     commit(project, {})
