@@ -25,6 +25,8 @@ MIN_EFFECT_SIZE = 0.8
 """Even ``MAX_PAIRS`` would hardly confirm a suspect whose growth is this small against its variation."""
 OBVIOUS_RATIO = 1.5
 """Without faults, random delays move a mean by a few percent. This much growth needs no second pair."""
+HUGE_RATIO = 3.0
+"""This much growth in each of ``MIN_PAIRS`` pairs is a regression, however much its size varies."""
 MAX_CAUSES = 3
 CAUSE_SHARE = 0.15
 """A part is named if it accounts for this share of the growth."""
@@ -104,10 +106,15 @@ class Scenario(msgspec.Struct):
         pairs = len(self.head)
         if pairs < MIN_PAIRS:
             return "unknown"
+        if all(after >= HUGE_RATIO * (before + _tolerated(cost, before)) for before, after in self._pairs(cost)):
+            return "worse"
         effect = self._effect_size(cost)
         if effect * math.sqrt(pairs) > _CRITICAL_T[min(pairs, MAX_PAIRS)]:
             return "worse"
         return "unknown" if pairs < MAX_PAIRS and effect >= MIN_EFFECT_SIZE else "same"
+
+    def _pairs(self, cost: Cost) -> Iterator[tuple[float, float]]:
+        return zip(_totals(self.base, cost), _totals(self.head, cost), strict=True)
 
     def _is_obvious(self, cost: Cost) -> bool:
         has_grown = fmean(_totals(self.head, cost)) >= OBVIOUS_RATIO * fmean(_totals(self.base, cost))
@@ -115,7 +122,7 @@ class Scenario(msgspec.Struct):
 
     def _effect_size(self, cost: Cost) -> float:
         """By how many standard deviations the growth exceeds half of what is tolerated."""
-        pairs = zip(_totals(self.base, cost), _totals(self.head, cost), strict=True)
+        pairs = self._pairs(cost)
         growths = [math.log((after + 1e-12) / (before + _tolerated(cost, before) / 2)) for before, after in pairs]
         return fmean(growths) / max(stdev(growths), 1e-9)
 

@@ -139,7 +139,7 @@ def advice(result: GateResult) -> Iterator[str]:
         yield f"The change affects {', '.join(functions[:MAX_FUNCTIONS])}{more}."
     metric, _, _ = result.worse[0].partition(" (")
     if result.change is not None and result.change.base is not None:
-        yield f"If this cost is intended, add the line `Gate-Accept: {metric}` to the commit message."
+        yield f"To accept a cost, add a line like `Gate-Accept: {metric}` to the commit message."
     else:
         yield "If this cost is intended, run `make baseline` and commit the result."
 

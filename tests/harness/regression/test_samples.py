@@ -49,6 +49,12 @@ def test_one_pair_decides_only_an_obvious_growth_without_faults(steady, after, d
     assert scenario.findings()[0].decision == decision
 
 
+def test_huge_growth_is_confirmed_although_its_size_varies():
+    leaks = iter([10.0, 400.0, 30.0])
+    finding, pairs = measured(lambda: {"": 1.0}, lambda: {"": next(leaks)})
+    assert (finding.decision, pairs) == ("worse", 3)
+
+
 def test_accepted_cost_needs_no_confirmation():
     scenario = Scenario("small", [SYNCS], base=[{"syncs": {"": 1.0}}], head=[{"syncs": {"": 2.0}}])
     assert scenario.suspicion(["latency"]) > 0
