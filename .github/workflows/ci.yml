@@ -34,6 +34,8 @@ jobs:
           init-shell: none
       - run: .ci/run
         if: github.event_name != 'schedule'
+        env:
+          GATE_BASE: ${{ github.event_name == 'push' && github.event.before || '' }}
       - run: exec make nightly
         if: github.event_name == 'schedule'
       - name: Keep the runs
