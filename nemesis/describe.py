@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from nemesis.children import process_in_words
 from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
 from nemesis.faults.verify import VERIFY
 
@@ -54,7 +55,7 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     if not ignores_target(fault):
         nodes = ", ".join(targets) or _in_words(fault.target)
     if fault.process:
-        nodes = f"process {fault.process} of {nodes}"
+        nodes = f"{process_in_words(fault.process)} of {nodes}"
     shown = {}
     for name, value in fault_params(fault).items():
         shown[name] = human_ns(int(value)) if name.endswith("_ns") else value

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from nemesis.children import process_in_words
 from nemesis.faults import Fault, ignores_target
 from nemesis.faults.verify import VERIFY
 from nemesis.sites import CODE, FILE, LOG
@@ -81,6 +82,11 @@ def what_happened(kind: str, nodes: Sequence[str], *, action: str = "", everywhe
     )
 
 
+def processes_of(nodes: Sequence[str], process: str) -> Sequence[str]:
+    """What a fault with this field ``process`` has hit, such as "child 3 of n1"."""
+    return [f"{process_in_words(process)} of {node}" for node in nodes] if process else nodes
+
+
 def _names(nodes: Sequence[str]) -> str:
     if not nodes:
         return "the cluster"
@@ -99,6 +105,7 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
         if fault.kind in (VERIFY, "surge"):
             continue
         nodes = () if ignores_target(fault) else targets
+        nodes = processes_of(nodes, fault.process)
         clause = what_happened(fault.kind, nodes, action=str(fault.params.get("name", "")))
         subject = f"{_names(nodes)} "
         if not clause.startswith(subject):

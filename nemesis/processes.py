@@ -98,6 +98,11 @@ class Tree(Victim):
             processes += _children(process)
         return processes
 
+    def forked(self) -> list[psutil.Process]:
+        """The live processes below the program itself."""
+        top = _children(self.process)
+        return [process for process in self.members() if process not in top and _state(process) != GONE]
+
     def state(self) -> str:
         """The combined status: ``gone`` or stopped if all processes are.
 
@@ -198,6 +203,15 @@ class ProcessFaults:
             for stutter in self._stutters_of(victim):
                 stutter.release()
         return evidence
+
+    def is_paused(self, victim: Victim) -> bool:
+        return victim.identity in self._paused
+
+    def forget_pause(self, victim: Victim) -> None:
+        """End the victim's pause without a signal, because it belongs to a tree that is still paused."""
+        self._paused.pop(victim.identity, None)
+        for stutter in self._stutters_of(victim):
+            stutter.release()
 
     def stutter(self, fault: int, victims: Sequence[Victim], running: float, period_ns: int) -> Evidence:
         """Stop each victim for a share of every period, until ``end_stutter``. Does not wait for the first stop."""

@@ -8,8 +8,18 @@ from msgspec.structs import asdict
 
 from harness.plugins.registry import plugin_for
 from nemesis.aliases import aliases_in_order, bind_aliases
+from nemesis.children import is_child, selector_problem
 from nemesis.dates import date_ns
-from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
+from nemesis.faults import (
+    ALL_CLIENTS,
+    KINDS,
+    KINDS_ON_CHILD,
+    KINDS_ON_PROCESS,
+    TARGETS,
+    Fault,
+    Parameter,
+    ParameterSpec,
+)
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan_data import Plan
 from nemesis.sites import PREFIXES
@@ -136,6 +146,10 @@ def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
         )
     elif fault.process and plan.cluster.deployment != "system":
         yield f"{where}.process: only a system file can name processes"
+    elif is_child(fault.process) and fault.kind not in KINDS_ON_CHILD:
+        yield f"{where}.process: the faults that can target a child are {_list(KINDS_ON_CHILD)}, not {fault.kind}"
+    elif is_child(fault.process) and (problem := selector_problem(fault.process)):
+        yield f"{where}.process: {problem}"
 
 
 def _damage(where: str, fault: Fault, plan: Plan) -> Iterator[str]:

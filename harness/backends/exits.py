@@ -22,7 +22,10 @@ A stack trace may follow the match.
 """
 CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE))
 KILL_NOTE = "sent_kill"
-"""The note that a node's program has sent SIGKILL or SIGTERM, so that a death by that signal may be its own doing."""
+"""The note that a node's program has sent SIGKILL or SIGTERM, or that a fault has killed one of its children.
+
+The node's death by such a signal then need not come from outside.
+"""
 _FATAL_SIGNALS = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 

@@ -17,7 +17,7 @@ from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
 from nemesis.evidence import took_effect
-from nemesis.narrative import what_happened
+from nemesis.narrative import processes_of, what_happened
 
 MAX_QUOTED_CHARACTERS = 300
 """The most characters of a log line or an operation that a violation quotes."""
@@ -114,6 +114,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
     """Whether the fault hit every node. Always False in a single-node cluster."""
     action: str = ""
     """The name of an operator action."""
+    process: str = ""
+    """The fault's field ``process``, if it hit only one process of each node."""
 
     @property
     def label(self) -> str:
@@ -143,7 +145,10 @@ class InjectedFault(msgspec.Struct, frozen=True):
         if self.kind == "partition":
             links = f"the links of {who}" if who else "some links"
             return f"{links} were partly cut"
-        return what_happened(self.kind, self.nodes, action=self.action, everywhere=self.everywhere)
+        everywhere = self.everywhere and not self.process
+        return what_happened(
+            self.kind, processes_of(self.nodes, self.process), action=self.action, everywhere=everywhere
+        )
 
 
 class Exit(msgspec.Struct, frozen=True):
@@ -222,6 +227,7 @@ class Recording:
                 groups=self._sides(evidence.get("groups", ())),
                 everywhere=len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes),
                 action=self._action_name(begin),
+                process=evidence.get("process", ""),
             )
             faults.append(fault)
         return faults

@@ -38,6 +38,10 @@ RULES = {
         "it directly follows a power cut that [left writes out of order](disk.md#reordered-writes) on that node, and "
         "only a minority of the nodes is damaged",
     ),
+    "exit/child-killed": Rule(
+        "an exit or a panic",
+        "a fault that has [killed one of the node's children](your-system.md#forked-processes) is still active",
+    ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
         "an operator action has targeted the node, or a fault is active or ended within `recovery_s`, "

@@ -17,6 +17,7 @@ from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, System, defines_leader
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.children import CHILD, is_child
 from nemesis.faults import KINDS
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
@@ -85,10 +86,11 @@ def check_targets(plan: Plan, system: System, cluster: Cluster) -> None:
         roles = list(dict.fromkeys(node.role for node in cluster.nodes if node.role))
         if fault.target.startswith("role:") and role not in (roles or ROLES):
             raise UserError(f"faults[{index}].target: {_unknown('role', role, roles)}")
-        if fault.process:
+        if fault.process and not is_child(fault.process):
             names = list(dict.fromkeys(chain.from_iterable(process_names(system, cluster).values())))
             if fault.process not in names:
-                raise UserError(f"faults[{index}].process: {_unknown('process', fault.process, names)}")
+                forked = f"for a process that the program forks, write {CHILD}{fault.process}"
+                raise UserError(f"faults[{index}].process: {_unknown('process', fault.process, names)}; {forked}")
 
 
 def _unknown(what: str, name: str, known: list[str]) -> str:

@@ -16,8 +16,9 @@ from harness.systems import resolve
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, default_workload, node_roles
+from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
-from harness.systems.system import System, offers
+from harness.systems.system import System, offers, set_planned_load
 from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, with_options
 from nemesis import storage
 from nemesis.dates import fixed_date
@@ -86,7 +87,9 @@ def base_plan(asked: PlanOptions) -> Plan:
     must_have_packages(system)
     used = replace(used, images=image_digests(used, system))
     used = replace(used, workload=_workload_spec(asked, used, system) or used.workload)
-    workload = Workload(clients=asked.clients or Workload().clients, rate=RATE if asked.rate is None else asked.rate)
+    set_planned_load(system, PlannedLoad(used.workload))  # the faults that it excludes may depend on the workload
+    rate = min(RATE, system.max_rate) if asked.rate is None else asked.rate
+    workload = Workload(clients=asked.clients or Workload().clients, rate=rate)
     nodes = asked.nodes or default_nodes(system)
     node_roles(system, nodes)  # raises if the system's roles do not fit that many nodes
     return Plan(
@@ -202,9 +205,8 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
         return _with_only(replace(plan, storm=None), set(), asked)
     load_is_fixed = asked.rate is not None or asked.clients is not None  # a surge would exceed what the user chose
     varied = varied_load(plan.seed, asked.virtual, surges=not load_is_fixed and _has_surges(plan, asked))
-    load = replace(
-        plan.workload, clients=asked.clients or varied.clients, rate=varied.rate if asked.rate is None else asked.rate
-    )
+    rate = min(varied.rate, resolve.system_of(plan).max_rate) if asked.rate is None else asked.rate
+    load = replace(plan.workload, clients=asked.clients or varied.clients, rate=rate)
     surges_would_be_idle = not asked.kinds and not _has_surges(plan, asked)
     usual_episodes = VIRTUAL_EPISODES if asked.virtual else REAL_TIME_EPISODES
     return replace(

@@ -19,6 +19,7 @@ Their exceptions determine what the history records:
 Every other method has a default. ``docs/reference/your-system.md`` is the manual.
 """
 
+import math
 import subprocess
 import typing
 from collections.abc import Collection, Mapping, Sequence
@@ -140,6 +141,8 @@ class System:
 
     By default it is the first one that the clients' methods support, or ``plain-register`` with ``client_command``.
     """
+    max_rate: ClassVar[float] = math.inf
+    """The most operations a second that a generated plan sends outside surges, unless ``--rate`` is given."""
     test_first_boot: ClassVar[bool] = True
     """If True, then in one of three generated runs a power cut can lose the files that a node has never synced since
     its first start. In all other runs, those files are made durable before the faults begin."""

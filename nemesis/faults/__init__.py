@@ -8,6 +8,7 @@ from collections.abc import Collection
 from importlib import import_module
 from typing import TypeVar
 
+from nemesis.children import is_child
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.fault import Device, Fault, ParameterSpec
 from nemesis.faults.kind import Kind
@@ -33,6 +34,7 @@ KINDS: dict[str, Kind] = {kind.name: kind for module in _MODULES for kind in _ki
 """All kinds, in the order of their definition. Generated plans depend on this order."""
 
 KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
+KINDS_ON_CHILD = [kind.name for kind in KINDS.values() if kind.on_child]
 DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
 
 TARGETS: dict[str, str] = {
@@ -83,6 +85,8 @@ def fault_params(fault: Fault) -> dict[str, Parameter]:
 
 def steps_of(fault: Fault) -> Steps:
     kind = KINDS[fault.kind]
+    if is_child(fault.process):
+        return kind.on_child or Steps()
     return (kind.on_process or Steps()) if fault.process else kind.steps
 
 

@@ -50,7 +50,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     If such a fault has no effect, a run can still pass.
     """
     process: str = ""
-    """Hit only this one of the system's `processes` on each target. For `kill`, `pause`, `terminate` and `upgrade`."""
+    """Hit only one process of each target: a name from the system's `processes`, or one that the program has forked
+    (`child:any`, `child:NUMBER` or `child:NAME`).
+
+    For `kill`, `pause` and `stutter`; with a name from `processes`, also for `terminate` and `upgrade`.
+    """
     name: str = ""
     """A label by which other faults can wait for this one to begin, with the event `fault:NAME`.
 

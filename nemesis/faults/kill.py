@@ -1,5 +1,6 @@
 """The process is killed."""
 
+from nemesis.faults.children import KillChild
 from nemesis.faults.kind import Kind
 from nemesis.faults.processes import KillProcess
 from nemesis.faults.steps import Crash
@@ -13,4 +14,5 @@ KIND = Kind(
     leaves="down",
     steps=Crash(),
     on_process=KillProcess(),
+    on_child=KillChild(),
 )

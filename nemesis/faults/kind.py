@@ -30,6 +30,8 @@ class Kind(msgspec.Struct, frozen=True):
     """
     on_process: Steps | None = None
     """The steps to use if the fault names one process of a node. None if this kind always affects whole nodes."""
+    on_child: Steps | None = None
+    """The same for a process that the node's program has forked."""
 
     def __post_init__(self) -> None:
         if self.on_messages is not None and type(self.steps) is Steps:

@@ -1,5 +1,6 @@
 """The process is stopped for a while."""
 
+from nemesis.faults.children import PauseChild
 from nemesis.faults.kind import Kind
 from nemesis.faults.processes import PauseProcess
 from nemesis.faults.steps import Active, Nodes, Steps, held_only_by
@@ -40,4 +41,5 @@ KIND = Kind(
     leaves="stopped",
     steps=Pause(),
     on_process=PauseProcess(),
+    on_child=PauseChild(),
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from nemesis.faults.children import StutterChild, StutterProcess
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Slowdown
@@ -39,4 +40,6 @@ KIND = Kind(
         ),
     },
     steps=Stutter(),
+    on_process=StutterProcess(),
+    on_child=StutterChild(),
 )

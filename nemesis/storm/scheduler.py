@@ -15,15 +15,17 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.chained_scheduler import GRID_NS
+from nemesis.children import ChildHost
 from nemesis.damage import may_reorder, substitute_victim
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
-from nemesis.faults import Fault
+from nemesis.faults import KINDS_ON_CHILD, Fault
 from nemesis.plan import Plan, Storm
 from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import Record
 from nemesis.storage import REORDERING_MODES
 from nemesis.storm import tuning
+from nemesis.storm.children import aim_at_child
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
@@ -124,10 +126,21 @@ class StormScheduler(LivePlan):
             self._keep_damage_to_minority(index, trigger_node)
         if fault.params.get("unsynced") in REORDERING_MODES:
             self._keep_reordering_to_minority(index, trigger_node)
+        if fault.scenario and fault.kind in KINDS_ON_CHILD and not fault.process:
+            self._narrow_to_child(index, trigger_node)
         if self._player:
             targets, _ = self._targets(index, trigger_node)
             self._player.on_begin(self.plan.faults[index], targets, trigger_node)
         super()._begin(index, now_ns, trigger_node)
+
+    def _narrow_to_child(self, index: int, trigger_node: int | None) -> None:
+        """Decided only now, because a child may live for just a moment, as one that writes a snapshot does."""
+        fault = self.plan.faults[index]
+        targets, _ = self._targets(index, trigger_node)
+        if fault.name == STRIKE and len(targets) == 1 and isinstance(self.backend, ChildHost):
+            children = self.backend.children(targets[0])
+            draw = stream(f"{self.plan.seed}/storm/child/{index}")
+            self.rewrite(index, aim_at_child(fault, children, self._knowledge, draw))
 
     def _keep_damage_to_minority(self, index: int, trigger_node: int | None) -> None:
         """Change the fault's target if need be. The plan stores the new one, so a replay hits the same node."""

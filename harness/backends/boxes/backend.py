@@ -28,6 +28,7 @@ from typing import Any, Self
 
 from msgspec.structs import replace
 
+from harness.backends.boxes.children import ChildFaults
 from harness.backends.boxes.disk.plain_folder import STORE
 from harness.backends.boxes.disk.server import OPERATIONS
 from harness.backends.boxes.disks import Disks
@@ -112,6 +113,13 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self.disks = Disks()
         self._host: BoxHost | None = None
         self.starved_ns = StarvationMeter(self._thread_times).total_ns
+
+        forked = ChildFaults(self._nodes, self._faults, self.listen, self._unblocked, self.note)
+        self.children = forked.children
+        self.kill_child = forked.kill_child
+        self.pause_child = forked.pause_child
+        self.stutter_process = forked.stutter_process
+        self.release_processes = forked.release_processes
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:

@@ -116,6 +116,8 @@ class VirtualBackend:
         self.restart_process = processes.restart_process
         self.pause = self.pause_process = processes.pause
         self.resume = processes.resume
+        self.children = simulation.children
+        self.kill_child = processes.kill_child
 
         self._devices = DeviceFaults(self._cluster_nodes(), simulation)
         self.add_links = self._devices.add_links
@@ -126,6 +128,9 @@ class VirtualBackend:
         self.stop_interfering = self._devices.stop_interfering
         self.slow = self.clock_fault = self._devices.timing_fault
         self.unslow = self.heal_clock = self._devices.heal_timing
+        self.pause_child = self._devices.pause_child
+        self.stutter_process = self._devices.stutter_process
+        self.release_processes = self._devices.stop_interfering
 
         self.links_so_far = simulation.network.links.so_far
         self.network = simulation.traffic

@@ -67,6 +67,12 @@ class DeviceFaults:
     def heal_timing(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         return self.stop_interfering(fault)
 
+    def pause_child(self, fault: int, agent: int, pid: int) -> Evidence:
+        return self.interfere(fault, "pause_process", [agent], {"process": pid}, seed=0)
+
+    def stutter_process(self, fault: int, agent: int, process: int | str, params: dict[str, Parameter]) -> Evidence:
+        return self.interfere(fault, "stutter_process", [agent], params | {"process": process}, seed=0)
+
     def heal_all(self, kept_link_faults: Collection[int]) -> None:
         for fault in sorted(self._link_faults.difference(kept_link_faults)):
             self.remove_links(fault)

@@ -45,6 +45,10 @@ class ProcessFaults:
             node.kill(process)
         return evidence
 
+    def kill_child(self, agent: int, pid: int) -> Evidence:
+        self._simulation.kill_child(agent, pid)
+        return {self._nodes[agent].name: {"state": "gone"}}
+
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
         return {node.name: node.cut_power(unsynced, seed) for node in self._select(agents)}
 

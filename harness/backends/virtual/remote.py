@@ -77,6 +77,7 @@ class RemoteSimulation(Remote[Simulation]):
     start = forwarded(Simulation.start)
     start_helper = forwarded(Simulation.start_helper)
     kill = forwarded(Simulation.kill)
+    kill_child = forwarded(Simulation.kill_child)
     terminate = forwarded(Simulation.terminate)
     pause = forwarded(Simulation.pause)
 
@@ -90,6 +91,7 @@ class RemoteSimulation(Remote[Simulation]):
     undo = forwarded(Simulation.undo)
 
     # Queries
+    children = forwarded(Simulation.children)
     disk_counts = forwarded(Simulation.disk_counts)
     exhausted_disk_size = forwarded(Simulation.exhausted_disk_size)
     listening = forwarded(Simulation.listening)

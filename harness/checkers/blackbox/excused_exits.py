@@ -9,7 +9,16 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.checkers.blackbox import disk_faults, refused_disks, runtime_errors
-from harness.checkers.blackbox.facts import Downtime, declared, hits, node_of, notes, restarts, verifications
+from harness.checkers.blackbox.facts import (
+    Downtime,
+    declared,
+    hits,
+    lacks_child,
+    node_of,
+    notes,
+    restarts,
+    verifications,
+)
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.systems.declared import NOTE
@@ -52,6 +61,8 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
         return "exit/reordered-writes"
     if disk_faults.fatal_io_error(case, stop.process, stop.time_ns, stop.output):
         return "exit/io-error"
+    if lacks_child(case, stop.process, stop.time_ns):
+        return "exit/child-killed"
     return ""
 
 

@@ -14,6 +14,7 @@ from harness.checkers.case import Case
 from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from harness.workloads.answers import is_unreadable
+from nemesis.children import HIT
 from nemesis.faults import KINDS
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.verify import VERIFY
@@ -102,6 +103,14 @@ def hits(row: FaultEvent, name: str) -> bool:
 def node_of(name: str) -> str:
     """A process is named NODE.PROCESS."""
     return name.partition(".")[0]
+
+
+def lacks_child(case: Case, name: str, time_ns: int) -> bool:
+    """Whether a fault that has killed one of the node's children is active. Its end restarts a node that has exited."""
+    kills = [row for row in case.faults if row.kind == "kill" and row.is_planned]
+    begun = {row.fault for row in kills if node_of(name) in row.evidence.get(HIT, ()) and row.time_ns <= time_ns}
+    over = {row.fault for row in kills if row.edge == "end" and row.time_ns < time_ns}
+    return bool(begun - over)
 
 
 def restarts(case: Case, name: str) -> list[Downtime]:

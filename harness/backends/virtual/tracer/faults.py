@@ -14,6 +14,7 @@ from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import OPEN
 from harness.backends.virtual.network.withholding import Withholding
 from harness.backends.virtual.runtimes.go_patches import go_program
+from harness.backends.virtual.tracer.children import pause_process, stutter_process
 from nemesis.faults.interference import WHOLE_PROCESS
 from nemesis.port import Evidence, Parameter
 from nemesis.sites import CODE
@@ -158,5 +159,8 @@ def withhold(machine: Machine, params: Params, seed: int) -> Injection:
 
 OPERATIONS: dict[str, Callable[[Machine, Params, int], Injection]] = {
     function.__name__: function
-    for function in (stutter, hog, starve, stall, clock_jump, clock_drift, reset, hold, withhold)
+    for function in (
+        *(stutter, hog, starve, stall, pause_process, stutter_process),
+        *(clock_jump, clock_drift, reset, hold, withhold),
+    )
 }

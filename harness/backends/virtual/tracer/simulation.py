@@ -48,6 +48,7 @@ from harness.backends.virtual.runtimes.go_monitor import monitor_misses
 from harness.backends.virtual.tracer import faults, sandbox
 from harness.backends.virtual.tracer.busy_loops import BusyLoops
 from harness.backends.virtual.tracer.call_printer import CallPrinter
+from harness.backends.virtual.tracer.children import children_of
 from harness.backends.virtual.tracer.client_starter import ClientStarter
 from harness.backends.virtual.tracer.debugging import freeze
 from harness.backends.virtual.tracer.instructions import Instructions
@@ -61,6 +62,7 @@ from harness.masking import Mask, secrets_of_program
 from harness.record import assertions
 from harness.record.file_operations import write_file_operations
 from harness.secret_files import secrets_in_texts
+from nemesis.children import Child
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
 from nemesis.sites import Sighting
@@ -359,6 +361,11 @@ class Simulation:
             self.pause(node, name=None, on=False)
         machine.holds_changed()
 
+    def kill_child(self, node: int, pid: int) -> None:
+        machine = self.nodes[node]
+        self.supervisor.kill(next(process for process in machine.processes if process.pid == pid))
+        machine.holds_changed()
+
     def terminate(self, node: int, name: str | None) -> None:
         """Send the stop signal to the top-level processes, which must not be paused to handle it."""
         self.pause(node, name, on=False)
@@ -446,6 +453,9 @@ class Simulation:
         return evidence
 
     # -- queries
+
+    def children(self, node: int) -> list[Child]:
+        return children_of(self.nodes[node])
 
     def disk_counts(self, node: int) -> dict[str, int]:
         return self.disk(node).count()

@@ -56,6 +56,29 @@ def expected_line_does_not_cover_a_segmentation_fault(run, code):
     exits(run, 3, "lease expired", code)
 
 
+def kill_child(run, node):
+    run.fault("kill", 2, 3, node)
+    run.rows[-1].evidence.update(process="child:any", children={node: {"title": "worker", "alike": 1}})
+
+
+@edge("exit/child-killed", "crash/unprovoked", 2.9, 15)
+def exit_must_come_while_the_child_is_missing(run, at):
+    kill_child(run, "n2")
+    exits(run, at)
+
+
+@edge("exit/child-killed", "crash/unprovoked", "n2", "n3")
+def killed_child_excuses_only_its_own_node(run, node):
+    kill_child(run, node)
+    exits(run, 2.5)
+
+
+@edge("exit/child-killed", "crash/unprovoked", 1, -11)
+def killed_child_does_not_excuse_a_segmentation_fault(run, code):
+    kill_child(run, "n2")
+    exits(run, 2.5, code=code)
+
+
 @edge("exit/io-error", "crash/unprovoked", 7.9, 8.1)
 def silent_exit_must_follow_the_io_error_promptly(run, at):
     run.fault("io_error", 2, 3, "n2")

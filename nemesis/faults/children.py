@@ -1,0 +1,110 @@
+"""The steps of faults on a process that a node's program has forked, and of ``stutter`` on a named process.
+
+Only the program can start a killed child again, and a correct program need not. So if it has not replaced the child
+when the fault ends, the whole node is restarted, as a service manager would do. At worst, killing a child therefore
+amounts to killing its node.
+"""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from nemesis.children import HIT, Child, ChildHost, matching
+from nemesis.draws import below
+from nemesis.faults.steps import Active, Crash, Nodes, Steps
+from nemesis.port import Evidence, NotSupported
+
+_LISTED_CHILDREN = 12
+
+
+def _host(nodes: Nodes) -> ChildHost:
+    if not isinstance(nodes.backend, ChildHost):
+        raise NotSupported("this backend cannot reach single processes; use a system file with `command`")
+    return nodes.backend
+
+
+def _release(active: Active, nodes: Nodes) -> Evidence:
+    return nodes.backend.release_processes(active.index) if isinstance(nodes.backend, ChildHost) else {}
+
+
+def _count(title: str, children: Sequence[Child]) -> int:
+    return sum(child.title == title for child in children)
+
+
+def _no_match(process: str, node: str, children: Sequence[Child]) -> str:
+    titles = list(dict.fromkeys(child.title for child in children))
+    return f"no process of {node} matches {process!r}; its children: {', '.join(titles[:_LISTED_CHILDREN]) or 'none'}"
+
+
+class OnChild(Steps):
+    """Hits one child on each target. The same one is not chosen on all of them."""
+
+    def hit(self, host: ChildHost, active: Active, node: int, pid: int) -> Evidence:
+        raise NotImplementedError
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        host = _host(nodes)
+        process = active.fault.process
+        evidence: Evidence = {"process": process}
+        hit: Evidence = {}
+        misses: dict[str, str] = {}
+        for node, name in zip(active.targets, active.names, strict=True):
+            children = host.children(node)
+            candidates = matching(process, children)
+            if not candidates:
+                misses[name] = _no_match(process, name, children)
+                continue
+            child = candidates[below(active.draw, len(candidates))]
+            evidence |= self.hit(host, active, node, child.pid)
+            hit[name] = {"title": child.title, "alike": _count(child.title, children)}
+        if misses and not hit:
+            evidence["nobody"] = next(iter(misses.values()))
+        elif misses:
+            evidence["already_down"] = list(misses)
+        return evidence | {HIT: hit}
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return _release(active, nodes)
+
+
+class KillChild(OnChild):
+    def hit(self, host: ChildHost, active: Active, node: int, pid: int) -> Evidence:
+        return host.kill_child(node, pid)
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        incomplete = []
+        for node, name in zip(active.targets, active.names, strict=True):
+            killed = active.evidence.get(HIT, {}).get(name)
+            if killed and _count(killed["title"], _host(nodes).children(node)) < killed["alike"]:
+                incomplete.append(node)
+        if not incomplete:
+            return {}
+        restart = replace(active, targets=incomplete)
+        Crash().inject(restart, nodes)
+        return Crash().heal(restart, nodes) | {"not_respawned": nodes.names(incomplete)}
+
+
+class PauseChild(OnChild):
+    def hit(self, host: ChildHost, active: Active, node: int, pid: int) -> Evidence:
+        return host.pause_child(active.index, node, pid)
+
+
+class StutterChild(OnChild):
+    def hit(self, host: ChildHost, active: Active, node: int, pid: int) -> Evidence:
+        return host.stutter_process(active.index, node, pid, active.params)
+
+
+class StutterProcess(Steps):
+    """Slows one of the system's ``processes``, with its descendants."""
+
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        host = _host(nodes)
+        process = active.fault.process
+        evidence: Evidence = {}
+        for node in active.targets:
+            evidence |= host.stutter_process(active.index, node, process, active.params)
+        missed = [name for name in active.names if name not in evidence]
+        return evidence | {"process": process} | ({"already_down": missed} if missed else {})
+
+    def heal(self, active: Active, nodes: Nodes) -> Evidence:
+        return _release(active, nodes)
