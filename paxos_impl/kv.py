@@ -94,6 +94,7 @@ class KeyValueStore(MultiOps, StateMachine):
         self.data: MutableMapping[str, Any] = {}
 
     def apply(self, operation: str, *args: Any) -> Any:
+        """A client of the library sends an operation and its arguments. They are checked like any other command."""
         match operation, args:
             case ("read" | "delete", (key,)):
                 command = Command(0, 0, 0, operation, key)

@@ -10,6 +10,7 @@ from harness.devtools.markdown import markdown_table
 from paxos_impl.agent import Agent, Component, LocalRoles
 from paxos_impl.mutants.registry import PAPERS
 from paxos_impl.parts import CORRECT
+from paxos_impl.state_machine import StateMachine
 
 EVENTS = frozenset(vars(Agent)) - {"precedes", "is_quorum", "is_stale", "on_checkpoint_durable"}
 """Methods that a host calls. They are not rules."""
@@ -38,7 +39,11 @@ class Rule:
 def rule_classes() -> list[type]:
     """The classes of ``Parts`` and the bases they share, in the order of the parts, bases first."""
     classes = dict.fromkeys(base for part in vars(CORRECT).values() for base in reversed(part.__mro__))
-    return [cls for cls in classes if cls.__module__.startswith("paxos_impl.") and cls not in (Component, LocalRoles)]
+    return [
+        cls
+        for cls in classes
+        if cls.__module__.startswith("paxos_impl.") and cls not in (Component, LocalRoles, StateMachine)
+    ]
 
 
 def rules_of(class_: type) -> list[Rule]:
