@@ -17,8 +17,8 @@ from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, System, defines_leader
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
-from nemesis.children import CHILD, is_child
-from nemesis.faults import KINDS
+from nemesis.children import CHILD, ChildHost, is_child
+from nemesis.faults import KINDS, KINDS_ON_CHILD
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
@@ -148,4 +148,15 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         undoes=undoing_actions(system),
         reordering_modes=reordering_modes(system.storage_promises),
         corruptions=tuple(sorted(system.corruptions)),
+        child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
     )
+
+
+def _child_kinds(system: System) -> tuple[str, ...]:
+    """Raises UserError."""
+    if system.child_faults is None:
+        return tuple(kind for kind in KINDS_ON_CHILD if kind not in system.excluded_faults)
+    if not set(system.child_faults) <= set(KINDS_ON_CHILD):
+        allowed = tuple(KINDS_ON_CHILD)
+        raise UserError(f"child_faults must be a tuple with some of {allowed}, not {system.child_faults!r}")
+    return tuple(system.child_faults)

@@ -112,7 +112,8 @@ class _MainLines(io.TextIOBase):
 
 
 def _run_agent(agent: Any) -> None:
-    name = f"{type(agent).__name__.lower()}-{agent.pid}"
+    role = "leader" if agent.pid == _LEADER else type(agent).__name__.lower()
+    name = f"{role}-{agent.pid}"
     ctypes.CDLL(None).prctl(_PR_SET_NAME, name.encode())  # so that a fault can aim at child:learner-6
     agent.run()
 
@@ -231,8 +232,9 @@ else:
         packages = ("paxos",)
         operation_timeout_s = 4.0
         workload = "write-only"
-        max_rate = 20.0
+        max_rate = 10.0
         failover_s = 0
+        child_faults = ("kill", "pause", "stutter")
         quiet_s = checks.RETRY_NS / 1e9
         agreement: ClassVar[dict[str, str]] = {"instance": checks.LEARNED}
 
@@ -242,8 +244,8 @@ else:
 
         @property
         def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]
-            """A final power cut would fail every run. The workload ``decisions`` shows that."""
-            return ("surge", "power") if _sends_requests(self) else ("surge",)
+            """A node that restarts forgets its promises. The workload ``decisions`` shows that."""
+            return ("surge", "power", "kill", "terminate") if _sends_requests(self) else ("surge",)
 
         @property
         def final_reads_once(self) -> bool:  # type: ignore[override]

@@ -168,6 +168,9 @@ class System:
     excluded_faults: tuple[str, ...] = ()
     """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` names
     them. Listing ``power`` also disables the power cut at the end of a run."""
+    child_faults: tuple[str, ...] | None = None
+    """Which of ``kill``, ``pause`` and ``stutter`` the default strategy aims at the processes that the program forks.
+    By default those that ``excluded_faults`` does not list."""
     start_date: str = "2026-01-01"
     """The date on which a run in virtual time begins: an ISO 8601 date or time, or ``"today"`` for certificates that
     you have just made. The plan stores the date.
@@ -360,9 +363,9 @@ class System:
 REQUIRED_MEMBERS = ("command", "connect")
 OPTIONAL_MEMBERS = tuple(
     """
-    connect_cluster actions failover_s excluded_faults read_only_after digest checkers agreement never_decreases
-    never_decreases_until_restart expected_errors environment files ready replace leader name about nodes
-    start_timeout_s operation_timeout_s recovery_s quiet_s final_reads_once log_events bug_line include_code
+    connect_cluster actions failover_s excluded_faults child_faults read_only_after digest checkers agreement
+    never_decreases never_decreases_until_restart expected_errors environment files ready replace leader name about
+    nodes start_timeout_s operation_timeout_s recovery_s quiet_s final_reads_once log_events bug_line include_code
     exclude_code missing packages settings setting version_command storage_promises corruptions
     """.split()  # noqa: SIM905
 )

@@ -1,5 +1,6 @@
-"""Narrows a strike from a node to one of the processes that its program has forked."""
+"""Aims the search at the processes that a node's program has forked."""
 
+import dataclasses
 import re
 from collections.abc import Sequence
 
@@ -8,8 +9,11 @@ from msgspec.structs import replace
 from nemesis.children import ANY, CHILD, Child
 from nemesis.draws import Draw
 from nemesis.faults import Fault
+from nemesis.storm.episode import STRIKE, Episode, Hit
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.tuning import NORMAL
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import Script
+from nemesis.storm.tuning import MEDIUM, NORMAL
 
 _WHOLE_NODE = ""
 _FIRST_WORDS = re.compile(r"[A-Za-z][A-Za-z_: -]*[A-Za-z]")
@@ -20,9 +24,21 @@ def aim_at_child(strike: Fault, children: Sequence[Child], knowledge: Knowledge,
     """The whole node and each sort of child take turns, but the node keeps at least a third of the strikes."""
     if not children:
         return strike
-    sorts = dict.fromkeys((CHILD + _sort_of(child) for child in children), NORMAL)
+    sorts = _sorts(children)
     weights = {_WHOLE_NODE: max(NORMAL, sum(sorts.values()) / 2), **sorts}
     return replace(strike, process=knowledge.choose(f"process for {strike.kind}", weights, draw))
+
+
+def child_episode(scene: Scene, kind: str, node: str, children: Sequence[Child]) -> Episode:
+    """One fault on one child of the node, even if the run does not use that kind on whole nodes."""
+    script = Script(dataclasses.replace(scene, kinds={kind: NORMAL}), STRIKE)
+    process = scene.knowledge.choose(f"process for {kind}", _sorts(children), scene.dice.draw)
+    script.add(kind, f"agent:{node}", MEDIUM, process=process)
+    return Episode((f"{kind} of a child",), script.opening(), tuple(script.faults), hit=Hit(kind))
+
+
+def _sorts(children: Sequence[Child]) -> dict[str, float]:
+    return dict.fromkeys((CHILD + _sort_of(child) for child in children), NORMAL)
 
 
 def _sort_of(child: Child) -> str:

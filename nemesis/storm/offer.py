@@ -32,6 +32,8 @@ class Offer(msgspec.Struct, frozen=True):
     """The modes of power cuts that reorder writes, as far as the system's storage allows them."""
     corruptions: tuple[str, ...] = ("bit",)
     """The kinds of damage for the fault ``corrupt``."""
+    child_kinds: tuple[str, ...] = ()
+    """Kinds to aim at the processes that a node's program has forked. They may be ``excluded`` for whole nodes."""
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

@@ -19,13 +19,13 @@ from nemesis.children import ChildHost
 from nemesis.damage import may_reorder, substitute_victim
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
-from nemesis.faults import KINDS_ON_CHILD, Fault
+from nemesis.faults import Fault
 from nemesis.plan import Plan, Storm
 from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import Record
 from nemesis.storage import REORDERING_MODES
 from nemesis.storm import tuning
-from nemesis.storm.children import aim_at_child
+from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
@@ -126,7 +126,7 @@ class StormScheduler(LivePlan):
             self._keep_damage_to_minority(index, trigger_node)
         if fault.params.get("unsynced") in REORDERING_MODES:
             self._keep_reordering_to_minority(index, trigger_node)
-        if fault.scenario and fault.kind in KINDS_ON_CHILD and not fault.process:
+        if fault.scenario and fault.kind in self._offer.child_kinds and not fault.process:
             self._narrow_to_child(index, trigger_node)
         if self._player:
             targets, _ = self._targets(index, trigger_node)
@@ -232,7 +232,7 @@ class StormScheduler(LivePlan):
         """One episode of the search, unless an operator action is due. That mostly runs without any fault."""
         forced = self._operator.next_action() if scene.has(ACTION) else None
         if forced is None:
-            yield from self._play(scene, next_episode(scene))
+            yield from self._play(scene, self._child_episode(scene) or next_episode(scene))
             return
         action, node = forced
         alias = self._next_alias(node)
@@ -244,6 +244,21 @@ class StormScheduler(LivePlan):
         name = f"{ACTION} {action}"
         chore = Episode((name,), script.opening(subject=alias, grace_ns=0), tuple(script.faults), context=name)
         yield from self._play(scene, chore, counts=False)
+
+    def _child_episode(self, scene: Scene) -> Episode | None:
+        """A kind that only children tolerate is never a strike's, so it gets episodes of its own."""
+        offer = self._offer
+        kinds = [kind for kind in offer.child_kinds if kind in offer.excluded and kind not in self._storm.without]
+        if (
+            self._storm.kinds
+            or not kinds
+            or not isinstance(self.backend, ChildHost)
+            or not scene.dice.chance(SOMETIMES)
+        ):
+            return None
+        node = scene.dice.pick(self.names)
+        children = self.backend.children(self.names.index(node))
+        return child_episode(scene, scene.dice.pick(kinds), node, children) if children else None
 
     def _upgrade(self, node: str) -> Steps:
         """One step of a rolling upgrade, often with another fault during it."""

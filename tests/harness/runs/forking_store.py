@@ -53,7 +53,8 @@ else:
 
     class ForkingStore(System):
         nodes = 1
-        excluded_faults = ("power",)
+        excluded_faults = ("power", "kill", "terminate", "surge", "io_error", "sync_error", "disk_full")
+        child_faults = ("kill",)
         settings = {"lost_child": ("respawn", "ignore", "1", "137")}  # noqa: RUF012
 
         def processes(self, node, cluster):
