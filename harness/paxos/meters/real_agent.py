@@ -52,7 +52,7 @@ def _remember_hosts() -> list[object]:
         hosts.extend(frame.f_locals.get("self") for frame in callers)
         start(*arguments)
 
-    Node.start = remembering_start  # type: ignore[method-assign]
+    Node.start = remembering_start  # type: ignore[method-assign, assignment]
     return hosts
 
 
