@@ -48,6 +48,7 @@ GROUPS = {
         "shrink": "Find a smaller plan that fails in the same way.",
         "bundle": "Pack a run into one file that another person can replay.",
         "retest": "Run variations of shrunk plans, to see whether their bugs are fixed.",
+        "bisect": "Name the commit that introduced a finding or a slowdown.",
         "known": "Add findings to a file of known findings.",
         "check": "Check a recorded run again, or a history from another tool.",
         "report": "Write the report of a run or a campaign again.",
@@ -59,7 +60,7 @@ GROUPS = {
     },
     "Other kinds of test": {
         "maelstrom": "Test a program that speaks the Maelstrom protocol, with Maelstrom's flags.",
-        "gate": "Fail if recovery time or latency is worse than a stored baseline.",
+        "gate": "Fail if a change breaks a rule, or is slower or more expensive.",
     },
     "Develop the harness and its built-in Paxos": {
         "matrix": "Measure which planted and known bugs are found, and how fast.",

@@ -318,6 +318,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     New plans usually set it. Without it, that data is dropped when the file's last descriptor is closed.
     """
+    typical_speeds: bool = False
+    """The disks and the network have their typical mean delays. Without it, the seed chooses fast or slow ones."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -38,14 +38,15 @@ if TYPE_CHECKING:
 BUDGET_S = 240.0
 """With checking out and the reports, a whole gate then stays below five minutes."""
 SECTIONS = {
-    "A change to the built-in Paxos": "--base --head --budget --accept",
-    "System": "--system --set --workload --nodes",
+    "The change": "--base --head --budget --accept",
+    "System": "--system --build --set --workload --nodes --known",
     "Baseline and plans": "--write-baseline --baseline --salts --plans --draw-plans --duration",
     "Built-in Paxos": "--mutant --calibrate --comparisons",
 }
 EXAMPLES = {
     "Judge your change to the built-in Paxos, in a minute.": "torture gate --budget 1m",
-    "Record a baseline of your system, once.": "torture gate --system my_store.py --write-baseline",
+    "Judge a change to your system.": "torture gate --system my_store.py --build make",
+    "Without a build command: record a baseline, once.": "torture gate --system my_store.py --write-baseline",
     "Compare with it, in CI.": "torture gate --system my_store.py",
 }
 
@@ -56,7 +57,8 @@ EXAMPLES = {
 @click.option(
     "--budget",
     type=Duration(),
-    help="The processor time of each job. Confirming a regression may take longer.  [default: 4m]",
+    help="The processor time of each job. Confirming a regression may take longer. "
+    "With --system: that of the search alone.  [default: 4m; --system: 90s]",
 )
 @click.option(
     "--accept",
@@ -66,6 +68,13 @@ EXAMPLES = {
     "The line `Gate-Accept: METRIC` in a commit message does the same.",
 )
 @system_option
+@click.option(
+    "--build",
+    metavar="COMMAND",
+    help="With --system: build the change and its base with this shell command, and compare them. "
+    "If there is nothing to build, use `true`.",
+)
+@click.option("--known", type=FILE, help="With --system: the search passes over the findings that this file lists.")
 @settings_option
 @click.option("--write-baseline", is_flag=True, help="Measure the system and store the result as the baseline.")
 @click.option("--workload", metavar="NAME|FILE.py", help="With --system: what the clients do.")
@@ -96,9 +105,9 @@ def command(
     """Fail if a change breaks a rule, or makes the system slower or more expensive.
 
     For the built-in Paxos, it searches the changed lines for violations, and compares costs, recovery time and latency
-    with the merge base. With --system, --baseline, --plans or --mutant, it compares stored plans with a baseline
-    instead: start with --write-baseline, and commit the files that it writes. Exit code 1: a rule was broken. 4: a
-    metric is worse. 3: inconclusive. Reports are written to STORE/gate.
+    with the merge base. With --system and --build, it does the same for your system. With --system alone, --baseline,
+    --plans or --mutant, it compares with a stored baseline: start with --write-baseline, and commit the files that it
+    writes. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports are written to STORE/gate.
     """
     mutant = options["mutant"]
     if sum((write_baseline, draw_plans, calibrate)) > 1:
@@ -110,11 +119,15 @@ def command(
         raise click.UsageError("--mutant cannot be combined with --draw-plans or --calibrate")
     asked, plans_path, baseline_path = _system_and_files(options)
     for_baseline = given_flags("write_baseline", "draw_plans", "calibrate", "plans", "baseline", "mutant")
+    if not all(words.strip() for words in options["accept"]):
+        raise click.UsageError("--accept needs words from the name of a metric, or `all`")
     if asked is None and not for_baseline:
         return _judge_change(options, jobs, store, as_json)
-    if refused := given_flags("base", "head", "budget", "accept"):
-        other = for_baseline[0] if for_baseline else "--system"
-        raise click.UsageError(f"{', '.join(refused)} cannot be combined with {other}, which uses a stored baseline")
+    if asked is not None and options["build"] is not None and not for_baseline:
+        from harness.commands import gate_system
+
+        return gate_system.judge_change(asked, options, jobs, store, as_json)
+    _refuse_with_baseline(for_baseline, searches=asked is not None and not write_baseline and not draw_plans)
     if asked is not None:
         _prepare_plans(asked, plans_path, options["duration"], draw=draw_plans, write_baseline=write_baseline)
     if draw_plans:
@@ -124,12 +137,22 @@ def command(
     files = BaselineFiles(plans_path, baseline_path)
     if write_baseline:
         return _write_baseline(files, asked, options, jobs, store, as_json)
-    return _compare_with_baseline(files, asked, mutant, jobs, store, as_json)
+    return _compare_with_baseline(files, asked, options, jobs, store, as_json)
 
 
 class BaselineFiles(NamedTuple):
     plans: Path
     baseline: Path
+
+
+def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:
+    """``for_baseline`` has the given flags that imply a stored baseline."""
+    refused = given_flags("base", "head", "build")
+    if not searches:
+        refused += given_flags("budget", "accept", "known")
+    if refused:
+        other = for_baseline[0] if for_baseline else "--system without --build"
+        raise click.UsageError(f"{', '.join(refused)} cannot be combined with {other}, which uses a stored baseline")
 
 
 def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
@@ -138,8 +161,6 @@ def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool
     from harness.record.store import ensure_writable
     from harness.systems.find import DEFAULT_SYSTEM
 
-    if not all(words.strip() for words in options["accept"]):
-        raise click.UsageError("--accept needs words from the name of a metric, or `all`")
     ensure_writable(store / "gate")
     budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
     with Terminal(quiet=as_json) as terminal:
@@ -148,16 +169,20 @@ def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool
 
 
 def _compare_with_baseline(
-    files: BaselineFiles, asked: PlanOptions | None, mutant: str | None, jobs: int, store: Path, as_json: bool
+    files: BaselineFiles, asked: PlanOptions | None, options: dict[str, Any], jobs: int, store: Path, as_json: bool
 ) -> int:
     from harness.commands.gate_output import finish_gate
+    from harness.commands.gate_system import with_costs_and_search
     from harness.paxos.planning import plant_of
     from harness.record.store import ensure_writable
     from harness.regression import gate
 
     ensure_writable(store / "gate")
+    mutant = options["mutant"]
     progress = Counter("runs", quiet=as_json).show
     result = gate.gate(*files, jobs=jobs, store=store, mutant=plant_of(mutant), progress=progress, asked=asked)
+    if asked is not None:
+        result = with_costs_and_search(result, files.baseline, asked, options, jobs, store, as_json)
     series = f"plans {gate.hash_of_plans(files.plans)[:8]}"
     if mutant is not None:
         series += f" with {mutant}"
@@ -183,7 +208,7 @@ def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path
     from harness.systems.find import DEFAULT_SYSTEM
 
     own = options["system"] not in (None, DEFAULT_SYSTEM)
-    only_with("--system", own, "settings", "workload", "nodes", "duration")
+    only_with("--system", own, "settings", "workload", "nodes", "duration", "build", "known")
     if not own:
         return None, options["plans"] or gate.PLANS, options["baseline"] or gate.BASELINE
     if refused := given_flags("mutant", "calibrate"):
@@ -230,6 +255,7 @@ def _write_baseline(
 ) -> int:
     from harness.paxos.planning import plant_of
     from harness.regression import gate
+    from harness.regression.system.judge import baseline_costs
     from reports.wording import count
 
     plans_path, path = files
@@ -242,9 +268,10 @@ def _write_baseline(
     if measured.interrupted:
         exit_code = EXIT_INTERRUPTED
     if exit_code == 0:
+        costs = None if asked is None else baseline_costs(asked, jobs)
         with writing_to(path, "--baseline"):
             gate.write_baseline(
-                path, gate.hash_of_plans(plans_path), salts, measured.figures, commit.short if commit else ""
+                path, gate.hash_of_plans(plans_path), salts, measured.figures, commit.short if commit else "", costs
             )
     if as_json:
         return emit_result(

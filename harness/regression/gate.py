@@ -57,6 +57,8 @@ class Baseline(msgspec.Struct, frozen=True):
     """One for each plan, in file order."""
     commit: str = ""
     """The commit that was checked out when it was measured. Empty if unknown."""
+    costs: dict[str, list[dict[str, dict[str, float]]]] = {}
+    """For a user's system: the samples of each cost scenario, by seed."""
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -111,10 +113,12 @@ def salted(plan: Plan, salt: int) -> Plan:
 # -- baseline ---------------------------------------------------------------------------------------------------------
 
 
-def write_baseline(path: Path, plans_hash: str, salts: int, figures: Sequence[Figures], commit: str = "") -> None:
+def write_baseline(
+    path: Path, plans_hash: str, salts: int, figures: Sequence[Figures], commit: str = "", costs: object = None
+) -> None:
     """Write a ``Baseline`` as JSON with one line per plan, so that a diff shows which plans changed."""
     fields = {"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts, "commit": commit}
-    head = msgspec.json.encode(fields)
+    head = msgspec.json.encode(fields | {"costs": costs} if costs else fields)
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(head.removesuffix(b"}") + b',"figures":[\n' + rows + b"\n]}\n")

@@ -77,7 +77,7 @@ def tracked_findings(result: GateResult) -> list[Finding]:
     for comparison in result.comparisons:
         if comparison.kind == "costs":
             costs += [finding for finding in comparison.findings if finding.exact]
-        elif result.reach is None:  # a baseline always has the same plans
+        elif result.reach is None and not result.tracked:  # a baseline always has the same plans
             over_plans += comparison.findings
     # The history has no confidence intervals, so only a large change of a mean over plans is clear.
     return [msgspec.structs.replace(one, steady=True, tolerance=MUST_DETECT) for one in over_plans] + costs

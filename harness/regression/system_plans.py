@@ -27,14 +27,15 @@ def default_files(system: str) -> tuple[Path, Path]:
 
 
 def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -> None:
-    kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
-    lines = [msgspec.json.encode(_plan(seed, kinds[seed % len(kinds)], duration_ns)) for seed in range(PLANS)]
+    lines = [msgspec.json.encode(system_plan(seed, nodes, duration_ns)) for seed in range(PLANS)]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(b"\n".join(lines) + b"\n")
 
 
-def _plan(seed: int, kind: str, duration_ns: int) -> dict[str, Any]:
+def system_plan(seed: int, nodes: int, duration_ns: int) -> dict[str, Any]:
     """The fault hits the leader, or a random node if the system has none, and lasts for half of the run."""
+    kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
+    kind = kinds[seed % len(kinds)]
     duration_ms = duration_ns // MILLISECOND
     at_ms = between(stream(f"{seed}/gate"), duration_ms // 8, duration_ms // 4)
     fault: dict[str, Any] = {"kind": kind, "target": "leader", "at": f"{at_ms}ms", "duration": f"{duration_ms // 2}ms"}

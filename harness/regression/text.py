@@ -141,7 +141,7 @@ def advice(result: GateResult) -> Iterator[str]:
     if result.change is not None and result.change.base is not None:
         yield f"To accept a cost, add a line like `Gate-Accept: {metric}` to the commit message."
     else:
-        yield "If this cost is intended, run `make baseline` and commit the result."
+        yield "If this cost is intended, renew the baseline (`--write-baseline`, or `make baseline`) and commit it."
 
 
 def markdown(result: GateResult) -> str:

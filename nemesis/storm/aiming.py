@@ -157,9 +157,12 @@ def untried_lines(scene: Scene, context: str, role: str, label: str, count: int)
         after = bisect_left(tried, place)
         return min(tried[after] - place, place - tried[after - 1])
 
+    preferred_sites = set(knowledge.known.preferred)
+    preferred = [place for place, line in enumerate(lines) if line in preferred_sites]
     chosen = []
     for _ in range(min(count, len(lines))):
-        place = max((below(scene.dice.draw, len(lines)) for _ in range(tuning.LINES_SAMPLED)), key=distance)
+        places = preferred if preferred and scene.dice.chance(tuning.USUALLY) else range(len(lines))
+        place = max((places[below(scene.dice.draw, len(places))] for _ in range(tuning.LINES_SAMPLED)), key=distance)
         insort(tried, place)
         chosen.append(lines[place])
     return list(dict.fromkeys(chosen))

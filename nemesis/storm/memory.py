@@ -141,6 +141,8 @@ class Memory(msgspec.Struct, omit_defaults=True):
     """``Episode.combination`` -> how often it has led to a finding that was already known."""
     unconfirmed: dict[str, int] = {}
     """A site that no run has reached since a rebuild -> the value of ``episodes`` after which it is forgotten."""
+    preferred: list[str] = []
+    """The source lines that deserve most of the search, such as those of the functions that a commit has changed."""
 
     def add(self, other: Memory) -> None:
         self.episodes += other.episodes

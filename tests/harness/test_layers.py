@@ -24,6 +24,7 @@ LAYERS = (
     {"harness.commands"},
     {"harness.devtools"},
     {"harness.paxos"},
+    {"harness.bisecting"},
     {"harness.api"},
     {"harness.regression", "harness.bundles"},
     {"harness.campaigns"},

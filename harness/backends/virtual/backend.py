@@ -85,6 +85,8 @@ class VirtualBackend:
         ]
         """Indexed by the machine's number."""
         self._facts: dict[str, Any] = {}
+        self._usage: list[dict[str, int]] = []
+        """For the gate's costs: that at the start and at the end of the load, in a run without faults."""
 
         self._tracer_ns = BOOT_NS
         """The virtual time at the tracer's last reply. ``now_ns`` counts from the start of the load instead."""
@@ -238,6 +240,8 @@ class VirtualBackend:
             if self._tracer is not None:
                 self._code.write_coverage(self.directory)
                 self._facts = self._simulation.finish(str(self.directory / "data"))
+                if self._usage:
+                    self._facts["usage"] = self._usage
                 self._facts["source_lines"] = msgspec.to_builtins(self._code.source_lines(self.plan))
         finally:
             self._close_tracer()
@@ -284,6 +288,11 @@ class VirtualBackend:
         self._simulation.network.configure(self.plan.virtual)
         self.started_ns = self._tracer_ns
         self._load_started = True
+        self._note_usage()
+
+    def _note_usage(self) -> None:
+        if not self.plan.faults and self.plan.storm is None and len(self._usage) < 2:
+            self._usage.append(self._simulation.usage())
 
     def now_ns(self) -> int:
         return self._tracer_ns - self.started_ns
@@ -424,6 +433,7 @@ class VirtualBackend:
         return {}
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
+        self._note_usage()
         self.watch(())
         self.events.clear()
         self._devices.heal_all(kept_link_faults=faults)

@@ -97,6 +97,7 @@ class RemoteSimulation(Remote[Simulation]):
     listening = forwarded(Simulation.listening)
     sites_seen = forwarded(Simulation.sites_seen)
     traffic = forwarded(Simulation.traffic)
+    usage = forwarded(Simulation.usage)
 
 
 # These are named functions because a request is pickled.

@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import reduce
 from operator import or_
 from pathlib import Path
+from statistics import mode
 from typing import Literal
 
 import msgspec
@@ -78,7 +79,8 @@ class Disk:
         self.slow_sync_ns = 0
         self.fail_next_sync = False
         self.cache = PageCache(self.volume, outlives_close=machine.virtual.cached_failed_pages)
-        self._sync_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
+        drawn_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
+        self._sync_ns = mode(SYNC_TIMES_NS) if machine.virtual.typical_speeds else drawn_ns
         self.mappings = Mappings(machine, self.volume, self.device)
         self.mirror = Mirror(machine, self.volume, self.mappings, home / "files", folder)
         self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self.mirror.inodes.values())

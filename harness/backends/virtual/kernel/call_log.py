@@ -6,6 +6,7 @@ checksum of its bytes. Reads of the host's files are not logged.
 
 import hashlib
 import struct
+from collections import Counter
 from collections.abc import Iterator
 from itertools import starmap, takewhile, zip_longest
 from pathlib import Path
@@ -83,6 +84,12 @@ def _rows(directory: Path) -> Iterator[Row]:
         while data := file.read(ROW.size * _ROWS_PER_READ):
             whole_rows = data[: len(data) - len(data) % ROW.size]
             yield from map(Row._make, ROW.iter_unpack(whole_rows))
+
+
+def count_calls(directory: Path, from_ns: int, until_ns: int) -> Counter[str]:
+    """How often the nodes made each system call in that interval of the record's clock."""
+    rows = (row for row in _rows(directory) if from_ns <= row.time_ns < until_ns)
+    return Counter(NAMES.get(row.call, str(row.call)) for row in rows if row.node != CLIENTS and row.call >= 0)
 
 
 def first_difference(first: Path, second: Path) -> str:

@@ -47,6 +47,11 @@ def check_limits(machine: Machine) -> None:
         raise LimitExceeded(limit_message(machine.name, "memory", memory_limit))
 
 
+def memory_used(machine: Machine) -> int:
+    """The resident memory of a node's processes in bytes, without their code and their mapped files."""
+    return _memory(machine, "smaps_rollup", machine.disk.space.occupied() if machine.disk else 0)
+
+
 def _memory(machine: Machine, file: str, on_disk: int) -> int:
     """Return the node's resident private and shared memory, less its disk usage, since mapped files count as shared."""
     used = {b"Anon": 0, b"Shmem": 0}

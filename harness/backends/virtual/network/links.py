@@ -11,6 +11,7 @@ import socket
 import struct
 from collections.abc import Callable
 from pathlib import Path
+from statistics import mode
 from typing import Any, ClassVar
 
 import msgspec
@@ -87,6 +88,8 @@ class Network:
     def configure(self, virtual: Virtual) -> None:
         self.split_share = virtual.split_share
         self.buffer_bytes = virtual.socket_buffer_bytes
+        if virtual.typical_speeds:
+            self._jitter_ns = mode(MEAN_JITTERS_NS)
         for sock in self.sockets:
             sock.option_changed()
 

@@ -23,7 +23,7 @@ from harness.backends.virtual.kernel import outside_signals
 from harness.backends.virtual.kernel.call_log import CallLog
 from harness.backends.virtual.kernel.clock import ClockPages
 from harness.backends.virtual.kernel.descriptors import Output
-from harness.backends.virtual.kernel.limits import CHECK_EVERY_NS, check_limits
+from harness.backends.virtual.kernel.limits import CHECK_EVERY_NS, check_limits, memory_used
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.tracee import Process, Thread
@@ -473,6 +473,14 @@ class Simulation:
 
     def traffic(self) -> Evidence:
         return {"messages": self.network.messages, "bytes": self.network.bytes}
+
+    def usage(self) -> dict[str, int]:
+        """What the nodes have written so far, and the memory that they hold now."""
+        return {
+            "time_ns": self.scheduler.now,
+            "written_bytes": sum(self.disk(node).counts["written_bytes"] for node in range(len(self.nodes))),
+            "memory_bytes": sum(map(memory_used, self.nodes)),
+        }
 
     def freeze(self) -> dict[str, list[int]]:
         """Leave all nodes stopped and untraced; returns their processes. The run cannot go on."""

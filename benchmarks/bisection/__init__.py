@@ -1,0 +1,1 @@
+"""Scores `torture bisect` on generated histories of a tiny store."""

@@ -1,0 +1,56 @@
+"""The part of `torture gate` that measures costs and searches in a user's system."""
+
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.commands.gate_output import finish_gate
+from harness.commands.progress import Terminal
+from harness.findings.known import read_known
+from harness.record.store import ensure_writable
+from harness.regression.gate import read_baseline
+from harness.regression.result import GateResult
+from harness.regression.system import judge
+from harness.regression.system.stages import Settings
+from harness.regression.system_plans import DURATION_NS
+from harness.runs.system_plan import PlanOptions, run_name, system_used
+
+SEARCH_BUDGET_S = 90.0
+"""With the costs and the plans with faults, the gate of a small system then takes under five minutes."""
+
+
+def judge_change(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
+    ensure_writable(store / "gate")
+    with Terminal(quiet=as_json) as terminal:
+        request = _request(asked, options, jobs, store, terminal)
+        result = judge.judge_change(request, options["build"], options["base"], options["head"])
+    return finish_gate(result, store, run_name(system_used(asked).name), as_json)
+
+
+def with_costs_and_search(
+    result: GateResult,
+    baseline_path: Path,
+    asked: PlanOptions,
+    options: dict[str, Any],
+    jobs: int,
+    store: Path,
+    as_json: bool,
+) -> GateResult:
+    """Complete a comparison of stored plans. A baseline without costs gets no search either, unless one is asked for."""
+    result = replace(result, accepted=options["accept"])
+    if result.broken or result.interrupted:
+        return result
+    baseline = read_baseline(baseline_path)
+    if not baseline.costs and options["budget"] is None:
+        note = "the baseline has no costs; write it again to compare them, and to search for violations"
+        return replace(result, notes=(*result.notes, note))
+    with Terminal(quiet=as_json) as terminal:
+        return judge.judge_with_baseline(_request(asked, options, jobs, store, terminal), baseline, result)
+
+
+def _request(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, terminal: Terminal) -> judge.Request:
+    known = [finding.signature for finding in read_known(options["known"])] if options["known"] else []
+    budget_s = options["budget"] / 1e9 if options["budget"] else SEARCH_BUDGET_S
+    settings = Settings(store.absolute(), budget_s, known, options["duration"] or DURATION_NS, terminal.busy)
+    return judge.Request(asked, settings, jobs, options["accept"])

@@ -1,0 +1,1 @@
+"""The gate for a user's system: its costs, its recovery from faults, and a search that prefers the change."""

@@ -1,0 +1,24 @@
+"""Stores the run that broke a rule, with its explanation and its report."""
+
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from harness.errors import HarnessFault, UserError
+from harness.explaining.explain import explain_run
+from harness.record.store import new_run_directory
+from harness.runs.checking import check_run, render
+from harness.temporary import TemporaryDirectory
+from nemesis.plan import Plan
+
+
+def keep_run(plan: Plan, record: Path, store: Path) -> str:
+    """Move the record into the store, and return its directory. Call this while its build still exists."""
+    directory = new_run_directory(store, "gate", plan.seed)
+    directory.rmdir()
+    shutil.move(record, directory)
+    check_run(directory)  # results.json contains the directory's path
+    with suppress(UserError, HarnessFault), TemporaryDirectory() as scratch:  # these must not hide the violation
+        explain_run(plan, directory, None, scratch, lambda _: None)
+    render(directory)
+    return str(directory)

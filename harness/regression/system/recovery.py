@@ -1,0 +1,55 @@
+"""Compares two builds of a user's system under faults, on as many of the gate's plans as the decision needs."""
+
+from collections.abc import Callable, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.record.figures import Figures
+from harness.regression.decision import compare_virtual
+from harness.regression.measure import Measured, measure
+from harness.regression.result import Comparison, Finding
+from harness.regression.system_plans import DURATION_NS, PLANS, system_plan
+from harness.runs.plan_file import complete_plan
+from harness.runs.system_plan import PlanOptions, base_plan
+from nemesis.plan import Plan
+
+ROUNDS = (12, PLANS)
+MeasurePair = Callable[[Sequence[int]], list[tuple[Figures, Figures]]]
+"""Runs the plans with these numbers, and returns the figures of base and head for those that both have passed."""
+
+
+def numbered_plan(asked: PlanOptions, number: int, duration_ns: int = DURATION_NS) -> Plan:
+    fields = system_plan(number, base_plan(asked).cluster.nodes, duration_ns)
+    return complete_plan(msgspec.json.encode(fields), f"plan {number + 1} of the gate", asked)
+
+
+def measure_plan(asked: PlanOptions, number: int, duration_ns: int = DURATION_NS) -> Measured:
+    return measure(numbered_plan(asked, number, duration_ns))
+
+
+def compare_recovery(measure_pair: MeasurePair) -> Comparison | None:
+    """None if no plan passes on both builds."""
+    pairs: list[tuple[Figures, Figures]] = []
+    done = 0
+    for plans in ROUNDS:
+        pairs += measure_pair(range(done, plans))
+        done = plans
+        if not pairs:
+            return None
+        comparison = compare_virtual([base for base, _ in pairs], [head for _, head in pairs])
+        if comparison.having("worse") or not any(map(_is_suspect, comparison.findings)):
+            break
+    return replace(comparison, findings=tuple(map(_settled, comparison.findings)))
+
+
+def _is_suspect(finding: Finding) -> bool:
+    if finding.decision != "unknown":
+        return False
+    return finding.interval is None or finding.interval.ratio > 1 + finding.interval.floor
+
+
+def _settled(finding: Finding) -> Finding:
+    """A wide interval around a harmless value comes from the few plans. Its sentence says what is not ruled out."""
+    is_harmless = finding.decision == "unknown" and not _is_suspect(finding)
+    return replace(finding, decision="same") if is_harmless else finding

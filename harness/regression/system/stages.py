@@ -1,0 +1,211 @@
+"""The stages of the gate for a user's system. The base is another build, or what a baseline has stored of one."""
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from harness.errors import HarnessFault, UserError
+from harness.findings.signature import Signature
+from harness.lines.coverage import Coverage
+from harness.record.figures import Figures
+from harness.regression.builds import BuildWorkers, OtherBuildRan, Place
+from harness.regression.gate import Measurement, broken_runs
+from harness.regression.measure import Measured
+from harness.regression.result import Broken, Comparison, GateResult
+from harness.regression.samples import MAX_PAIRS, Scenario
+from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
+from harness.regression.system.costs import COSTS, SCENARIOS, Amounts, CostRun, measure_costs
+from harness.regression.system.recovery import compare_recovery, measure_plan, numbered_plan
+from harness.regression.system.search import Search
+from harness.runs.system_plan import PlanOptions
+
+FIRST_SEARCH_SHARE = 0.25
+"""This much of the search comes before the metrics under faults, and is done even after a regression."""
+StoredCosts = Mapping[str, Sequence[Amounts]]
+"""Scenario -> its samples, by seed."""
+
+
+class Build(NamedTuple):
+    place: Place
+    asked: PlanOptions
+    """The system as the workers see it."""
+    workers: BuildWorkers
+
+    def costs(self, scenario: str, seeds: Sequence[int], store: Path | None) -> list[CostRun]:
+        measure = partial(measure_costs, self.place, self.asked, store)
+        return self.workers.map(measure, [(scenario, seed) for seed in seeds])
+
+
+class Settings(NamedTuple):
+    store: Path
+    budget_s: float
+    known: Sequence[Signature]
+    duration_ns: int
+    """The length of the plans with faults."""
+    show: Callable[[str], None]
+    """Hears what the gate is doing."""
+
+
+class Violated(Exception):
+    def __init__(self, broken: Broken) -> None:
+        super().__init__(broken.what)
+        self.broken = broken
+
+
+class Stages:
+    """``result`` is what is known before any of them."""
+
+    def __init__(
+        self, head: Build, base: Build | StoredCosts, changed: ChangedNumbers, settings: Settings, result: GateResult
+    ) -> None:
+        self._head = head
+        self._base = base
+        self._changed = changed
+        self._settings = settings
+        self._result = result
+        self._scenarios: list[Scenario] = []
+        self._coverage = Coverage()
+        self._search: Search | None = None
+        self._runs = 0
+        self._unknown: list[str] = []
+
+    def run(self) -> GateResult:
+        try:
+            self._run_stages()
+        except Violated as violated:
+            self._result = replace(self._result, broken=(violated.broken,))
+        except KeyboardInterrupt:
+            self._result = replace(self._result, interrupted=True)
+        return self._result_so_far()
+
+    def _run_stages(self) -> None:
+        head = self._head
+        settings = self._settings
+        for name in SCENARIOS:
+            self._compare_costs(name)
+        aimed = lines_to_aim_at(self._coverage, self._changed)
+        if not aimed:
+            why = "the change is in none of its source lines" if self._coverage.programs else "it has no source lines"
+            self._note(f"the search covers the whole system evenly, because {why}")
+        self._search = Search(head.workers, head.asked, self._coverage, aimed, settings.known, settings.store)
+        self._search_until(FIRST_SEARCH_SHARE)
+        if isinstance(self._base, Build) and not self._result_so_far().worse:
+            self._compare_recovery(self._base)
+        if self._result_so_far().worse:
+            self._note("the gate ended early, because of the regression")
+        else:
+            self._search_until(1.0)
+
+    def _note(self, text: str) -> None:
+        self._result = replace(self._result, notes=(*self._result.notes, text))
+
+    # -- costs
+
+    def _compare_costs(self, name: str) -> None:
+        self._settings.show(f"measuring costs under {name}")
+        is_first = not self._scenarios
+        scenario = Scenario(name, COSTS, headlines=[cost.name for cost in COSTS] if is_first else ())
+        self._scenarios.append(scenario)
+        seeds = [1]
+        while self._add_pairs(scenario, seeds) and scenario.suspicion(self._result.accepted):
+            if self._result_so_far().worse:  # one confirmed regression decides the gate
+                return
+            seeds = [len(scenario.head) + 1, len(scenario.head) + 2]
+
+    def _add_pairs(self, scenario: Scenario, seeds: Sequence[int]) -> bool:
+        """Returns whether all could be measured."""
+        what = f"scenario {scenario.name!r}"
+        heads = self._head.costs(scenario.name, seeds, self._settings.store)
+        self._runs += len(heads)
+        for head in heads:
+            self._coverage = self._coverage.merge(head.coverage)
+            if head.rule:
+                raise Violated(Broken(what, head.rule, head.sentence, head.directory))
+        bases = self._base_costs(scenario.name, seeds)
+        for side, runs in (("measured", heads), ("measured on the base", bases)):
+            if failed := next((run for run in runs if not run.sample), None):
+                self._unknown.append(f"the {what} could not be {side}: {failed.sentence}")
+                return False
+        if scenario.base and len(bases) != len(heads):
+            return False
+        scenario.head += [run.sample for run in heads]
+        scenario.base += [run.sample for run in bases]
+        return True
+
+    def _base_costs(self, scenario: str, seeds: Sequence[int]) -> list[CostRun]:
+        base = self._base
+        if not isinstance(base, Build):
+            stored = base.get(scenario, ())
+            return [CostRun(stored[seed - 1]) for seed in seeds if seed <= len(stored)]
+        try:
+            return base.costs(scenario, seeds, None)
+        except OtherBuildRan:
+            raise
+        except (UserError, HarnessFault) as error:
+            self._base = {}
+            return [CostRun({}, str(error))]
+
+    # -- faults
+
+    def _compare_recovery(self, base: Build) -> None:
+        self._settings.show("measuring recovery from faults")
+        comparison = compare_recovery(partial(self._measure_plans, base))
+        if comparison is None:
+            self._unknown.append("the base breaks a rule in every plan with faults, so recovery was not compared")
+        else:
+            self._result = replace(self._result, comparisons=(*self._result.comparisons, comparison))
+
+    def _measure_plans(self, base: Build, numbers: Sequence[int]) -> list[tuple[Figures, Figures]]:
+        head = self._head
+        settings = self._settings
+        heads = head.workers.map(partial(measure_plan, head.asked, duration_ns=settings.duration_ns), numbers)
+        self._runs += len(heads)
+        for number, measured in zip(numbers, heads, strict=True):
+            if measured.rule and not settings.known:  # with known findings, only the search can tell them apart
+                keep = partial(_keep_plan, head.asked, settings.duration_ns, settings.store, measured)
+                (broken,) = head.workers.map(keep, [number])
+                raise Violated(broken)
+        bases = base.workers.map(partial(measure_plan, base.asked, duration_ns=settings.duration_ns), numbers)
+        pairs = zip(bases, heads, strict=True)
+        return [(before.figures, after.figures) for before, after in pairs if not before.rule and not after.rule]
+
+    def _search_until(self, share: float) -> None:
+        search = self._search
+        assert search is not None
+        budget_s = self._settings.budget_s
+
+        def show(spent_s: float) -> None:
+            self._settings.show(f"searching: {search.runs} runs, {min(1, spent_s / budget_s):.0%} of the budget")
+
+        if broken := search.run(share * budget_s, show):
+            raise Violated(broken)
+
+    def _result_so_far(self) -> GateResult:
+        result = self._result
+        search = self._search
+        unknown = [*result.unknown, *self._unknown]
+        if search is not None and 2 * len(search.undecided) > search.runs:
+            unknown.append(f"most runs of the search had no verdict: {search.undecided[0]}")
+        findings = tuple(finding for scenario in self._scenarios for finding in scenario.findings())
+        costs = [Comparison("costs", True, "pair of runs", findings)] if findings else []
+        return replace(
+            result,
+            schedules=result.schedules + self._runs + (search.runs if search else 0),
+            comparisons=(*result.comparisons, *costs),
+            unknown=tuple(unknown),
+            reach=search.reach if search else None,
+        )
+
+
+def _keep_plan(asked: PlanOptions, duration_ns: int, store: Path, measured: Measured, number: int) -> Broken:
+    (broken,) = broken_runs([numbered_plan(asked, number, duration_ns)], Measurement(((measured,),)), store)
+    return replace(broken, what=f"plan {number + 1}")
+
+
+def costs_to_store(build: Build) -> dict[str, list[Amounts]]:
+    """The samples for a baseline: as many as a comparison can need. A scenario that cannot be measured is left out."""
+    runs = {name: build.costs(name, range(1, MAX_PAIRS + 1), None) for name in SCENARIOS}
+    return {name: [run.sample for run in own] for name, own in runs.items() if all(run.sample for run in own)}
