@@ -9,6 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 import msgspec
 
 _CODE = (type, types.ModuleType, types.FunctionType, types.MethodType, types.BuiltinFunctionType, types.FrameType)
+_OLD_QUEUES = "harness.ipc.seq_queue"
+"""In version 0.3 the agents' queues, with their buffers, were part of the harness."""
 
 
 def kept_bytes(roots: Iterable[object]) -> Counter[str]:
@@ -21,7 +23,7 @@ def kept_bytes(roots: Iterable[object]) -> Counter[str]:
         if id(one) in seen or isinstance(one, _CODE):
             continue
         module = type(one).__module__
-        if module.startswith(("harness", "nemesis")):
+        if module.startswith(("harness", "nemesis")) and module != _OLD_QUEUES:
             continue
         seen.add(id(one))
         sizes[holder] += sys.getsizeof(one)
