@@ -235,7 +235,6 @@ else:
         max_rate = 10.0
         failover_s = 0
         child_faults = ("kill", "pause", "stutter")
-        quiet_s = checks.RETRY_NS / 1e9
         agreement: ClassVar[dict[str, str]] = {"instance": checks.LEARNED}
 
         @property
@@ -246,6 +245,10 @@ else:
         def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]
             """A node that restarts forgets its promises. The workload ``decisions`` shows that."""
             return ("surge", "power", "kill", "terminate") if _sends_requests(self) else ("surge",)
+
+        @property
+        def quiet_s(self) -> float:  # type: ignore[override]
+            return checks.RETRY_NS / 1e9 if _sends_requests(self) else 0.0
 
         @property
         def final_reads_once(self) -> bool:  # type: ignore[override]
