@@ -258,10 +258,11 @@ else:
         def command(self, node: Node, cluster: Cluster) -> list[str]:
             return [sys.executable, __file__, node.address, *(one.address for one in cluster.nodes)]
 
-        def connect(self, node: Node, cluster: Cluster) -> Client | RequestClient:
+        def connect(self, node: Node, cluster: Cluster) -> RequestClient:
             if _sends_requests(self):
-                return RequestClient(node.address, PORT)
-            return Client(node.address)
+                return RequestClient(node.address)
+            # With ``write``, a plan that names no workload would get a register.
+            return Client(node.address)  # type: ignore[return-value]
 
         def ready(self, node: Node, cluster: Cluster) -> bool:
             self.connect(node, cluster).close()
@@ -287,7 +288,7 @@ else:
         def _ask(self, key: str, value: str | None) -> Any:
             return self._exchange_json([int(key.removeprefix("i")), value])
 
-    class RequestClient(TcpClient):
+    class RequestClient(Client):
         def write(self, key: str, value: str) -> None:
             answer = self._exchange_json([None, value])
             if "error" in answer:
