@@ -95,7 +95,7 @@ def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> 
     """The costs between two results of ``Simulation.usage``. Empty if no operation succeeded."""
     from_ns = before["time_ns"]
     until_ns = after["time_ns"]
-    due, latencies_ns = _latencies(run, from_ns, until_ns)
+    due, completed, latencies_ns = _latencies(run, from_ns, until_ns)
     if not latencies_ns:
         return {}
     totals: dict[str, Mapping[str, int]] = {
@@ -103,26 +103,29 @@ def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> 
         WRITTEN: {"": after["written_bytes"] - before["written_bytes"]},
         CALLS: count_calls(run, from_ns, until_ns),
     }
-    commands = len(latencies_ns)
+    # An operation that is in flight at the end has caused only a part of its costs, so it counts half.
+    commands = (len(latencies_ns) + completed) / 2
     per_command = {name: {part: total / commands for part, total in parts.items()} for name, parts in totals.items()}
     return per_command | {
         MEMORY: {"": after["memory_bytes"]},
         GROWTH: {"": max(0, after["memory_bytes"] - before["memory_bytes"])},
         MEDIAN: {"": median(latencies_ns)},
-        LOST: {"": 1 - commands / due},
+        LOST: {"": 1 - len(latencies_ns) / due},
     }
 
 
-def _latencies(run: Path, from_ns: int, until_ns: int) -> tuple[int, list[int]]:
-    """How many operations were due in the interval, and the latencies of those that succeeded."""
+def _latencies(run: Path, from_ns: int, until_ns: int) -> tuple[int, int, list[int]]:
+    """How many operations were due in the interval, how many succeeded within it, and the latencies of all successes."""
     due_ns: dict[tuple[int, int], int] = {}
     latencies_ns = []
+    completed = 0
     for row in RecordedRun(run).history():
         if row.type == "invoke" and from_ns <= row.time_ns < until_ns:
             due_ns[row.process, row.seq] = row.intended_ns or row.time_ns
         elif row.type == "ok" and (row.process, row.seq) in due_ns:
             latencies_ns.append(row.time_ns - due_ns[row.process, row.seq])
-    return len(due_ns), latencies_ns
+            completed += row.time_ns < until_ns
+    return len(due_ns), completed, latencies_ns
 
 
 def _traffic(run: Path, from_ns: int, until_ns: int) -> dict[str, Counter[str]]:
