@@ -182,7 +182,7 @@ def test_every_option_has_a_help_text() -> None:
         (["simulate", "--rate", "inf"], "'inf' is not a finite number"),
         (["simulate", "--jobs", "9999"], "9999 is not in the range 1<=x<=1024"),
         (["matrix", "--gate"], "project's directory"),
-        (["compare", "nothing", "."], "or give two directories of recorded runs"),
+        (["compare", "nothing", "."], "also give two directories of recorded runs"),
         (["matrix", "--deep"], "--deep: only with --gate"),
         (["matrix", "--tries", "3"], "--tries: only with --confirm"),
         (["matrix", "--gate", "--power"], "only one of"),
