@@ -110,7 +110,10 @@ def trigger_texts(cluster: Cluster, most: int = 100) -> st.SearchStrategy[str]:
 def _parameters(plan: Plan, specs: dict[str, ParameterSpec]) -> dict[str, st.SearchStrategy[Parameter]]:
     names = [name for name, _ in members(plan.cluster)]
     some_agent = st.sampled_from(["", *names])
-    return {name: some_agent if name in ("peer", "by") else _parameter(spec) for name, spec in specs.items()}
+    parameters = {name: some_agent if name in ("peer", "by") else _parameter(spec) for name, spec in specs.items()}
+    if plan.cluster.deployment != "system":
+        parameters.pop("damage", None)  # the built-in Paxos supports only its default
+    return parameters
 
 
 def _parameter(spec: ParameterSpec) -> st.SearchStrategy[Parameter]:

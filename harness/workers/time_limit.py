@@ -72,8 +72,9 @@ def _limit_by_watcher(ticks: int, tick_s: float) -> Iterator[None]:
         yield
     finally:
         ended.set()
+        # A late Hang is raised in here. Do not withdraw it with ``throw(thread, None)``: Python 3.11 then loops forever
+        # as soon as any code is traced.
         watcher.join()
-        throw(thread, None)  # withdraws a Hang that has not been delivered yet
 
 
 @contextlib.contextmanager

@@ -5,6 +5,8 @@ from contextlib import suppress
 
 from paxos_impl.process.tcp.addresses import Address, Resolved
 
+_LOOKUPS_BEFORE_WARNING = 20
+
 
 class Dialer:
     """A host name is looked up in a thread, because a slow name server must not delay heartbeats."""
@@ -35,6 +37,3 @@ class Dialer:
     def _look_up(self) -> None:
         with suppress(OSError):
             self._found = self.address.resolve()
-
-
-_LOOKUPS_BEFORE_WARNING = 20

@@ -80,3 +80,25 @@ def test_time_spent_suspended_does_not_count_toward_the_limit(in_a_thread: bool)
     time.sleep(1.2)  # longer than its limit
     process.send_signal(signal.SIGCONT)
     assert process.communicate()[0] == "in time\n"
+
+
+TRACED_AFTER_A_LIMIT = """
+import sys, threading
+from harness.workers.time_limit import time_limit
+
+def work():
+    with time_limit(60):
+        pass
+
+thread = threading.Thread(target=work)
+thread.start()
+thread.join()
+sys.settrace(lambda *_: None)
+print((lambda: "traced")())
+"""
+
+
+def test_code_can_be_traced_after_a_time_limit_has_ended():
+    """Explanations trace code. Python 3.11 loops forever there if an asynchronous exception was ever withdrawn."""
+    ran = subprocess.run([sys.executable, "-c", TRACED_AFTER_A_LIMIT], capture_output=True, text=True, timeout=60)
+    assert ran.stdout == "traced\n"
