@@ -113,6 +113,10 @@ def _parameters(plan: Plan, specs: dict[str, ParameterSpec]) -> dict[str, st.Sea
     parameters = {name: some_agent if name in ("peer", "by") else _parameter(spec) for name, spec in specs.items()}
     if plan.cluster.deployment != "system":
         parameters.pop("damage", None)  # the built-in Paxos supports only its default
+        if "unsynced" in parameters:
+            parameters["unsynced"] = st.sampled_from(
+                [mode for mode in specs["unsynced"].choices if mode != "reordered"]
+            )
     return parameters
 
 

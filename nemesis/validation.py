@@ -156,6 +156,8 @@ def _damage(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
     damage = fault.params.get("damage")
     if fault.kind == "corrupt" and damage in ("truncated", "misdirected") and plan.cluster.deployment != "system":
         yield f'{where}.params.damage: "{damage}" needs a plan with a system; the built-in Paxos supports only "bit"'
+    if fault.params.get("unsynced") == "reordered" and plan.cluster.deployment != "system":
+        yield f'{where}.params.unsynced: "reordered" needs a plan with a system; for the built-in Paxos, use "scattered"'
 
 
 def _storm(plan: Plan) -> Iterator[str]:

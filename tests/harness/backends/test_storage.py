@@ -153,3 +153,9 @@ def test_a_written_stall_gets_several_processors_unless_the_plan_says_otherwise(
     plan = written("log", [stall], **fields)
     assert plan.virtual.processors == processors
     assert complete_plan(encode_plan(plan), "stored").virtual.processors == processors
+
+
+def test_built_in_paxos_refuses_a_power_cut_that_it_would_not_inject():
+    plan = {"faults": [{"kind": "power", "at": "1s", "duration": "1s", "params": {"unsynced": "reordered"}}]}
+    with pytest.raises(PlanError, match='use "scattered"'):
+        complete_plan(json.dumps(plan).encode(), "plan")
