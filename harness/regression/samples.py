@@ -78,9 +78,10 @@ class Scenario(msgspec.Struct):
         excesses = (self._excess(cost) for cost in suspects if not is_accepted(self._metric(cost), accepted))
         return max(excesses, default=0.0)
 
-    def is_worse(self, name: str) -> bool:
+    def has_grown(self, name: str) -> bool:
+        """Whether the cost is worse, or looks worse but is not confirmed."""
         costs = [cost for cost in self._measured() if cost.name == name]
-        return bool(self.base) and any(self._decision(cost) == "worse" for cost in costs)
+        return bool(self.base) and any(self._decision(cost) in ("worse", "unknown") for cost in costs)
 
     def _metric(self, cost: Cost) -> str:
         return f"{cost.name} ({self.name})"

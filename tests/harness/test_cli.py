@@ -23,6 +23,7 @@ from harness.cli import COMMANDS, LazyGroup, main, torture
 from harness.errors import HarnessFault
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.simulated_run import write_simulated_run
+from harness.regression.gate import BASELINE
 from harness.runs.run import RunOutcome
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload, encode_plan, load_plan
@@ -585,7 +586,7 @@ def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Pat
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path, number: signal.Signals) -> None:
-    with _started([*TORTURE, "gate", "--jobs", "2"], tmp_path) as gate:
+    with _started([*TORTURE, "gate", "--jobs", "2", "--baseline", str(BASELINE)], tmp_path) as gate:
         workers = psutil.Process(gate.pid).children(recursive=True)
         gate.send_signal(number)
         assert _end_of(gate, 20) == 130

@@ -77,7 +77,7 @@ def test_report_is_a_property_where_the_schema_allows_one(
 @pytest.mark.slow
 def test_failure_message_leads_with_the_explanation(pytester: pytest.Pytester, runs: Runs) -> None:
     pytester.makepyfile("def test_it(torture):\n    torture()\n")
-    run(pytester).stdout.fnmatch_lines(["FAIL: r1 prepares *", "* s  r1  promises *", "rule     *", "next     *"])
+    run(pytester).stdout.fnmatch_lines(["FAIL: r1 prepares *", "* s  r1  sent Prepare*", "rule     *", "next     *"])
     assert 'id="cause"' in (runs.broken / "report.html").read_text()
 
 

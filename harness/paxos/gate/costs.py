@@ -54,7 +54,7 @@ class CostStage:
         while not self._has_regression(accepted) and (suspect := self._prime_suspect(accepted)):
             measured = len(self._samples[suspect.name].head)
             self._measure(_Pair(suspect, measured + number) for number in (1, 2))
-        allocating = [scenario for scenario in self._scenarios if self._samples[scenario.name].is_worse(ALLOCATED)]
+        allocating = [scenario for scenario in self._scenarios if self._samples[scenario.name].has_grown(ALLOCATED)]
         if allocating:
             self._find_allocating_functions(allocating[0])
 

@@ -98,7 +98,7 @@ def test_the_classic_deployment_runs_every_role_in_a_process_of_its_own(tmp_path
     outcome, results = run(plan, tmp_path)
     assert outcome.errors == ()
     assert results.verdict is Verdict.PASS, told(results)
-    assert sorted(path.name for path in (outcome.directory / "data").iterdir()) == [
+    assert sorted(path.name for path in (outcome.directory / "data").glob("[!.]*")) == [
         "a0", "a1", "a2", "l0", "l1", "p0", "p1"
     ]  # fmt: skip
 

@@ -48,6 +48,7 @@ def run(classes, tmp_path):
         system, plan = tmp_path / "system.py", tmp_path / "plan.json"
         system.write_text(SYSTEM.format(program=f"{JAVA} -jar {classes}/counter.jar", checked=True))
         fields = {"duration": "0.5s", "final_power_cut": False, "workload": {"rate": 100, "clients": 3}}
+        fields["virtual"] = {"processors": 1}  # or a plan with a stall would get more than one without
         plan.write_text(json.dumps(fields | {"faults": faults}))
         given = given_plan(str(system), {"plan": str(plan)}, Listener())
         return execute(given, tmp_path / "store", backend="virtual", report=False)
