@@ -2,6 +2,7 @@
 
 import math
 import time
+from itertools import islice
 from typing import Any
 
 import click
@@ -16,6 +17,8 @@ from harness.errors import UserError
 
 LOCKSTEP_SHARE = 0.6
 """No run in lockstep starts after this share of ``--for``."""
+LOCKSTEP_CANDIDATES = 20
+"""How many plans are considered for each run in lockstep."""
 
 
 SECTIONS = {
@@ -107,18 +110,24 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
 
 
 def _confirm_in_lockstep(given: dict[str, Any], count: int, limit_s: float | None, quiet: bool) -> int:
-    """Returns how many plans were confirmed within the time limit."""
+    """Returns how many plans were confirmed within the time limit. Plans that only the simulator can run are skipped."""
     from harness.api.options import Options, normalized
     from harness.paxos.confirm import confirm_in_lockstep
     from harness.paxos.planning import simulated_tasks
 
     make = simulated_tasks(normalized({name: given[name] for name in given.keys() & Options.__annotations__.keys()}))
     first = given.get("seed", 0)
+    seeds = range(first, first + count * LOCKSTEP_CANDIDATES)
+    tasks = (task for task in map(make, seeds) if task.make_plan().costs is None)
     counter = Counter("runs", "lockstep", quiet=quiet)
     began_s = time.monotonic()
     done = 0
-    while done < count and time.monotonic() - began_s < (limit_s or math.inf):
+    for task in islice(tasks, count):
+        if time.monotonic() - began_s >= (limit_s or math.inf):
+            return done
         counter.show(done, count)
-        confirm_in_lockstep([make(first + done)])
+        confirm_in_lockstep([task])
         done += 1
+    if not done:
+        raise UserError("--lockstep: these plans have costs, which only the simulator supports; use another --strategy")
     return done
