@@ -52,12 +52,17 @@ def capture_screens() -> tuple[Text, Text]:
     raise SystemExit(f"`{COMMAND}` did not show an active fault, or did not end; run it by hand to see why")
 
 
+def summary(screen: Text) -> Text:
+    """The end of the output. All of it would be too long for a picture."""
+    return screen[screen.plain.rindex("Summary") :]
+
+
 def picture(during: Text, at_end: Text) -> str:
     console = Console(file=io.StringIO(), width=COLUMNS, record=True, force_terminal=True)
     console.print(during, end="\n\n")
     console.rule("at the end", style="dim")
     console.print()
-    console.print(Text("\n").join(at_end.split()[3:]))  # the first three lines are above already
+    console.print(summary(at_end))
     svg = console.export_svg(title=COMMAND, theme=MONOKAI, unique_id="screen")
     return re.sub(r"@font-face \{.*?\}", "", svg, flags=re.DOTALL)  # the picture must not fetch a font
 
