@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from nemesis.children import process_in_words
 from nemesis.faults import Fault, ignores_target
+from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
 from nemesis.sites import CODE, FILE, LOG
 from nemesis.triggers import SAID, event_of
@@ -17,6 +18,7 @@ PAST_TENSE = {
     "hog": "{who} {was} short of processor time",
     "starve": "a thread was starved on {who}",
     "stall": "{who} stalled",
+    "interleave": "threads were held briefly on {who}",
     "power": "{who} lost power",
     "partition": "{who} {was} cut off",
     "delay": "the messages of {who} were delayed",
@@ -44,12 +46,14 @@ PAST_TENSE = {
     VERIFY: "{who} {was} checked for recovery",
 }
 """Kind of fault -> what it did. Every message about a fault that has happened takes its words from here."""
+MOST_PLACES = 3
 _OTHER_KIND = "{who} had a fault ({kind})"
 _NOUNS = {
     "power": "power cut",
     "terminate": "shutdown",
     "hog": "processor shortage",
     "starve": "starved thread",
+    "interleave": "interleaving",
     "drop": "message loss",
     "duplicate": "duplication",
     "reorder": "reordering",
@@ -112,7 +116,7 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
             subject = ""
         if subject == previous_subject:
             clause = clause.removeprefix(subject)
-        clauses.append(clause + _site(event_of(fault.trigger)))
+        clauses.append(clause + _places(fault) + _site(event_of(fault.trigger)))
         previous_subject = subject
     return _capitalized(", then ".join(clauses))
 
@@ -120,6 +124,11 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
 def _capitalized(clause: str) -> str:
     """Capitalize the first word, unless it may be a node's name."""
     return clause[0].upper() + clause[1:] if clause.startswith(("a ", "an ", "the ", "some ")) else clause
+
+
+def _places(fault: Fault) -> str:
+    places = [f"`{place.partition(':')[2]}`" for place in named_places(fault.params)]
+    return f" at {_names(places)}" if 0 < len(places) <= MOST_PLACES else ""
 
 
 def _site(event: str) -> str:

@@ -320,6 +320,11 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
     typical_speeds: bool = False
     """The disks and the network have their typical mean delays. Without it, the seed chooses fast or slow ones."""
+    go_statements: bool = False
+    """A line of a Go program begins at its first instruction that does more than restore registers.
+
+    New plans set it. Without it, a line begins at its lowest address, which may be in a branch that does not run.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

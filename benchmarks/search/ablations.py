@@ -16,6 +16,7 @@ ABLATIONS = {
     "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
     "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
+    "interleaving": {"storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {
         "storm/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
         "strategies/storm.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",

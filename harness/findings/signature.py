@@ -15,6 +15,7 @@ import msgspec
 
 from harness.findings.symptoms import is_same, is_similar, is_specific
 from nemesis.faults import Fault
+from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
 from nemesis.reproducer import Symptom
 from nemesis.sites import FILE, LINE, PREFIXES
@@ -30,7 +31,7 @@ _EFFECTS = {
     "power": {POWER_LOSS, RESTART, DISRUPTION},
     **{kind: {RESTART, DISRUPTION} for kind in ("kill", "terminate")},
     **{kind: {kind, RESTART, DISRUPTION} for kind in ("upgrade", "wipe", "corrupt")},
-    **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "stutter", "slow_sync")},
+    **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "interleave", "stutter", "slow_sync")},
     **{kind: {DISK_ERROR} for kind in ("sync_error", "io_error", "disk_full")},
     **{kind: {WRONG_CLOCK} for kind in ("clock_jump", "clock_drift")},
     **{kind: {kind} for kind in ("members", "rot")},
@@ -57,6 +58,9 @@ def cause_of(faults: Iterable[Fault]) -> Cause:
     for fault in faults:
         if fault.kind not in _LOAD:
             event = event_of(fault.trigger)
+            places = named_places(fault.params)
+            if len(places) == 1:
+                (event,) = places
             site = event if event.startswith(PREFIXES) else ""
             steps.append(Step(fault.kind, str(fault.params.get("name", "")), site))
     return tuple(dict.fromkeys(steps))

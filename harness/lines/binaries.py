@@ -20,6 +20,7 @@ from harness.lines import dwarf
 from harness.lines.building import build_table
 from harness.lines.cache import load_cached, store_cached, table_key
 from harness.lines.go import go_routines
+from harness.lines.meetings import mark_meetings, synchronizing, synchronizing_imports
 from harness.lines.own_code import GENERIC_NAME, OwnCode
 from harness.lines.symbols import Routine, function_symbols, routines
 from harness.lines.table import EMPTY, LineTable
@@ -41,12 +42,15 @@ class _Elf(ELFFile):
             return Section(self._get_section_header(n), "", self)
 
 
-def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
+def read_table(
+    file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False, go_statements: bool = True
+) -> LineTable:
     """The line table of ``file``, which the process sees at ``path`` inside its root directory ``root``.
 
     Raises OSError.
 
     The table is empty if the file cannot be parsed, or if ``needs_debug`` and it has no debug information.
+    ``go_statements`` is the field of a plan's ``virtual``.
     """
     image = file.read_bytes()
     name = "_".join(Path(path).name.split())
@@ -55,13 +59,13 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
         debug = _debug_file(elf, path, root)
         if elf.elfclass != 64 or (needs_debug and debug is None):
             return EMPTY
-        key = table_key(image, name, own, debug is None)
+        key = table_key(image, name, own, debug is None, go_statements)
         cached = load_cached(key, LineTable)
         if cached is not None:
             return cached
-        own_routines = go_routines(image, own)
+        own_routines = go_routines(image, own, at_statements=go_statements)
         if own_routines is None:
-            own_routines = _native_routines(elf, debug, name, own)
+            own_routines = _native_routines(elf, image, debug, name, own)
         table = build_table(key, name, own_routines, elf, image)
     except Exception:  # a damaged or unusual binary must still run
         return EMPTY
@@ -110,7 +114,7 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
     return None
 
 
-def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
+def _native_routines(elf: ELFFile, image: bytes, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
     """The functions that ``own`` selects, with their lines.
 
     Without debug information, each has only line 0, its entry.
@@ -123,4 +127,8 @@ def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCod
         for routine in all_routines:
             if routine.is_entry and own.has_file(routine.name, default=not GENERIC_NAME.match(routine.name)):
                 routine.lines[name, 0] = routine.address
-    return [routine for routine in all_routines if routine.lines]
+    own_routines = [routine for routine in all_routines if routine.lines]
+    with suppress(Exception):
+        callees = synchronizing((routine.name, routine.address) for routine in all_routines)
+        mark_meetings(own_routines, image, callees | synchronizing_imports(elf))
+    return own_routines

@@ -67,7 +67,9 @@ def build_table(key: str, name: str, routines: list[Routine], elf: ELFFile, imag
 
     outline = Outline(name, files, [Function(function, sizes[function]) for function in functions], lines)
     original_bytes = {offset: image[offset] for offset in (*lines_at, *entries)}
-    return LineTable(key, outline, dict(lines_at), entries, original_bytes)
+    meeting_offsets = {code.breakpoint_offset(address) for routine in routines for address in routine.meetings}
+    meetings = {line for offset in lines_at if offset in meeting_offsets for line in lines_at[offset]}
+    return LineTable(key, outline, dict(lines_at), entries, original_bytes, meetings=tuple(sorted(meetings)))
 
 
 def _offsets_of_lines(routines: list[Routine], code: _Code) -> dict[tuple[str, int, str], list[int]]:

@@ -37,6 +37,8 @@ class Routine:
     """False for a part that the compiler has split off its function."""
     lines: dict[tuple[str, int], int] = field(default_factory=dict)
     """The first address of each source line in this routine, keyed by (file, line number) and ordered by address."""
+    meetings: set[int] = field(default_factory=set)
+    """Those of these addresses that are next to an operation that synchronizes threads (``meetings.py``)."""
 
 
 def function_symbols(elf: ELFFile, table: str) -> Iterator[tuple[str, int, int]]:

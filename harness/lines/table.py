@@ -54,6 +54,8 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
     """The original byte at each offset, which a breakpoint overwrites."""
     loader: tuple[int, ...] = ()
     """Only for the dynamic loader: the offset of the function that it calls whenever it maps or unmaps a library."""
+    meetings: tuple[int, ...] = ()
+    """The indexes of the lines at which threads meet (``meetings.py``)."""
 
     @cached_property
     def sites(self) -> list[str]:

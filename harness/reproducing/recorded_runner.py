@@ -27,6 +27,7 @@ from harness.runs.disturbances import blames_full_disk
 from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
 from harness.temporary import TemporaryDirectory
+from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.plan import Plan, load_plan
 from nemesis.port import UNPLANNED
 from nemesis.reproducer import SourceLine, Symptom
@@ -197,6 +198,7 @@ def _begun(results: Results, rows: Sequence[FaultEvent], trail: Trail | None) ->
             landed=fault.landed,
             triggered_by=fault.evidence.get("triggered_by", ""),
             anchors=trail.anchors(fault.begin_ns, fault.targets) if trail else (),
+            places=tuple(places_held(fault.targets, fault.evidence)) if fault.kind == INTERLEAVE.name else (),
         )
     return begun
 

@@ -53,6 +53,8 @@ class Begun(msgspec.Struct, frozen=True):
     """Whether it took effect."""
     triggered_by: str = ""
     anchors: tuple[Anchor, ...] = ()
+    places: tuple[str, ...] = ()
+    """Where the fault ``interleave`` has held threads, the rarest places first."""
 
 
 class Attempt(msgspec.Struct, frozen=True):

@@ -128,6 +128,7 @@ def _was_reached(fault: Fault, index: int, attempt: Attempt) -> bool:
         return True
     if index not in attempt.begun:
         return False
-    # A failing disk tests nothing until the node uses it, and neither does an action that the system refuses.
-    needs_effect = KINDS[fault.kind].device == "disk" or fault.kind == "action"
+    # A failing disk tests nothing until the node uses it, and neither does an action that the system refuses,
+    # or an interleaving whose places do not run.
+    needs_effect = KINDS[fault.kind].device == "disk" or fault.kind in ("action", "interleave")
     return attempt.begun[index].landed or not needs_effect

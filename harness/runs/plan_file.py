@@ -130,7 +130,8 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     # A run stores every field. A handwritten plan rarely has all three of these.
     is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
     if is_recorded:
-        for newer_field in ("java_lines", "cached_failed_pages"):  # a plan that lacks one must replay as it ran
+        # A plan that lacks one of these fields must replay as it ran.
+        for newer_field in ("java_lines", "cached_failed_pages", "go_statements"):
             base["virtual"].pop(newer_field, None)
     elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
         base["virtual"]["processors"] = max(processor_counts(load(used)))
@@ -144,7 +145,8 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
 
 
 def _has_stall(faults: object) -> bool:
-    return isinstance(faults, list) and any(isinstance(one, dict) and one.get("kind") == "stall" for one in faults)
+    kinds = [one.get("kind") for one in faults if isinstance(one, dict)] if isinstance(faults, list) else []
+    return "stall" in kinds or "interleave" in kinds
 
 
 def _refuse_contradictions(written: PlanJson, asked: PlanOptions, where: str) -> None:

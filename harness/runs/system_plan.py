@@ -106,6 +106,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             memory_mb=_size(system, used, "memory_mb"),
             disk_mb=_size(system, used, "disk_mb"),
             java_lines=True,
+            go_statements=True,
             cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )

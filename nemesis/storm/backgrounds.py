@@ -10,9 +10,10 @@ from collections.abc import Callable
 from nemesis.aliases import LEADER
 from nemesis.storm import tuning
 from nemesis.storm.episode import FOLLOW_UP, RELEASED, STRUCK, WHOLE_EPISODE, Opening
-from nemesis.storm.kinds import ACTION, DEGRADING, ERRORS, OUTAGES
+from nemesis.storm.kinds import ACTION, DEGRADING, ERRORS, INTERLEAVE, OUTAGES
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Part, Trait
+from nemesis.storm.races import interleaved_threads
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import DEAF, EVERY_PEER, ISOLATE, MUTE, Script, group
 from nemesis.storm.tuning import (
@@ -191,6 +192,7 @@ BACKGROUNDS: dict[str, Background] = {
             Trait.INTRICATE: MORE,
             Trait.MINORITY_DOWN: MORE,
             Trait.STALL: MORE,
+            Trait.RACES: FAR_MORE,
             Trait.UNSTRUCK: LESS,
             Trait.DEPOSES: MORE,
         },
@@ -238,6 +240,12 @@ CONDITIONS: dict[str, Background] = {
     "slow disks": Part(slow_disks, weight=LESS, needs=("slow_sync",), affinity=_SLOWS_WRITES),
     "wrong clock": Part(wrong_clock, weight=MINOR, needs=("clock_jump",), affinity=_SHIFTS_TIMING),
     "busy clients": Part(busy_clients, weight=FAR_LESS, needs=("surge",)),
-    "operator at work": Part(operator_at_work, weight=LESS, needs=(ACTION,)),
+    "operator at work": Part(operator_at_work, weight=LESS, needs=(ACTION,), affinity={Trait.RACES: FAR_MORE}),
+    "interleaved threads": Part(
+        interleaved_threads,
+        weight=FAR_LESS,
+        needs=(INTERLEAVE,),
+        affinity={**_SHIFTS_TIMING, Trait.THREADS: MORE, Trait.RACES: NEVER},
+    ),
 }
 """Mild backgrounds, each of which is added independently. Its weight is the odds of that."""

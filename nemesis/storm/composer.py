@@ -18,12 +18,13 @@ from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
 from nemesis.storm.memory import EFFECTIVE
 from nemesis.storm.parts import Part, Trait, class_of
+from nemesis.storm.races import has_threads
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
 from nemesis.storm.sweeps import Sweep, barrier_sweep, file_sweep, line_sweep
-from nemesis.storm.tuning import BRIEF, CENTRAL, FAR_MORE, MORE, NORMAL, OVERDUE_EPISODES, RARELY, SHARPNESS
+from nemesis.storm.tuning import BRIEF, FAR_MORE, MAJOR, MORE, NORMAL, OVERDUE_EPISODES, RARELY, SHARPNESS
 
 CHOSEN_KIND = "strike: "
 """The prefix of the keys in ``Memory.tried`` that count how often each fault kind was chosen for a strike."""
@@ -88,7 +89,7 @@ class Outline:
         scene, knowledge = self.scene, self.scene.knowledge
         weight = scene.kinds[kind]
         if kind == STALL and scene.can_stall_lines:
-            weight = CENTRAL  # as much as a power cut, because there are thousands of lines to test
+            weight = MAJOR  # as much as a kill, because there are thousands of lines to test
         if not knowledge.count(CHOSEN_KIND + kind):  # grows with time, so that even a rare kind gets its turn
             lateness = max(1, knowledge.known.episodes / OVERDUE_EPISODES)
             weight *= (FAR_MORE if kind in ERRORS else MORE) * lateness**SHARPNESS  # error paths are rarely tested
@@ -103,6 +104,7 @@ def _due_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
 def _system_traits(scene: Scene) -> list[Trait]:
     holds = {
         Trait.NO_SURGES: not scene.has("surge"),
+        Trait.THREADS: has_threads(scene.knowledge),
         Trait.NO_FAILOVER: not scene.offer.failover_ns,
         Trait.FAILOVER_UNSEEN: not scene.knowledge.failover_ns,
         Trait.ELECTIONS_VISIBLE: bool(scene.election_events()) or scene.fails_over,

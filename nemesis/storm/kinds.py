@@ -1,6 +1,7 @@
 """Groups of fault kinds that the search treats alike."""
 
 STALL = "stall"
+INTERLEAVE = "interleave"
 ACTION = "action"
 WITHHOLD = "withhold"
 CRASHES = ("kill", "power", "terminate")

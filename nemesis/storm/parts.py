@@ -53,6 +53,8 @@ class Trait(StrEnum):
     """The struck node crashes shortly after the strike."""
     NEW_QUORUM = "new quorum"
     """After the strike, other nodes form the quorum than before."""
+    RACES = "races"
+    """Threads are interleaved in place of a strike."""
 
     # The class of the strike's fault kind.
     CRASH = "crash"
@@ -64,6 +66,7 @@ class Trait(StrEnum):
 
     # Traits of the system and the run.
     NO_SURGES = "no surges"
+    THREADS = "threads"
     NO_FAILOVER = "no failover"
     FAILOVER_UNSEEN = "failover unseen"
     ELECTIONS_VISIBLE = "elections visible"

@@ -29,7 +29,7 @@ from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
-from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ONLY_ON_REQUEST, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
 from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
@@ -170,7 +170,7 @@ class StormScheduler(LivePlan):
             return
         if took_effect(active.fault.kind, active.names, active.evidence):
             self._took_effect.add(active.fault.kind)
-            if active.fault.name == STRIKE:
+            if active.fault.name == STRIKE or active.fault.kind == INTERLEAVE:
                 self._knowledge.note(EFFECTIVE + active.fault.kind)
         if active.fault.kind == ACTION:
             self._operator.note(str(active.params["name"]), active.evidence.get("outcomes", {}))

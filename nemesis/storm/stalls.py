@@ -1,4 +1,6 @@
-"""The strike that stalls threads at source lines, so that other threads and nodes overtake them.
+"""The strike that stalls threads at source lines, so that their nodes crash with work half done.
+
+Races that need no crash are left to ``races.py``.
 
 ``opening`` says when the strike is armed, and on which node (``subject``) the episode's stimulus acts, if on any.
 """
@@ -7,19 +9,18 @@ from collections.abc import Sequence
 from typing import Any
 
 from nemesis.aliases import LEADER
-from nemesis.storm import aiming, tuning
+from nemesis.storm import aiming
 from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Hit, Opening
 from nemesis.storm.kinds import STALL
 from nemesis.storm.memory import BASELINE, LEADING, OTHER, STALL_AND_CRASH, SUBJECT
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
-from nemesis.storm.tuning import (
-    DOWNTIME,
-    LINES_PER_NODE,
-    SOMETIMES,
-)
+from nemesis.storm.tuning import LINES_PER_NODE, SOMETIMES
 from nemesis.triggers import FAULT
+
+STAGGERED_STEPS = 3 * LINES_PER_NODE
+"""A wait for requests, then the followers' lines, and then the leader's."""
 
 
 def stall_at_lines(script: Script, opening: Opening) -> Hit:
@@ -30,7 +31,7 @@ def stall_at_lines(script: Script, opening: Opening) -> Hit:
     nodes = script.dice.pick([group for group in groups if group and (not subject or subject in group)])
     stalled = []
     for node in nodes:
-        lines = _lines_to_stall(script.scene, opening, node, len(nodes))
+        lines = _lines_to_stall(script.scene, opening, node)
         if lines:
             _stall_node(script, opening, node, lines, is_alone=len(nodes) == 1)
             stalled.append(node)
@@ -43,33 +44,28 @@ def _role(scene: Scene, node: str) -> str:
     return LEADING if node == LEADER and scene.offer.names_leader else OTHER
 
 
-def _lines_to_stall(scene: Scene, opening: Opening, node: str, nodes: int) -> list[str]:
-    """Untried lines of the stimulus, or else of the steady state, for one of the ``nodes`` nodes that are stalled."""
+def _lines_to_stall(scene: Scene, opening: Opening, node: str) -> list[str]:
+    """Untried lines of the stimulus, or else of the steady state."""
     dice = scene.dice
     role = _role(scene, node)
-    restarts = Trait.RESTARTS in scene.traits
-    label = STALL_AND_CRASH if restarts else STALL
-    count = LINES_PER_NODE if restarts else max(1, tuning.LINES_PER_EPISODE // nodes)
-    lines = aiming.untried_lines(scene, scene.stimulus, SUBJECT if node == opening.subject else role, label, count)
+    role_in_stimulus = SUBJECT if node == opening.subject else role
+    lines = aiming.untried_lines(scene, scene.stimulus, role_in_stimulus, STALL_AND_CRASH, LINES_PER_NODE)
     if not lines or dice.chance(SOMETIMES):
-        lines = aiming.untried_lines(scene, BASELINE, role, label, count)
+        lines = aiming.untried_lines(scene, BASELINE, role, STALL_AND_CRASH, LINES_PER_NODE)
     return lines
 
 
 def _stall_node(script: Script, opening: Opening, node: str, lines: Sequence[str], *, is_alone: bool) -> None:
-    """Add a stall for each line. If the follow-up restarts the node, the stalls last until then."""
+    """Add a stall for each line. They last until the follow-up restarts the node."""
     scene, dice = script.scene, script.dice
     # Under steady load, wait until requests are in flight, and stagger the stalls: one early in a pipeline keeps
     # requests from the later lines. For the same reason the leader comes after its followers.
-    step_ns = dice.short_ns // tuning.LINES_PER_EPISODE if Trait.FAULTLESS in scene.traits else 0
+    step_ns = dice.short_ns // STAGGERED_STEPS if Trait.FAULTLESS in scene.traits else 0
     first_step = LINES_PER_NODE
     if _role(scene, node) == LEADING and not is_alone:
         first_step += LINES_PER_NODE
     for step, line in enumerate(lines, first_step):
         when: dict[str, Any] = {"on": f"agent {node} {line}", "at_ns": opening.strike_ns + step * step_ns}
-        if Trait.RESTARTS in scene.traits:
-            script.add(
-                STALL, TRIGGER_NODE, dice.short_ns + dice.moment_ns, until=f"agent {node} {FAULT}{FOLLOW_UP}", **when
-            )
-        else:
-            script.add(STALL, TRIGGER_NODE, DOWNTIME, **when)
+        script.add(
+            STALL, TRIGGER_NODE, dice.short_ns + dice.moment_ns, until=f"agent {node} {FAULT}{FOLLOW_UP}", **when
+        )

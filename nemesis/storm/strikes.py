@@ -14,11 +14,12 @@ from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, FILE
 from nemesis.storm import aiming, barriers, tuning
 from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit
-from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL, WITHHOLD
+from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, OUTAGES, STALL, WITHHOLD
 from nemesis.storm.memory import SUBJECT
 from nemesis.storm.old_messages import after_an_election, overtaken
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Part, Trait, class_of
+from nemesis.storm.races import race
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import DEAF, ISOLATE, Script
 from nemesis.storm.stalls import stall_at_lines
@@ -65,7 +66,7 @@ _OTHER_TARGETS = {
 def at_any_site(script: Script, aim: Aim) -> Hit:
     """Strike at a site that the stimulus is known to reach, or now and then at a random time."""
     scene, dice = script.scene, script.dice
-    if aim.kind == STALL:
+    if aim.kind == STALL and Trait.RESTARTS in scene.traits:
         hit = stall_at_lines(script, aim.opening)
         if hit.nodes:
             return hit
@@ -292,6 +293,14 @@ STRIKES: dict[str, Strike] = {
         affinity={Trait.FAULTLESS: FAR_LESS, Trait.INTRICATE: FAR_MORE, Trait.OPERATOR: CENTRAL, Trait.DEPOSES: MORE},
     ),
     "at a site": Part(at_any_site),
+    "races": Part(
+        race,
+        weight=LESS,
+        needs=(INTERLEAVE,),
+        traits=(Trait.UNSTRUCK, Trait.RACES),
+        affinity={Trait.FAULTLESS: MORE, Trait.OPERATOR: MORE},
+        requires=Trait.THREADS,
+    ),
     "at rest": Part(
         at_rest,
         weight=CENTRAL,

@@ -120,7 +120,6 @@ OWN_STEPS = 3  # of a recovering node, at which it is interrupted
 PEERS_STEPS = 2
 LINES_SAMPLED = 12
 LINES_PER_NODE = 4
-LINES_PER_EPISODE = 12  # if no crash follows the stalls
 SUCCESSIVE_LEADERS = (2, 4)
 PROTOCOL_HOPS = (1, 7)  # message delays that a new leader gets before it is cut off
 REPAIR_HOPS = (4, 10)  # message delays that a new leader gets to overwrite the log of its predecessor

@@ -97,7 +97,7 @@ class VirtualBackend:
         self._stack_reader: StackReader | None = None
 
         self._own_code = OwnCode(self.system.include_code, self.system.exclude_code)
-        self._code = CodeSites(self._own_code, simulation.breakpoints)
+        self._code = CodeSites(self._own_code, simulation.breakpoints, plan.virtual.go_statements)
         self._code.follow(plan.reproducer.lines if plan.reproducer else ())
 
         # The parts below implement most methods of the contract.
@@ -121,7 +121,7 @@ class VirtualBackend:
         self.children = simulation.children
         self.kill_child = processes.kill_child
 
-        self._devices = DeviceFaults(self._cluster_nodes(), simulation)
+        self._devices = DeviceFaults(self._cluster_nodes(), simulation, self._code)
         self.add_links = self._devices.add_links
         self.remove_links = self._devices.remove_links
         self.disk_fault = self._devices.disk_fault

@@ -10,12 +10,14 @@ A *site* is the name of a line or function in a trigger, such as ``line:raft.go:
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
+from random import Random
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -27,6 +29,8 @@ from harness.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
 from harness.lines.java.libraries import LibraryFinder, fingerprint
 from harness.lines.own_code import OwnCode
 from harness.lines.table import EMPTY, LineTable, site_error
+from nemesis.faults import Fault, Parameter
+from nemesis.faults.interleave import named_places
 from nemesis.plan import Plan
 from nemesis.reproducer import SourceLine
 from nemesis.sites import CODE, LINE
@@ -36,6 +40,8 @@ if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteBreakpoints
 
 MAX_TABLES = 200
+OTHER_LINES = 0.1
+"""How likely ``interleave`` is to choose any line, relative to one at which threads meet."""
 _NOTHING = Coverage()
 _KNOWN: ContextVar[Coverage | None] = ContextVar("known_coverage", default=_NOTHING)
 _table_cache: dict[object, LineTable | None] = {}
@@ -59,8 +65,9 @@ def forget_line_tables() -> None:
 class CodeSites:
     """``breakpoints`` is a proxy (``remote.py``) for the ``Breakpoints`` object in the tracer process."""
 
-    def __init__(self, own: OwnCode, breakpoints: RemoteBreakpoints) -> None:
+    def __init__(self, own: OwnCode, breakpoints: RemoteBreakpoints, go_statements: bool = True) -> None:
         self._own = own
+        self._go_statements = go_statements
         self._breakpoints = breakpoints
         self._known = _KNOWN.get()
         self._java_libraries = LibraryFinder(own)
@@ -76,12 +83,12 @@ class CodeSites:
 
     def offsets_for(self, binary: Binary, tracer_root: Path) -> BreakpointOffsets | None:
         """Answer the tracer's question about a new binary. None means that it gets no breakpoints."""
-        key = (self._own, binary.path, binary.program, binary.size, binary.changed_ns)
+        key = (self._own, self._go_statements, binary.path, binary.program, binary.size, binary.changed_ns)
         if key not in _table_cache:
             if len(_table_cache) >= MAX_TABLES:
                 _table_cache.clear()
             self.reading = True
-            _table_cache[key] = _read(binary, tracer_root, self._own)
+            _table_cache[key] = _read(binary, tracer_root, self._own, self._go_statements)
             self.reading = False
         table = _table_cache[key]
         return None if table is None else self._add_table(table)
@@ -120,12 +127,26 @@ class CodeSites:
     def _to_watch(self, table: LineTable) -> dict[int, tuple[str, ...]]:
         kinds: dict[int, tuple[str, ...]] = {}
         for kind in sorted(self._watched):
-            site = moved.follow(table, self._followed[kind]) if kind in self._followed else kind
-            if not site:
-                continue
-            for offset in _cached_offsets(table, site):
+            for offset in self._offsets(table, kind):
                 kinds[offset] = (*kinds.get(offset, ()), kind)
         return kinds
+
+    def _offsets(self, table: LineTable, site: str) -> list[int]:
+        current = moved.follow(table, self._followed[site]) if site in self._followed else site
+        return _cached_offsets(table, current) if current else []
+
+    def to_interleave(self, params: Mapping[str, Parameter], seed: int) -> dict[str, dict[int, str]]:
+        """The lines at which the fault ``interleave`` may hold threads. For each binary: offset -> site."""
+        named = named_places(params)
+        random = Random(seed)
+        found = {}
+        for key, table in self._tables.items():
+            if named:
+                found[key] = {at: site for site in named if site.startswith(CODE) for at in self._offsets(table, site)}
+            else:
+                sites = _sample(table, float(params["share"]), random)
+                found[key] = {at: site for site in sites for at in table.offsets(site)}
+        return found
 
     def follow(self, lines: Iterable[SourceLine]) -> None:
         """Let these sites stand for their lines wherever an edit has moved them."""
@@ -133,7 +154,7 @@ class CodeSites:
 
     def source_lines(self, plan: Plan) -> list[SourceLine]:
         """The positions of the lines that the plan waits for, for ``follow`` in a later build."""
-        events = {event_of(text) for fault in plan.faults for text in (fault.trigger, fault.until)}
+        events = {site for fault in plan.faults for _, site in _named_sites(fault)}
         lines = []
         for site in sorted(event for event in events if event.startswith(LINE)):
             located = (moved.locate(table, site) for table in self._tables.values())
@@ -148,7 +169,7 @@ class CodeSites:
         tables = list(self._tables.values())
         hint = "" if plan.virtual.java_lines else ". For a JVM, set virtual.java_lines to true in the plan"
         for index, fault in enumerate(plan.faults):
-            for field, kind in (("trigger", event_of(fault.trigger)), ("until", event_of(fault.until))):
+            for field, kind in _named_sites(fault):
                 if kind in self._followed or fault.scenario or not kind.startswith(CODE):
                     continue
                 if why := site_error(kind, tables):
@@ -222,7 +243,20 @@ class CodeSites:
         (directory / coverage.FILE).write_bytes(msgspec.json.encode(Coverage(programs, partial)))
 
 
-def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
+def _named_sites(fault: Fault) -> list[tuple[str, str]]:
+    """The field and the value of everything in a fault that may name a line."""
+    places = [("params.at", place) for place in named_places(fault.params)]
+    return [("trigger", event_of(fault.trigger)), ("until", event_of(fault.until)), *places]
+
+
+def _sample(table: LineTable, share: float, random: Random) -> list[str]:
+    """That share of the lines at which threads meet, and a smaller one of all lines, for races without locks."""
+    meetings = random.sample(table.meetings, math.ceil(share * len(table.meetings)))
+    others = random.sample(range(len(table.sites)), math.ceil(share * OTHER_LINES * len(table.sites)))
+    return [table.sites[line] for line in (*meetings, *others)]
+
+
+def _read(binary: Binary, tracer_root: Path, own: OwnCode, go_statements: bool) -> LineTable | None:
     """Read a binary's line table.
 
     Returns None if neither the binary nor its libraries count as the system's own code.
@@ -236,13 +270,15 @@ def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
     with suppress(OSError):  # a program may be executable and yet not readable
         if binary.path == binary.program:
             if own.has_program(program):
-                return binaries.read_table(file, binary.path, root, own)
+                return binaries.read_table(file, binary.path, root, own, go_statements=go_statements)
             return EMPTY
         if re.match(r"ld-.*\.so", Path(binary.path).name):
             return binaries.loader_table(file)
         wanted = own.has_library(binary.path, program)
         if wanted is not False:
-            return binaries.read_table(file, binary.path, root, own, needs_debug=wanted is None)
+            return binaries.read_table(
+                file, binary.path, root, own, needs_debug=wanted is None, go_statements=go_statements
+            )
     return None
 
 

@@ -8,9 +8,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
+from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.messages import DiskSetting
 from harness.backends.virtual.nodes import MachineControl
 from nemesis.faults import KINDS, Parameter, beyond_disks
+from nemesis.faults.interleave import INTERLEAVE
 from nemesis.port import Evidence, LinkRule, NotSupported
 
 if TYPE_CHECKING:
@@ -25,9 +27,10 @@ def unsupported_kinds() -> Mapping[str, str]:
 
 
 class DeviceFaults:
-    def __init__(self, nodes: list[MachineControl], simulation: RemoteSimulation) -> None:
+    def __init__(self, nodes: list[MachineControl], simulation: RemoteSimulation, code: CodeSites) -> None:
         self._nodes = nodes
         self._simulation = simulation
+        self._code = code
         self._link_faults: set[int] = set()
         self._injected: set[int] = set()
 
@@ -54,6 +57,8 @@ class DeviceFaults:
     ) -> Evidence:
         """Inject one of the faults in ``faults.py``."""
         self._injected.add(fault)
+        if operation == INTERLEAVE.name:
+            return self._simulation.interleave(fault, agents, params, seed, self._code.to_interleave(params, seed))
         return self._simulation.inject(fault, operation, agents, params, seed)
 
     def stop_interfering(self, fault: int) -> Evidence:

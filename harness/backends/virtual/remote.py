@@ -88,6 +88,7 @@ class RemoteSimulation(Remote[Simulation]):
     wipe_disk = forwarded(Simulation.wipe_disk)
     corrupt_disk = forwarded(Simulation.corrupt_disk)
     inject = forwarded(Simulation.inject)
+    interleave = forwarded(Simulation.interleave)
     undo = forwarded(Simulation.undo)
 
     # Queries

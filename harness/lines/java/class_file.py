@@ -139,6 +139,12 @@ class ClassFile:
     def text(self, index: int) -> str:
         return self.constants[index][_HEAD_BYTES:].decode(errors="replace")
 
+    def method_name(self, index: int) -> str:
+        """The class and the name in a reference to a method, such as java/lang/Object.wait."""
+        owner, name_and_type = struct.unpack_from(">2H", self.constants[index], _TAG_BYTES)
+        name, _ = struct.unpack_from(">2H", self.constants[name_and_type], _TAG_BYTES)
+        return f"{self._class_name(owner)}.{self.text(name)}"
+
     def add_constant(self, tag: int, content: bytes) -> int:
         self.constants.append(bytes([tag]) + content)
         return len(self.constants) - 1

@@ -5,6 +5,7 @@ JVM has opened. The first hit puts probes into the whole library. In the table, 
 offset in a binary.
 """
 
+import re
 import zipfile
 import zlib
 from collections import Counter
@@ -18,12 +19,13 @@ import msgspec
 
 from harness.lines.cache import load_cached, store_cached, table_key
 from harness.lines.java.class_file import MALFORMED, ClassFile
-from harness.lines.java.probes import ProbedClass, ProbedMethod, add_probes
+from harness.lines.java.probes import MONITOR, ProbedClass, ProbedMethod, add_probes
 from harness.lines.own_code import OwnCode
 from harness.lines.table import Function, Line, LineTable, Outline
 
 CLASS_BYTES_MAX = 16 << 20
 LIBRARIES_MAX = 100
+_SYNCHRONIZES = re.compile(rf"{MONITOR}$|java/util/concurrent/(?!TimeUnit)|.*\.(wait|notify|notifyAll)$")
 _UNREADABLE = (OSError, EOFError, RuntimeError, ValueError, zipfile.BadZipFile, zlib.error)
 
 
@@ -165,4 +167,14 @@ def _line_table(key: str, name: str, methods: Sequence[ProbedMethod], probe_coun
         lines_at={probe: [lines[line]] for probe, line in line_of_probe.items()},
         entries={method.entry: functions[method.name] for method in methods},
         original=dict.fromkeys(range(probe_count), 0),
+        meetings=tuple(sorted({lines[line_of_probe[probe]] for probe in _meetings(methods)})),
     )
+
+
+def _meetings(methods: Sequence[ProbedMethod]) -> Iterator[int]:
+    """Yield the probes around each use of a monitor, of java.util.concurrent or of a synchronized method."""
+    synchronized = {method.name for method in methods if method.is_synchronized}
+    for method in methods:
+        for used, probes in method.uses.items():
+            if _SYNCHRONIZES.match(used) or used.replace("/", ".") in synchronized:
+                yield from probes

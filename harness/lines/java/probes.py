@@ -7,6 +7,8 @@ loads. Each probe therefore loads its id from a constant, which ``ProbedClass.li
 """
 
 import struct
+from bisect import bisect_right
+from collections import defaultdict
 from contextlib import suppress
 from itertools import pairwise
 from typing import NamedTuple
@@ -30,6 +32,10 @@ _PROBE = struct.Struct(">BHBH2x")
 _ID = struct.Struct(">BI")
 _ASTORE = (0x3A, 0x4B, 0x4C, 0x4D, 0x4E)
 _BRIDGE = 0x40  # the flag of a forwarding method that the compiler has generated
+_SYNCHRONIZED = 0x20
+_INVOKES = range(0xB6, 0xBA)  # invokevirtual, invokespecial, invokestatic, invokeinterface
+_MONITORS = (0xC2, 0xC3)  # monitorenter, monitorexit
+MONITOR = "monitor"
 
 
 class ProbedMethod(NamedTuple):
@@ -40,6 +46,9 @@ class ProbedMethod(NamedTuple):
     """The probe that runs once in each call."""
     lines: dict[int, int]
     """Probe -> line number. A method without line numbers has line 0 at its entry."""
+    is_synchronized: bool
+    uses: dict[str, list[int]]
+    """Each method that it calls, such as java/lang/Object.wait, or ``MONITOR`` -> the probes before and after that."""
 
 
 class ProbedClass(NamedTuple):
@@ -85,14 +94,35 @@ def add_probes(class_file: ClassFile, first_probe: int) -> tuple[ProbedClass, li
             else:
                 prologue = probe_code(entry)
                 offset_of_probe = dict(enumerate(line_at, start=entry + 1))
+            uses = _uses(class_file, code, offset_of_probe)
             insertions = {offset: probe_code(probe) for probe, offset in offset_of_probe.items()}
             attribute.data = code.with_insertions(prologue, insertions)
             lines = {probe: line_at[offset] for probe, offset in offset_of_probe.items()} or {entry: 0}
             qualified = f"{class_file.name.replace('/', '.')}.{'_'.join(name.split())}"
-            probed.append(ProbedMethod(class_file.source_path, qualified, len(code.body), entry, lines))
+            is_synchronized = bool(method.flags & _SYNCHRONIZED)
+            probed.append(
+                ProbedMethod(class_file.source_path, qualified, len(code.body), entry, lines, is_synchronized, uses)
+            )
             next_probe = max(lines) + 1
     head = class_file.pack_head(more_constants=next_probe - first_probe)
     return ProbedClass(head, class_file.pack_tail(), first_probe, next_probe), probed
+
+
+def _uses(class_file: ClassFile, code: Code, offset_of_probe: dict[int, int]) -> dict[str, list[int]]:
+    probes = list(offset_of_probe)
+    starts = list(offset_of_probe.values())
+    uses: dict[str, list[int]] = defaultdict(list)
+    for offset in code.offsets[:-1]:
+        opcode = code.body[offset]
+        if opcode in _INVOKES:
+            used = class_file.method_name(int.from_bytes(code.body[offset + 1 : offset + 3]))
+        elif opcode in _MONITORS:
+            used = MONITOR
+        else:
+            continue
+        following = bisect_right(starts, offset)
+        uses[used] += probes[max(0, following - 1) : following + 1]
+    return uses
 
 
 def _add_hit_method(class_file: ClassFile) -> int:

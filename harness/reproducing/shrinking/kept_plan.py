@@ -5,12 +5,14 @@ worse than the original, and would blame faults that the bug does not need. So a
 amplifiers was shown to be needed, and if it is smaller than the original or was shown to fail more often.
 """
 
+import math
 from collections.abc import Callable
 
 from harness.reproducing.runner import Attempt, discard_record
 from harness.reproducing.shrinking.amplifiers import added_amplifiers
 from harness.reproducing.shrinking.rate_comparison import RunPlans, Sample, fails_more_often
 from harness.reproducing.shrinking.rewrites import harshness
+from nemesis.faults.interleave import INTERLEAVE, named_places
 from nemesis.faults.verify import without_verifications
 from nemesis.plan import Plan, members
 
@@ -91,6 +93,7 @@ def _size(plan: Plan) -> tuple[float, ...]:
         len(faults),
         sum(fault.target == "all" for fault in faults),
         sum(harshness(fault.kind) for fault in faults),
+        sum(len(named_places(fault.params)) or math.inf for fault in faults if fault.kind == INTERLEAVE.name),
         sum(plan.duration_ns if fault.duration_ns < 0 else fault.duration_ns for fault in faults),
         plan.final_power_cut,
         plan.duration_ns + plan.settle_ns,

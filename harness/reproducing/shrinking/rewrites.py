@@ -24,7 +24,7 @@ from nemesis.triggers import ENDED, FAULT, event_of
 FEW_FAULTS = 4
 """A plan of this size is easy to understand, so its failure rate matters more than another removal."""
 SURGE = "surge"
-CONDITIONS = (SURGE, "slow_sync", "clock_jump", "clock_drift")
+CONDITIONS = (SURGE, "slow_sync", "clock_jump", "clock_drift", "interleave")
 """Kinds whose exact start rarely matters."""
 BUSY_RATE = 50.0
 HEAVY_RATE = 150.0
@@ -58,7 +58,7 @@ def busier(plan: Plan, rate: float = BUSY_RATE) -> Plan:
 
 def on_plain_machines(plan: Plan) -> Plan:
     """The plan with one processor for each node, and whole messages. It is simpler, and runs faster."""
-    if any(fault.kind == "stall" for fault in plan.faults):  # on one processor, it could stop the whole node
+    if any(fault.kind in ("stall", "interleave") for fault in plan.faults):  # one processor runs nothing meanwhile
         return plan
     return replace(plan, virtual=replace(plan.virtual, processors=1, split_share=0.0, socket_buffer_bytes=0))
 

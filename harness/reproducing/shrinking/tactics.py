@@ -2,7 +2,8 @@
 
 1. Isolate: run single episodes, and small groups of them, at the start of a short plan, until one fails
    (``isolation.py``). In a campaign, then test whether it is an older finding again (``recognition.py``).
-2. Remove faults. A candidate that passes is tried again later with other timing (``remover.py``).
+2. Remove places from interleavings (``narrowing.py``), and then faults. A candidate that passes is tried again later
+   with other timing (``remover.py``).
 3. Raise the failure rate: anchor faults to sites, and adjust their details (``refiner.py``).
 4. Simplify: replace faults with milder ones, so that what remains is the cause (``refiner.py``).
 
@@ -18,6 +19,7 @@ from harness.backends.virtual.code_sites import known_coverage
 from harness.reproducing.runner import Attempt, Best, Runner
 from harness.reproducing.shrinking import isolation, recognition
 from harness.reproducing.shrinking.excerpt import WARM_UP_NS
+from harness.reproducing.shrinking.narrowing import narrow_interleavings
 from harness.reproducing.shrinking.refiner import GOOD_RATE, WORKABLE_RATE, Refiner
 from harness.reproducing.shrinking.remover import Remover
 from harness.reproducing.shrinking.rewrites import FEW_FAULTS
@@ -58,7 +60,9 @@ class BlackBoxTactics:
         state = ShrinkState(best, deterministic=self.deterministic)
         _isolate(state)
         remover = Remover(state)
+        narrow_interleavings(state)
         remover.remove(certainty=0.7)
+        narrow_interleavings(state)
         if self.deterministic:
             _refine(state, remover)
         else:  # in real time, failure rates cost too many runs

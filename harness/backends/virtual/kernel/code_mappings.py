@@ -15,9 +15,10 @@ from harness.backends.virtual.messages import BreakpointOffsets
 class Image:
     """The breakpoints that one binary should have, by their offsets in its file.
 
-    A breakpoint has up to four purposes. ``uncovered``: no node has run the line yet. ``unsurveyed``: this node has not
-    run it since the search for candidate triggers began. ``watched``: a trigger waits for it. ``loader``: it reveals
-    newly loaded libraries. ``original`` holds the byte that each possible breakpoint replaces.
+    A breakpoint has up to five purposes. ``uncovered``: no node has run the line yet. ``unsurveyed``: this node has not
+    run it since the search for candidate triggers began. ``watched``: a trigger waits for it. ``interleaved``: the
+    fault ``interleave`` may hold a thread of this node there. ``loader``: it reveals newly loaded libraries.
+    ``original`` holds the byte that each possible breakpoint replaces.
     """
 
     def __init__(self, points: BreakpointOffsets) -> None:
@@ -26,6 +27,8 @@ class Image:
         self.loader = points.loader
         self.uncovered = set(points.cover)
         self.watched = points.watch
+        self.interleaved: dict[int, dict[int, str]] = defaultdict(dict)
+        """Node -> offset -> the name of its site."""
         self.survey(points.survey)
 
     def survey(self, offsets: Collection[int]) -> None:
@@ -33,7 +36,11 @@ class Image:
         self.unsurveyed: dict[int, set[int]] = defaultdict(lambda: set(offsets))
 
     def wanted(self, node: int) -> set[int]:
-        return {*self.uncovered, *self.unsurveyed[node], *self.watched, *self.loader}
+        return {*self.uncovered, *self.unsurveyed[node], *self.watched, *self.interleaved[node], *self.loader}
+
+    def is_wanted(self, offset: int, node: int) -> bool:
+        purposes = (self.uncovered, self.unsurveyed[node], self.watched, self.interleaved[node], self.loader)
+        return any(offset in offsets for offsets in purposes)
 
 
 class Mapping(NamedTuple):

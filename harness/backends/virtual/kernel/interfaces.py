@@ -1,6 +1,6 @@
 """What the kernel, the system calls and the devices ask of the packages above them, which they may not import."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Any, Protocol
 
 from harness.backends.virtual.kernel.call_log import CallLog
@@ -8,7 +8,7 @@ from harness.backends.virtual.kernel.clock import ClockPages
 from harness.backends.virtual.kernel.descriptors import Description
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
-from harness.backends.virtual.kernel.tracee import Process, Thread
+from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
 
 
 class RunnerInterface(Protocol):
@@ -54,6 +54,14 @@ class SupervisorInterface(Protocol):
     def open_files(self, machine: Machine) -> Iterator[Description]: ...
 
     def opens_java_code(self, thread: Thread, path: bytes) -> None: ...
+
+
+class InterleavingInterface(Protocol):
+    """Implemented and documented in ``tracer/interleaving.py``."""
+
+    def at_line(self, thread: Thread, site: str, key: Hashable, rearm: Callable[[], None]) -> Waiting: ...
+
+    def at_call(self, thread: Thread, number: int, first_argument: int, *, returns: bool) -> Waiting: ...
 
 
 class ObserverInterface(Protocol):

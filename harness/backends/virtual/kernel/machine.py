@@ -19,7 +19,7 @@ from nemesis.plan_data import Virtual
 if TYPE_CHECKING:
     from harness.backends.virtual.disk.node_disk import Disk
     from harness.backends.virtual.kernel.descriptors import Description
-    from harness.backends.virtual.kernel.interfaces import ObserverInterface, SupervisorInterface
+    from harness.backends.virtual.kernel.interfaces import InterleavingInterface, ObserverInterface, SupervisorInterface
     from harness.backends.virtual.kernel.scheduler import Scheduler
     from harness.backends.virtual.network.links import Network
     from harness.images.root import Root
@@ -50,6 +50,8 @@ class Machine:
         self.disk: Disk | None = None
         self.observer: ObserverInterface | None = None
         """Set only in a replay for `torture explain`."""
+        self.interleaving: InterleavingInterface | None = None
+        """Set during the fault ``interleave``."""
         self.image: Root | None = None
         """Set if its programs run in a container image, so that their paths are not the host's."""
         self.hostnames: tuple[str, ...] = ()

@@ -3,15 +3,16 @@
 A breakpoint replaces one byte in a process's memory. A hit takes no virtual time, lets no other thread run and is not
 logged, so it cannot change a run. Coverage breakpoints fire once per run, survey breakpoints (which find candidate
 triggers) once per node, and watched breakpoints (armed triggers) every time. A breakpoint that is no longer needed
-stays until it is hit.
+stays until it is hit. Only the fault ``interleave`` (``interleaving.py``) may hold a thread at a breakpoint by itself.
 
 In a JVM the byte is the flag of a probe (``java_agent.py``), and not an instruction.
 """
 
 import os
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -27,6 +28,8 @@ TRAPPED = signal.SIGTRAP << 8 | 0x7F
 """The status of the ptrace stop after a breakpoint or a single step."""
 HANDLED = 0
 """In place of a status: the trap was the tracer's own, and the thread can continue."""
+Sites = dict[str, dict[int, str]]
+"""For each binary: offset -> the name of its site."""
 
 
 class Breakpoints:
@@ -81,6 +84,26 @@ class Breakpoints:
         for process, mapping in self._all_mappings():
             write_breakpoints(process, mapping, removed=mapping.image.original)
 
+    # -- for the fault ``interleave``
+
+    def interleave(self, node: Machine, sites: Sites) -> None:
+        """Replace the lines at which the node's threads may be held."""
+        for key, image in self._images.items():
+            dropped = image.interleaved[node.number]
+            image.interleaved[node.number] = dict(sites.get(key, {}))
+            unneeded = [offset for offset in dropped if not image.is_wanted(offset, node.number)]
+            self._write_on(node, image, planted=sites.get(key, ()), removed=unneeded)
+
+    def _rearm(self, node: Machine, image: Image, offset: int, site: str) -> None:
+        image.interleaved[node.number][offset] = site
+        self._write_on(node, image, planted=[offset])
+
+    def _write_on(self, node: Machine, image: Image, planted: Collection[int], removed: Collection[int] = ()) -> None:
+        for process in node.processes:
+            for mapping in self._mappings_of(process):
+                if mapping.image is image:
+                    write_breakpoints(process, mapping, planted, removed)
+
     # -- for the supervisor
 
     def executed(self, process: Process) -> None:
@@ -130,8 +153,7 @@ class Breakpoints:
             self._plant_new(thread.process)
         yield from self._hit(thread, image, offset, before_waiting)
         thread.write(address, bytes([image.original[offset]]))
-        surveyed_again = offset in image.unsurveyed[thread.machine.number]  # a survey may begin during a stall
-        if offset not in image.watched and offset not in image.loader and not surveyed_again:
+        if not image.is_wanted(offset, thread.machine.number):  # during a stall, it may have become wanted again
             return HANDLED
         # The breakpoint stays: execute the original instruction, and then set it again.
         ptrace(SINGLESTEP, thread.tid, None, None)
@@ -145,9 +167,9 @@ class Breakpoints:
         if mapping is None:
             return TRAPPED
         offset = flag_address - mapping.bias
-        if offset not in mapping.image.watched:
-            thread.write(flag_address, b"\0")
         yield from self._hit(thread, mapping.image, offset, before_waiting)
+        if not mapping.image.is_wanted(offset, thread.machine.number):
+            thread.write(flag_address, b"\0")
         return HANDLED
 
     def _hit(self, thread: Thread, image: Image, offset: int, before_waiting: Callable[[Thread], object]) -> Waiting:
@@ -167,12 +189,16 @@ class Breakpoints:
             before_waiting(thread)
             scheduler.suspended = thread
             yield
+        site = image.interleaved[node].pop(offset, None)
+        interleaving = thread.machine.interleaving
+        if site is not None and interleaving is not None:
+            before_waiting(thread)
+            rearm = partial(self._rearm, thread.machine, image, offset, site)
+            yield from interleaving.at_line(thread, site, (image.key, offset), rearm)
 
     def _remove_where_unneeded(self, image: Image, offset: int) -> None:
-        if offset in image.watched:
-            return
         for process, mapping in self._all_mappings():
-            if mapping.image is image and offset not in image.unsurveyed[process.machine.number]:
+            if mapping.image is image and not image.is_wanted(offset, process.machine.number):
                 write_breakpoints(process, mapping, removed=[offset])
 
     # -- finding the code of processes

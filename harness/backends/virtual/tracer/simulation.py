@@ -46,12 +46,14 @@ from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
 from harness.backends.virtual.runtimes.go_monitor import monitor_misses
 from harness.backends.virtual.tracer import faults, sandbox
+from harness.backends.virtual.tracer.breakpoints import Sites
 from harness.backends.virtual.tracer.busy_loops import BusyLoops
 from harness.backends.virtual.tracer.call_printer import CallPrinter
 from harness.backends.virtual.tracer.children import children_of
 from harness.backends.virtual.tracer.client_starter import ClientStarter
 from harness.backends.virtual.tracer.debugging import freeze
 from harness.backends.virtual.tracer.instructions import Instructions
+from harness.backends.virtual.tracer.interleaving import interleave
 from harness.backends.virtual.tracer.loop_place import describe_looping, locate_loop
 from harness.backends.virtual.tracer.node_exec import EXEC_CALL, Execs
 from harness.backends.virtual.tracer.programs import fork_program, give_identity
@@ -437,9 +439,17 @@ class Simulation:
         self, fault: int, operation: str, nodes: list[int], params: Mapping[str, Parameter], seed: int
     ) -> Evidence:
         """Begin one of the faults in ``faults.py``. Each is a generator, whose second step is the ``undo``."""
+        return self._begin(fault, nodes, lambda machine: faults.OPERATIONS[operation](machine, params, seed))
+
+    def interleave(
+        self, fault: int, nodes: list[int], params: Mapping[str, Parameter], seed: int, sites: Sites
+    ) -> Evidence:
+        return self._begin(fault, nodes, lambda machine: interleave(machine, params, seed, self.breakpoints, sites))
+
+    def _begin(self, fault: int, nodes: list[int], operation: Callable[[Machine], faults.Injection]) -> Evidence:
         evidence: Evidence = {}
         for machine in (self.nodes[node] for node in nodes):
-            injection = faults.OPERATIONS[operation](machine, params, seed)
+            injection = operation(machine)
             self._injections.setdefault(fault, {})[machine.name] = injection
             if seen := next(injection, None):
                 evidence[machine.name] = seen

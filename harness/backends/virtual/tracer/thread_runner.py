@@ -184,6 +184,8 @@ class ThreadRunner:
                 logged %= CALLS_BEFORE_YIELD
                 unlogged = 0
                 preempt_at = self._next_preemption(machine, logged)
+            if machine.interleaving is not None:
+                yield from machine.interleaving.at_call(thread, number, a, returns=False)
             try:
                 result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)
                 if type(result) is GeneratorType:
@@ -214,6 +216,8 @@ class ThreadRunner:
             if events:  # a trigger waits for this call, so let the harness act before it returns
                 scheduler.suspended = thread
                 yield
+            if machine.interleaving is not None and result is not None and result >= 0:  # the call is complete
+                yield from machine.interleaving.at_call(thread, number, a, returns=True)
 
     def _answer_at_once(self, thread: Thread, number: int, *arguments: int) -> int | None:
         try:
