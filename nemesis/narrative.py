@@ -6,6 +6,7 @@ from nemesis.children import process_in_words
 from nemesis.faults import Fault, ignores_target
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
+from nemesis.phases import split_anchor
 from nemesis.sites import CODE, FILE, LOG
 from nemesis.triggers import SAID, event_of
 
@@ -135,6 +136,9 @@ def _site(event: str) -> str:
     place = event.partition(":")[2]
     if event.startswith(CODE):
         return f" at `{place}`"
+    step, anchor = split_anchor(event)
+    if anchor:
+        return f"{_site(step)} (following `{anchor.partition(':')[2]}`)"
     if event.startswith(FILE):
         return f" after `{place}`"
     if event.startswith(LOG):

@@ -265,6 +265,8 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Upgrade one node after the other, between the episodes."""
     without: tuple[str, ...] = ()
     """Kinds to leave out if `kinds` is empty."""
+    fits_rate: bool = False
+    """A campaign lowers the workload's rate if the system has not kept up with it."""
 
 
 class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

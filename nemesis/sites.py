@@ -4,17 +4,19 @@
     log:starting snapshot up to *     the node has printed a line that contains this text
     line:txn.go:55                    a thread is about to execute this source line
     function:wal.Repair               a thread has entered this function
+    file:sync wal following log:voted the operation, soon after the node has reached another site (``phases.py``)
 
 ``*`` stands for any text. The search learns file and log sites by masking the numbers and ids in what it observes,
 so one site covers all occurrences of the same step.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import lru_cache
 from typing import NamedTuple, Protocol, runtime_checkable
 
 from nemesis.disk_risks import RISKS
+from nemesis.phases import PHASE_NS, Phases, split_anchor
 from nemesis.suggest import did_you_mean
 
 FILE = "file:"
@@ -62,6 +64,9 @@ class SiteHost(Protocol):
 
 def site_problem(site: str) -> str:
     """Return an error message for an invalid site, or "". The site starts with one of ``PREFIXES``."""
+    step, anchor = split_anchor(site)
+    if anchor:
+        return site_problem(step) or site_problem(anchor)
     prefix, _, rest = site.partition(":")
     if not rest.strip("* "):
         return f"{prefix}: must be followed by what to wait for"
@@ -120,17 +125,37 @@ def matches(pattern: str, text: str) -> bool:
     return text.endswith(rest[-1]) and len(text) - len(rest[-1]) >= position
 
 
-class SiteWatcher:
-    """Counts the sites in the nodes' log lines and file operations, and finds the watched sites that they match."""
+class _FilePattern(NamedTuple):
+    site: str
+    operation: str
+    pattern: str
+    anchor: str
 
-    def __init__(self) -> None:
+
+def _file_pattern(site: str) -> _FilePattern:
+    step, anchor = split_anchor(site)
+    operation, _, pattern = step.removeprefix(FILE).partition(" ")
+    return _FilePattern(site, operation, pattern or "*", anchor)
+
+
+class SiteWatcher:
+    """Counts the sites in the nodes' log lines and file operations, and finds the watched sites that they match.
+
+    Phases need a ``clock``, and a backend in which one watcher sees both the logs and the files.
+    """
+
+    def __init__(self, clock: Callable[[], int] | None = None) -> None:
+        self._clock = clock
+        self._phases = Phases()
         self._seen: dict[tuple[int, str], int] | None = None
         """(node, site) -> how often it was reached. None until counting starts."""
         self._watched: frozenset[str] = frozenset()
         self._logs: list[tuple[str, str]] = []
-        """(site, pattern) of the watched log sites."""
-        self._files: list[tuple[str, str, str]] = []
-        """(site, operation, pattern) of the watched file sites."""
+        """(site, pattern) of the watched log sites and anchors."""
+        self._files: list[_FilePattern] = []
+        self._anchors: frozenset[str] = frozenset()
+        self._anchored_ns: dict[int, dict[str, int]] = {}
+        """Node -> watched anchor -> when the node last reached it."""
 
     @property
     def idle(self) -> bool:
@@ -141,13 +166,15 @@ class SiteWatcher:
         if watched == self._watched:
             return
         self._watched = watched
-        self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sorted(watched) if site.startswith(LOG)]
-        files = []
-        for site in sorted(watched):
-            if site.startswith(FILE):
-                operation, _, pattern = site.removeprefix(FILE).partition(" ")
-                files.append((site, operation, pattern or "*"))
-        self._files = files
+        self._anchors = frozenset(split_anchor(site)[1] for site in watched) - {""}
+        sites = sorted(watched | self._anchors)
+        self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sites if site.startswith(LOG)]
+        self._files = [_file_pattern(site) for site in sites if site.startswith(FILE)]
+
+    def note_start(self, node: int) -> None:
+        """A new process does not continue the phase of its predecessor."""
+        self._phases.end(node)
+        self._anchored_ns.pop(node, None)
 
     def log_lines(self, node: int, lines: bytes) -> list[str]:
         """Returns the watched sites that these lines match, in order."""
@@ -156,23 +183,49 @@ class SiteWatcher:
         reached: list[str] = []
         for line in lines.decode(errors="replace").split("\n"):
             if self._seen is not None:
-                self.count(node, log_site(line))
+                self._count_line(node, log_site(line))
             if self._logs:
                 text = " ".join(line.split())
                 reached += (site for site, pattern in self._logs if matches(pattern, text))
-        return reached
+        return self._note_anchors(node, reached)
 
     def file_operation(self, node: int, operation: str, *paths: str) -> list[str]:
         """Return the watched sites that this operation matches. A rename matches by either name or both."""
         if self._seen is not None:
-            self.count(node, file_site(operation, paths))
+            self._count_operation(node, operation, paths)
         reached = []
-        for site, watched_operation, pattern in self._files:
-            if watched_operation == operation:
+        for watched in self._files:
+            if watched.operation == operation and self._is_in_phase(node, watched.anchor):
                 names = (RENAMED_TO.join(paths), *paths)
-                if any(matches(pattern, " ".join(name.split())) for name in names):
-                    reached.append(site)
-        return reached
+                if any(matches(watched.pattern, " ".join(name.split())) for name in names):
+                    reached.append(watched.site)
+        return self._note_anchors(node, reached)
+
+    def _note_anchors(self, node: int, reached: list[str]) -> list[str]:
+        """Returns the sites without those that are watched only as anchors."""
+        if not self._anchors:
+            return reached
+        if self._clock:
+            for anchor in self._anchors.intersection(reached):
+                self._anchored_ns.setdefault(node, {})[anchor] = self._clock()
+        return [site for site in reached if site in self._watched]
+
+    def _is_in_phase(self, node: int, anchor: str) -> bool:
+        if not anchor:
+            return True
+        anchored_ns = self._anchored_ns.get(node, {}).get(anchor)
+        return self._clock is not None and anchored_ns is not None and self._clock() <= anchored_ns + PHASE_NS
+
+    def _count_line(self, node: int, site: str) -> None:
+        self.count(node, site)
+        if site and self._clock:
+            self._phases.note_log(node, site, self._clock())
+
+    def _count_operation(self, node: int, operation: str, paths: tuple[str, ...]) -> None:
+        site = file_site(operation, paths)
+        self.count(node, site)
+        if self._clock and operation not in RISKS:
+            self.count(node, self._phases.step(node, site, self._clock()))
 
     def count(self, node: int, site: str) -> None:
         seen = self._seen

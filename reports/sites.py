@@ -11,6 +11,7 @@ from pathlib import Path
 from harness.record.search_files import Step, read_search, read_sites
 from nemesis.disk_risks import RISKS, risk_of
 from nemesis.sites import CODE, FILE
+from nemesis.storm.effects import never_seen, settings_found
 from nemesis.storm.memory import FRESH, PLAYED, STEADY, Memory
 from reports.wording import count
 
@@ -76,6 +77,10 @@ class SearchSummary:
     curves: tuple[Curve, ...]
     risks: tuple[RiskRow, ...]
     parts: tuple[PartRow, ...]
+    settings: tuple[str, ...] = ()
+    """The thresholds and limits that the search has measured."""
+    never_seen: tuple[str, ...] = ()
+    """The effects that it has tried to cause in vain."""
 
     @property
     def struck(self) -> int:
@@ -120,6 +125,8 @@ def reached(directory: Path) -> SearchSummary | None:
         ),
         risks=_risks(memory),
         parts=_parts(memory),
+        settings=tuple(settings_found(memory)),
+        never_seen=tuple(never_seen(memory)),
     )
 
 

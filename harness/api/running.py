@@ -5,6 +5,8 @@ import os
 from pathlib import Path
 from typing import Any, Unpack, overload
 
+from msgspec.structs import replace
+
 from harness.api.continuing import Start, starting_point
 from harness.api.listener import Interrupted, Listener, Work
 from harness.api.lost_output import guarded
@@ -37,6 +39,8 @@ from nemesis.plan import Plan, scaled
 RUNS = 100
 IN_MEMORY_RUNS = 1000
 """The default number of runs in a simulated campaign: for real programs, and for the in-memory simulator."""
+MANY_RUNS = 10
+"""A campaign of fewer runs does not shorten its first ones, which would be most of it."""
 
 
 @overload
@@ -254,9 +258,12 @@ def _campaign(
         state.max_runs = runs
         listener.campaign_progress(state)
 
+    def next_task(own_seed: int) -> Task:
+        return replace(make_task(own_seed), starts_short=runs is None or runs >= MANY_RUNS)
+
     with interruptible():
         result = run_campaign(
-            map(make_task, itertools.islice(itertools.count(seed), runs)),
+            map(next_task, itertools.islice(itertools.count(seed), runs)),
             store=store,
             seed=seed,
             jobs=min(jobs, runs or jobs),

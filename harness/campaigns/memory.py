@@ -40,11 +40,11 @@ class _Packet(msgspec.Struct):
 
 
 @contextmanager
-def remembering(packed: bytes) -> Iterator[None]:
-    """Runs in this block start from ``CampaignMemory.packed()``. If empty, coverage is off."""
+def remembering(packed: bytes) -> Iterator[Memory | None]:
+    """Runs in this block start from ``CampaignMemory.packed()``, whose sites it yields. If empty, coverage is off."""
     packet = msgspec.msgpack.decode(packed, type=_Packet) if packed else None
     with known_sites(packet.sites if packet else None), known_coverage(packet.coverage if packet else None):
-        yield
+        yield packet.sites if packet else None
 
 
 def learned_in(run: Path) -> bytes:

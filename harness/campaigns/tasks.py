@@ -37,6 +37,7 @@ from harness.workers.transfer import archived, extracted, must_have_code
 from nemesis.faults import target_class
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
+from nemesis.storm.fitting import fitted
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
@@ -54,6 +55,8 @@ class Task(msgspec.Struct, frozen=True):
     """Whether the scheduler may adapt the plan so that its faults take effect."""
     memory: bytes = b""
     """What the campaign has learned so far; see ``memory.py``."""
+    starts_short: bool = False
+    """Whether the run may be shortened while the campaign is young."""
 
     def make_plan(self) -> Plan:
         return self.plan if self.plan is not None else generate(self.strategy, self.seed, self.frame)
@@ -139,7 +142,8 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
             row = run_task(task, hang_s, runner, temporary)
             return replace(row, directory="", archive=archived(Path(row.directory))) if row.directory else row
     began_s = _processor_s()
-    with nullcontext() if runner.in_memory else remembering(task.memory):
+    with nullcontext() if runner.in_memory else remembering(task.memory) as memory:
+        plan = fitted(plan, memory, starts_short=task.starts_short) if memory else plan
         attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
     if attempt.not_tried is None:  # without a record, every planned fault counts
         attempt = replace(attempt, not_tried=not_tried(plan, plan.faults))

@@ -68,7 +68,7 @@ class BlackBoxClients:
         self.cluster = cluster
         self.workload = workload
         workload.generation = plan.workload.generation
-        self._caller = Caller(system, cluster, self.nodes, workload)
+        self.caller = Caller(system, cluster, self.nodes, workload)
         self._roaming_count = plan.workload.clients
         self.ledger = Ledger(workload, self.numbers, self._roaming_count, record)
         self.lock = threading.Lock()
@@ -92,7 +92,7 @@ class BlackBoxClients:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
         self._retries = RetryPolicy(rate, workload.generation)
         self._timeout_ns = plan.timing.operation_timeout_ns
-        self._surges = Surges(workload, draw)
+        self.surges = Surges(workload, draw)
 
         # What the harness has asked for.
         self.running = False
@@ -153,10 +153,23 @@ class BlackBoxClients:
     def resume(self, node: int) -> None:
         self._pauses.pop(node, threading.Event()).set()
 
-    def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0, together: float = 1) -> None:
-        """Add clients that send extra writes to this node, or to another node if this one serves no clients."""
-        position = next((position for position, one in enumerate(self.nodes) if one.number == node), node)
-        self._surges.operations.setdefault(key, 0)
+    def position_of(self, node: int) -> int:
+        """The position of this node, or of another one if it serves no clients."""
+        return next((position for position, one in enumerate(self.nodes) if one.number == node), node)
+
+    def surge(
+        self,
+        key: str,
+        node: int,
+        clients: int,
+        rate: float,
+        reads: float = 0.0,
+        together: float = 1,
+        value_bytes: int = 0,
+    ) -> None:
+        """Add clients that send extra writes to this node."""
+        position = self.position_of(node)
+        self.surges.operations.setdefault(key, 0)
         if self.workload.stateless_clients:
             surge = Surge(
                 key=key,
@@ -167,12 +180,13 @@ class BlackBoxClients:
                 due_ns=time.monotonic_ns(),
                 reads_first=reads > 0,
                 together=int(together),
+                value_bytes=value_bytes,
             )
-            self._surges.add(surge)
+            self.surges.add(surge)
             self._add_surge_client(surge)
 
     def end_surge(self, key: str) -> None:
-        self._surges.end(key)
+        self.surges.end(key)
         for client in self._clients:
             if client.surge is not None and client.surge.key == key:
                 client.replaced = True
@@ -235,7 +249,7 @@ class BlackBoxClients:
             "progressed": sum(map(self.ledger.has_progressed, range(self._roaming_count))),
             "lost": self.stuck_threads,
             "paused": self.paused,
-            "surges": dict(self._surges.operations),
+            "surges": dict(self.surges.operations),
             **self._consumers(),
         }
 
@@ -344,7 +358,7 @@ class BlackBoxClients:
         if client.role == "reader":
             return self.workload.probe(position)
         if client.surge is not None:
-            return self._surges.next_request(client.surge, client.index, position)
+            return self.surges.next_request(client.surge, client.index, position)
         request = self.workload.next(client.index)
         if request is not None and self._seeks_owner(client):
             return self.with_own_key(client, request)
@@ -426,7 +440,7 @@ class BlackBoxClients:
         """Perform one operation and record it."""
         with self.lock:
             self.ledger.invoke(client, request, time.monotonic_ns(), intended_ns)
-        outcome = self._caller.call(client, request)
+        outcome = self.caller.call(client, request)
         with self.lock:
             if client.timed_out:  # ``poll`` has already recorded that
                 if client.has_own_loop:  # ``_serve`` does this for the other roles

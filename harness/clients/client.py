@@ -38,6 +38,7 @@ class Surge:
     """
     together: int = 1
     """How many operations share a due time."""
+    value_bytes: int = 0
     claimed: int = 0
     clients: int = 0
     idle: int = 0

@@ -20,6 +20,7 @@ from harness.clients.final_reads import FinalReads
 from harness.clients.finale import FINALE_IS_OVER, Finale
 from harness.clients.operator_hooks import Actions, Restarts
 from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
+from harness.clients.size_trials import SizeTrials
 from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
@@ -70,6 +71,7 @@ class _Load:
         self._verifier = Verifier(self._clients)
         self._restarts = Restarts(system, cluster)
         self._finale = Finale(self._clients)
+        self._size_trials = SizeTrials(self._clients)
         self._final_reads: FinalReads | None = None
 
     def execute(self, command: str) -> None:
@@ -101,8 +103,11 @@ class _Load:
                 self._clients.pause(int(node))
             case ["resume", node]:
                 self._clients.resume(int(node))
-            case ["surge", key, node, clients, rate, reads, together]:
-                self._clients.surge(key, int(node), int(clients), float(rate), float(reads), float(together))
+            case ["surge", key, node, clients, rate, reads, together, *size]:
+                load = (int(clients), float(rate), float(reads), float(together))
+                self._clients.surge(key, int(node), *load, value_bytes=int(size[0]) if size else 0)
+            case ["try_size", key, node, size]:
+                self._size_trials.begin(key, int(node), int(size))
             case ["end_surge", key]:
                 self._clients.end_surge(key)
             case ["act", key, action, node]:
@@ -127,6 +132,7 @@ class _Load:
         return {
             **self._clients.progress(),
             **reads,
+            **self._size_trials.report(),
             **({FINALE_IS_OVER: True} if self._finale.is_over else {}),
             "actions": dict(self._actions.outcomes),
             "verification": self._verifier.report,

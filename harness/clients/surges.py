@@ -37,6 +37,13 @@ class Surges:
         read = self._workload.probe(position) if should_read else None
         if read is not None:
             return read
+        self._workload.padded_bytes = surge.value_bytes
+        try:
+            return self._next_write(client_index)
+        finally:
+            self._workload.padded_bytes = 0
+
+    def _next_write(self, client_index: int) -> Request | None:
         request = self._workload.next(client_index)
         for _ in range(SKIPPED_READS):
             if request is not None and request.function in OBSERVING:

@@ -17,6 +17,7 @@ from harness.findings.symptoms import is_same, is_similar, is_specific
 from nemesis.faults import Fault
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
+from nemesis.phases import split_anchor
 from nemesis.reproducer import Symptom
 from nemesis.sites import FILE, LINE, PREFIXES
 from nemesis.triggers import event_of
@@ -146,7 +147,7 @@ def _crash_sites(cause: Cause) -> set[str]:
         if step.site.startswith(LINE):
             sites.add(re.sub(r":\d+$", "", step.site))
         elif step.site and RESTART in _EFFECTS.get(step.fault, ()):
-            sites.add(step.site)
+            sites.add(split_anchor(step.site)[0])
     return sites
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.checkers.blackbox import assertions, consistency, crashes, log_agreement
+from harness.checkers.blackbox import assertions, consistency, crashes, log_agreement, stalled_majority
 from harness.checkers.case import Case
 from harness.checkers.registry import guarded
 from harness.record.results import CheckResult, Violation
@@ -38,6 +38,7 @@ class EarlyChecks:
         self._checks = [
             _Check(crashes.check, OFTEN),
             _Check(assertions.check, OFTEN),
+            _Check(stalled_majority.check_early, OFTEN),
             _Check(log_agreement.check, SELDOM),
             _Check(consistency.check, SELDOM),
         ]

@@ -11,6 +11,7 @@ from typing import cast
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
 from harness.record.search_files import SITES, write_json
+from harness.systems.declared import quorums_of
 from harness.systems.hooks import undoing_actions
 from harness.systems.incarnation import process_names
 from harness.systems.resolve import system_of
@@ -21,6 +22,7 @@ from nemesis.children import CHILD, ChildHost, is_child
 from nemesis.faults import KINDS, KINDS_ON_CHILD
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
+from nemesis.phases import split_anchor
 from nemesis.plan import SECOND, Plan
 from nemesis.scheduler import Record
 from nemesis.sites import CODE
@@ -68,7 +70,8 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
     sees_code = "stall" not in unsupported  # both need a backend that can stop a thread at a source line
     for index, fault in enumerate(plan.faults):
         for event in (event_of(fault.trigger), event_of(fault.until)):
-            if event.startswith(CODE) and not sees_code:
+            is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
+            if (event.startswith(CODE) or is_written_step) and not sees_code:
                 raise UserError(
                     f"faults[{index}]: only virtual time can wait for {event}; use torture simulate --system"
                 )
@@ -148,6 +151,9 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         undoes=undoing_actions(system),
         reordering_modes=reordering_modes(system.storage_promises),
         corruptions=tuple(sorted(system.corruptions)),
+        outage_limit_ns=max(plan.settle_ns, int(system.failover_s * SECOND)),
+        quorums=tuple((len(nodes), size) for nodes, size in quorums_of(system, cluster)),
+        max_value_bytes=system.max_value_bytes,
         child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
     )
 

@@ -217,6 +217,7 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
             kinds=tuple(dict.fromkeys(asked.kinds or ())),
             scenarios=1 if asked.duration_ns else usual_episodes,
             without=("surge",) if load_is_fixed or surges_would_be_idle else (),
+            fits_rate=asked.rate is None,
         ),
         workload=load,
         duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),

@@ -10,6 +10,7 @@ from harness.systems.hooks import roles_of
 from harness.systems.system import Cluster, System
 from nemesis import storage
 from nemesis.faults import KINDS
+from nemesis.faults.clients import MAX_VALUE_BYTES
 from nemesis.faults.corrupt import DAMAGE
 from nemesis.suggest import did_you_mean
 
@@ -71,6 +72,8 @@ def invalid_declarations(system: System) -> Iterator[str]:
     yield from _invalid_patterns(system)
     yield from _invalid_lists(system)
     yield from _invalid_quorums(system)
+    if type(system.max_value_bytes) is not int or not 0 <= system.max_value_bytes <= MAX_VALUE_BYTES:
+        yield f"max_value_bytes must be a number from 0 to {MAX_VALUE_BYTES}, not {system.max_value_bytes!r}"
 
 
 def _invalid_quorums(system: System) -> Iterator[str]:

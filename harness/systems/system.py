@@ -183,6 +183,9 @@ class System:
     """In virtual time, each run picks one of these as the number of processors that the nodes see."""
     whole_messages: bool = False
     """In virtual time, never split a TCP message or shrink a socket buffer. Set it to look past a known framing bug."""
+    max_value_bytes: int = 65_536
+    """The largest register value that the default strategy writes. It uses only sizes that your client can write and
+    read back. Set it to 0 to keep all values short."""
     read_only_after: tuple[str, ...] = ()
     """Fault kinds after which the system is documented to stay read-only until an operator steps in, such as
     ``("disk_full",)``. After such a fault, only reads must succeed again."""

@@ -26,6 +26,8 @@ DELEGATED_READ_SHARE = 0.7
 PROBE_NEWEST_BELOW = 0.45
 PROBE_RECENT_BELOW = 0.65
 """A pinned reader draws a number to choose between the newest key, a recent one and an old one."""
+PADDING = "x"
+"""With a letter, a large value stays one word, which the sites of log lines mask."""
 MEAN_PROBE_AGE = 6
 """The mean age, in acknowledged writes, of the key that a pinned reader reads when it does not read the newest."""
 
@@ -84,6 +86,9 @@ class Registers(Workload):
             return Request("write", key, (self.unique(),))
         return Request("cas", key, (self._seen.get(key), self.unique()))
 
+    def unique(self) -> str:
+        return super().unique().ljust(self.padded_bytes, PADDING)
+
     def _start_key(self, slot: int, number: int) -> str:
         key = self._live[slot] = f"r{number}"
         retired = self._next_number - self._slots
@@ -137,7 +142,7 @@ class Registers(Workload):
         value = request.arguments[-1]
         self._seen[request.key] = value
         self._changed_keys.append(request.key)
-        serial = value.removeprefix(self.writer) if isinstance(value, str) else ""
+        serial = value.removeprefix(self.writer).rstrip(PADDING) if isinstance(value, str) else ""
         if serial.isdecimal():  # a subclass may write values that do not come from ``unique``
             self._values.setdefault(request.key, {})[value] = _Write(sent_at=int(serial), acknowledged_at=self._count)
 

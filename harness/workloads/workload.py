@@ -117,6 +117,8 @@ class Workload:
     """Whether it defines ``finale``."""
     generation = 1
     """The plan's ``workload.generation``."""
+    padded_bytes = 0
+    """While a surge asks for a request: the size that it wants the values to have. Only registers use it."""
     is_verifying = False
     """True while the harness tests, against a deadline, that the system has recovered."""
     mix: ClassVar[dict[str, float]] = {}

@@ -19,6 +19,9 @@ Any other outcome is the error that it raised; its effect is then unknown, as af
 """
 CODE_ERRORS = ("NameError", "ImportError", "ModuleNotFoundError")
 """Errors that show a mistake in the action's own code."""
+MAX_VALUE_BYTES = 1 << 22
+READ_BACK = "value_read_back"
+"""In the evidence of a surge with ``trial``: whether a value of its size was written and read back."""
 
 
 @runtime_checkable
@@ -90,9 +93,7 @@ class Surge(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
-            host.send_to_clients(
-                "surge {} {} {clients} {per_second} {reads} {together}".format(active.index, node, **active.params)
-            )
+            host.send_to_clients(_surge_command(active.index, node, active.params))
         return {}
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -100,7 +101,18 @@ class Surge(Steps):
             return {}
         host = _host(nodes)
         host.send_to_clients(f"end_surge {active.index}")
-        return {"operations": host.client_report().get("surges", {}).get(str(active.index), 0)}
+        report = host.client_report()
+        evidence = {"operations": report.get("surges", {}).get(str(active.index), 0)}
+        if active.params["trial"]:
+            evidence[READ_BACK] = str(active.index) in report.get(READ_BACK, ())
+        return evidence
+
+
+def _surge_command(key: int, node: int, params: Mapping[str, Parameter]) -> str:
+    if params["trial"]:
+        return f"try_size {key} {node} {params['value_bytes']}"
+    command = "surge {} {} {clients} {per_second} {reads} {together}".format(key, node, **params)
+    return f"{command} {params['value_bytes']}" if params["value_bytes"] else command
 
 
 class CutClients(Steps):
@@ -150,6 +162,8 @@ SURGE = Kind(
         "per_second": ParameterSpec(250, 1, 1_000_000, about="operations per second, over all these clients"),
         "reads": ParameterSpec(0.0, 0.0, 1.0, about="the share of them that read recently written keys"),
         "together": ParameterSpec(1, 1, 1000, about="how many of them start at the same moment"),
+        "value_bytes": ParameterSpec(0, 0, MAX_VALUE_BYTES, about="pad the values written to registers to this size"),
+        "trial": ParameterSpec(0, 0, 1, about="1: only write one such value to a new key, and note if it reads back"),
     },
     steps=Surge(),
 )

@@ -64,6 +64,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """The trigger ignores events for this long after `from_ns`."""
     least_ns: int = 0
     """`until` ignores events for this long after the start of the fault."""
+    must_serve: bool = False
+    """The other nodes must keep serving writes during this `partition`, `pause` or crash.
+
+    The run fails if they do so at first, and then serve none for both `recovery_s` and `failover_s`.
+    """
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):

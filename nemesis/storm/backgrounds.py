@@ -96,6 +96,7 @@ def cut_links(script: Script, opening: Opening) -> None:
         script.add("drop", node, WHOLE_EPISODE, at_ns=at_ns, params=cut)
     else:
         script.add("partition", node, WHOLE_EPISODE, at_ns=at_ns)
+    _probe_at_risk(script, node, opening)
 
 
 def late_links(script: Script, opening: Opening) -> None:
@@ -107,6 +108,12 @@ def late_links(script: Script, opening: Opening) -> None:
     peers = script.cluster.peers_of(node) if dice.chance(EVENLY) else [EVERY_PEER]
     for peer in peers:
         script.delay(node, WHOLE_EPISODE, by=ANY_LENGTH, way=way, peer=peer, at_ns=at_ns)
+    _probe_at_risk(script, node, opening)
+
+
+def _probe_at_risk(script: Script, node: str, opening: Opening) -> None:
+    if script.dice.chance(EVENLY):
+        script.probe_stale(node, script.dice.failover_ns, at_ns=opening.strike_ns)
 
 
 def failing_disk(script: Script, opening: Opening) -> None:

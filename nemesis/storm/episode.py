@@ -20,6 +20,8 @@ LOAD = "load"
 
 LATE_STRIKE = "late-strike"
 """A strike that stays armed during the verification, which is when nodes finish their recovery."""
+TRAP = "trap"
+"""A fault that waits at a rare step (``traps.py``). It stays armed during the verification too."""
 STRUCK = FAULT + STRIKE
 """The event that the strike has begun, for use as a trigger."""
 RELEASED = STRUCK + ENDED
@@ -30,6 +32,13 @@ TRIGGER_NODE = "it"
 """The target that means the node whose event has fired the fault's own trigger."""
 STRUCK_NODE = "@struck"
 """The node that the strike has hit. The player fills it in, so only faults that it schedules later can use it."""
+
+
+class Attempt(NamedTuple):
+    """A stimulus tries this length for its effect (``ladders.py``)."""
+
+    effect: str
+    length_ns: int
 
 
 class Opening(msgspec.Struct, frozen=True):
@@ -43,6 +52,7 @@ class Opening(msgspec.Struct, frozen=True):
     """The node that the stimulus acts on, if there is one."""
     strike_ns: int = 0
     """When the strike is armed."""
+    attempt: Attempt | None = None
 
 
 class Aim(NamedTuple):
@@ -82,6 +92,8 @@ class Episode(msgspec.Struct, frozen=True):
     stimulus: str = ""
     context: str = ""
     """The key under which reached sites are remembered: the stimulus, plus the background if there is one."""
+    late_traps: tuple[Fault, ...] = ()
+    """Armed just before the first verification."""
 
     @property
     def has_strike(self) -> bool:

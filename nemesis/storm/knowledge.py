@@ -103,17 +103,32 @@ class Knowledge:
 
     # Times.
 
-    def periodic_work(self) -> tuple[str, int] | None:
-        """The least frequent creation or renaming of a file in a surge, such as a snapshot's, and its period in ns."""
-        counts = {
-            site: max(hits.per_node for hits in roles.values())
-            for site, roles in self.sites_in(SURGE).items()
-            if site.startswith((f"{FILE}create ", f"{FILE}rename ")) and self.reach(SURGE, site) > tuning.EVENLY
+    def periodic_work(self, surge_ns: int = tuning.FULL_SURGE_NS) -> tuple[str, int] | None:
+        """The least frequent creation or renaming of a file in a surge, such as a snapshot's, and its period in ns.
+
+        ``surge_ns``: the length of the surges that show it.
+        """
+        reach = {
+            site: self.reach(SURGE, site)
+            for site in self.sites_in(SURGE)
+            if site.startswith((f"{FILE}create ", f"{FILE}rename "))
         }
+        usual = [site for site in reach if reach[site] > tuning.EVENLY * max(reach.values())]
+        counts = {site: max(hits.per_node for hits in self.sites_in(SURGE)[site].values()) for site in usual}
         if not counts:
             return None
         site = min(counts, key=lambda site: counts[site])
-        return site, int(tuning.FULL_SURGE_NS / counts[site])
+        return site, int(surge_ns / counts[site])
+
+    @property
+    def capacity(self) -> int | None:
+        """The operations per second that the system can serve; None if it keeps up with a surge."""
+        latest = self.known.capacities[-1:]
+        return latest[0] if latest and latest[0] < tuning.SURGE_RATE else None
+
+    @property
+    def surge_rate(self) -> int:
+        return self.capacity or tuning.SURGE_RATE
 
     @property
     def failover_ns(self) -> int | None:

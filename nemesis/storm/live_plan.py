@@ -8,7 +8,7 @@ the run. A trigger is armed from ``from_ns + wait_ns`` to ``from_ns + within_ns`
 ``_due`` says when faults begin and end, and ``_windows`` when aliases are bound, and triggers are armed and expire.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol, runtime_checkable
 
 from msgspec.structs import replace
@@ -69,9 +69,9 @@ class LivePlan(ChainedScheduler):
                 start_ns += MILLISECOND
         return start_ns
 
-    def operations(self) -> int:
-        """How many operations the clients have invoked."""
-        return self._client_totals().get("invoke", 0)
+    def totals(self) -> Mapping[str, int]:
+        """How many operations the clients have invoked (``invoke``), and how they have ended."""
+        return self._client_totals()
 
     def bytes_sent(self) -> int:
         """How much the network has carried, or 0 if the backend does not count that."""
@@ -113,6 +113,12 @@ class LivePlan(ChainedScheduler):
                 faults[index] = replace(fault, duration_ns=time_ns - self._active[index].begun_ns)
                 self._due.add(time_ns, END, index)
         self.plan = replace(self.plan, faults=tuple(faults))
+
+    def end_now(self, index: int) -> None:
+        """End an active fault whose duration is the limit for its ``until``."""
+        time_ns = self.backend.now_ns() + SOON_NS
+        self.rewrite(index, replace(self.plan.faults[index], duration_ns=time_ns - self._active[index].begun_ns))
+        self._due.add(time_ns, END, index)
 
     def rewrite(self, index: int, fault: Fault) -> None:
         """Change the target or the parameters of a fault that has not begun yet."""

@@ -24,6 +24,7 @@ QUIET = "quiet period"
 WITHOUT_FAULTS = (STEADY, SURGE, QUIET)
 ELECTION = "election"
 NODE_RESTART = "restart"
+TRANSFER = "state transfer"
 BASELINE = STEADY
 """The other contexts leave out the source lines of this one."""
 ELSEWHERE = "other times"
@@ -128,11 +129,16 @@ class Memory(msgspec.Struct, omit_defaults=True):
     recoveries_ns: list[int] = []
     """How long recent verifications took."""
     reached: dict[str, int] = {}
-    """Site -> the number of episodes that reached it. For a source line this is a lower bound."""
+    """Site -> the number of episodes that reached it. For a source line this is a lower bound.
+
+    The steps of phases (``nemesis/phases.py``) are listed only here.
+    """
     parts: dict[str, Totals] = {}
     """Part -> the cost and the yield of its episodes, for the report."""
     risks: dict[str, int] = {}
     """A kind of risky disk state -> the number of its sites in ``reached``."""
+    capacities: list[int] = []
+    """The latest estimates of the operations per second that the system can serve. Empty unless it was swamped."""
 
     # ``add`` does not merge the remaining fields. A run reports the first, and its campaign sets the others.
     records: list[EpisodeRecord] = []
@@ -160,6 +166,7 @@ class Memory(msgspec.Struct, omit_defaults=True):
             self.parts[name] = totals.plus(self.parts.get(name, Totals()))
         self.failovers_ns = (self.failovers_ns + other.failovers_ns)[-TIMES_KEPT:]
         self.recoveries_ns = (self.recoveries_ns + other.recoveries_ns)[-TIMES_KEPT:]
+        self.capacities = (self.capacities + other.capacities)[-TIMES_KEPT:]
 
     def priority(self, site: str) -> float:
         """Risky disk states come first, but those of one kind share their priority: threads that merely write at the

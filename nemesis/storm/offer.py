@@ -34,6 +34,11 @@ class Offer(msgspec.Struct, frozen=True):
     """The kinds of damage for the fault ``corrupt``."""
     child_kinds: tuple[str, ...] = ()
     """Kinds to aim at the processes that a node's program has forked. They may be ``excluded`` for whole nodes."""
+    outage_limit_ns: int = 0
+    """How long the other nodes may serve no write while a minority is away."""
+    quorums: tuple[tuple[int, int], ...] = ()
+    """For each declared quorum: the number of its nodes, and how many of them are needed."""
+    max_value_bytes: int = 0
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

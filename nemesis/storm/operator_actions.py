@@ -6,17 +6,30 @@ from nemesis.draws import Draw, choice
 from nemesis.faults.clients import DONE
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.offer import Offer
-from nemesis.storm.tuning import NORMAL, READMISSION, SMALLEST_CLUSTER, SOMETIMES, TRIES, USUALLY
+from nemesis.storm.tuning import (
+    EPISODES_BEFORE_SMALL_CLUSTERS,
+    NORMAL,
+    READMISSION,
+    SMALL_CLUSTER,
+    SMALLEST_CLUSTER,
+    SOMETIMES,
+    TRIES,
+    USUALLY,
+)
 
 
 class Operator:
     """Decides when an episode must run a particular action.
 
     Some runs remove nodes at their start and leave them out for most of the run. A node that remembers the wrong
-    membership does harm only in later elections and partitions, which a prompt undo would never reach.
+    membership does harm only in later elections and partitions, which a prompt undo would never reach. A few runs go down to
+    two members or one, where quorums are special cases. Most stimuli need three, so those runs soon grow again.
     """
 
-    def __init__(self, offer: Offer, nodes: Sequence[str], knowledge: Knowledge, draw: Draw) -> None:
+    def __init__(
+        self, offer: Offer, nodes: Sequence[str], knowledge: Knowledge, draw: Draw, fewest: int = SMALLEST_CLUSTER
+    ) -> None:
+        """``fewest``: the smallest number of members to go down to."""
         self.removed: list[str] = []
         """The nodes that an action is known to have removed."""
         self._offer = offer
@@ -26,26 +39,35 @@ class Operator:
         """(action, node) that would undo an earlier action -> attempts so far."""
         self._undo_chance = choice(draw, (USUALLY, USUALLY, SOMETIMES))
         """The chance that the next episode undoes an action. It is low in some runs, so that changes accumulate."""
-        spare_nodes = max(0, len(nodes) - SMALLEST_CLUSTER) if offer.removals() else 0
-        counts = {str(count): NORMAL for count in range(spare_nodes + 1)}
+        counts = {"0": NORMAL}
+        if offer.removals() and knowledge.known.episodes >= EPISODES_BEFORE_SMALL_CLUSTERS:
+            counts |= {str(len(nodes) - members): SMALL_CLUSTER for members in range(fewest, len(nodes))}
+        if offer.removals():
+            counts |= {str(count): NORMAL for count in range(len(nodes) - SMALLEST_CLUSTER + 1)}
         self._vacancies = int(knowledge.choose("removed nodes", counts, draw))
         """How many nodes this run removes at its start."""
         self._removal_tries = TRIES * self._vacancies
 
     def next_action(self) -> tuple[str, str] | None:
         """The action and the node for the next episode, or None if the search may choose freely."""
+        if self._is_small() and len(self.removed) >= self._vacancies:
+            self._removal_tries = 0
         if len(self.removed) < self._vacancies and self._removal_tries:
             self._removal_tries -= 1
             members = [node for node in self._nodes if node not in self.removed]
             return choice(self._draw, self._offer.removals()), choice(self._draw, members)
         return self._next_undo()
 
+    def _is_small(self) -> bool:
+        return len(self._nodes) - len(self.removed) < SMALLEST_CLUSTER
+
     def _next_undo(self) -> tuple[str, str] | None:
         """Usually the oldest pending undo. One that would fill a vacancy comes last, and rarely."""
         staying_out = self.removed[: self._vacancies]
         due = [(action, node) for action, node in self._to_undo if node not in staying_out]
         candidates = due or list(self._to_undo)
-        chance = self._undo_chance if due else READMISSION
+        readmission = SOMETIMES if self._is_small() else READMISSION
+        chance = self._undo_chance if due else readmission
         if not candidates or self._draw() >= chance:
             return None
         undo = candidates[0]

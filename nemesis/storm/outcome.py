@@ -23,6 +23,7 @@ class Outcome:
     struck_node: int | None = None
     struck_sites: list[tuple[str, str]] = field(default_factory=list)
     """The fault kind and the site of each strike that has fired."""
+    traps_fired: int = 0
     restarts: int = 0
     operations: int = 0
     bytes_sent: int = 0

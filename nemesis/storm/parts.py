@@ -33,6 +33,10 @@ class Trait(StrEnum):
     """``Cluster.minority`` misses all writes until the strike."""
     UNSTRUCK = "unstruck"
     """The episode has no strike."""
+    UNDISTURBED = "undisturbed"
+    """It shows what its stimulus does alone, so it has no traps either."""
+    SELF_CONTAINED = "self-contained"
+    """It checks the system while its fault lasts, so no other fault may come before the recovery."""
     PRECISE = "precise"
     """The strike waits for particular steps, from which other faults could keep the node."""
     INTERRUPTS = "interrupts"
@@ -70,6 +74,7 @@ class Trait(StrEnum):
     NO_FAILOVER = "no failover"
     FAILOVER_UNSEEN = "failover unseen"
     ELECTIONS_VISIBLE = "elections visible"
+    SPARE_NODES = "spare nodes"
 
 
 def class_of(kind: str) -> Trait:
@@ -100,6 +105,10 @@ class Part(Generic[Build]):
     """Factors on the weight, for the traits of the parts that are already chosen."""
     requires: Trait | None = None
     """A trait that one of those parts must have."""
+    early: int = 0
+    """For a stimulus: how many of its episodes a campaign plays soon, whatever they cost."""
+    after: tuple[str, ...] = ()
+    """For a stimulus: those whose sites must be known first, to tell its own effect from theirs."""
 
     def weight_with(self, traits: Collection[str]) -> float:
         if self.requires and self.requires not in traits:

@@ -6,22 +6,37 @@ armed, and ``Episode.hit`` what kind it is. Sites are recorded under a *context*
 so that later episodes can aim at them.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from nemesis.aliases import LEADER, bind_aliases
-from nemesis.chained_scheduler import GRID_NS, REPORT_DELAY_NS
+from nemesis.chained_scheduler import GRID_NS, REPORT_DELAY_NS, successes
 from nemesis.faults import Fault
 from nemesis.sites import CODE
+from nemesis.storm import effects
 from nemesis.storm.avoidance import site_of
-from nemesis.storm.episode import FOLLOW_UP, LOAD, STRIKE, STRUCK_NODE, Episode, is_strike, peer_aliases
+from nemesis.storm.episode import (
+    BACKGROUND,
+    FOLLOW_UP,
+    LOAD,
+    STRIKE,
+    STRUCK_NODE,
+    TRAP,
+    Episode,
+    is_strike,
+    peer_aliases,
+)
+from nemesis.storm.fitting import Throughput, note_surge
 from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
+from nemesis.storm.ladders import LADDERS
 from nemesis.storm.live_plan import LivePlan
 from nemesis.storm.memory import LEADING, STALL_AND_CRASH, SUBJECT, SUCCESSOR, Memory, aftermath
 from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
+from nemesis.storm.script import Script, group
 from nemesis.storm.survey import NO_CONTEXT, Survey
+from nemesis.storm.tuning import EVENLY, FLASH, MOST_TRAPS_FIRED
 from nemesis.triggers import SERVED, event_of
 
 OUTAGE_NS = REPORT_DELAY_NS + 4 * GRID_NS
@@ -39,7 +54,10 @@ class Player:
         self._episode = episode
         is_routine = episode.stimulus not in scene.knowledge.known.observed
         self._outcome = Outcome(live.plan.seed, f"{number}: {' + '.join(episode.parts)}", is_routine)
-        self._operations_before = live.operations()
+        self._totals_before = live.totals()
+        self._survivors: set[int] = set()
+        """The nodes that have run into a disk error, and have not restarted since."""
+        self._restarts_at_once = False
         self._bytes_before = live.bytes_sent()
         self._recorded = False
         self.faults = ScheduledFaults(live, self._outcome.scenario)
@@ -52,6 +70,8 @@ class Player:
         """Run the three stages: up to the strike, during the recovery, and after it."""
         episode = self._episode
         yield from self._until_armed()
+        if Trait.SELF_CONTAINED in episode.traits:
+            yield from self._hold_minority()
         yield from self._until_struck()
         has_missed = episode.has_strike and not self._was_struck  # then the later faults have nothing to expose
 
@@ -59,6 +79,9 @@ class Player:
         if not has_missed:
             self.faults.add_now(self._bound(episode.during_recovery))
             yield self.poll_settled
+        if episode.late_traps:
+            self.faults.add_now(episode.late_traps)
+            yield lambda: not self.faults.are_busy()
         yield from self.verify()
         self._survey.end(self.roles(self._struck_alias()))
 
@@ -67,7 +90,37 @@ class Player:
             yield self.poll_settled
             yield from self.verify()
             self._survey.end(self.roles(self._struck_alias()))
+        if self._survivors:
+            self._restart_survivors()
+            yield self.poll_settled
+            yield from self.verify()
+            self._survey.end(self.roles(self._struck_alias()))
         self.finish()
+
+    def _hold_minority(self) -> Steps:
+        """If the other nodes serve nothing at all, the system needs the absent ones, and waiting would be wasted."""
+        live = self._live
+        index = next(index for index in self.faults.indexes if live.plan.faults[index].must_serve)
+        began_ns = live.plan.faults[index].at_ns or 0
+        yield lambda: live.now_ns >= began_ns + REPORT_DELAY_NS
+        before = successes(live.totals())
+        yield lambda: live.now_ns >= began_ns + live.plan.faults[index].least_ns + GRID_NS
+        has_served = successes(live.totals()) > before
+        effects.note_effect(self._knowledge, effects.SERVICE, worked=has_served)
+        if not has_served and index in live.active():
+            live.end_now(index)
+
+    def poll(self) -> None:
+        """A program that loses a disk error goes on from its memory, and its next snapshot repairs the disk. So a
+        survivor often restarts at once. But a restart also cures a hang, so other episodes verify the system first."""
+        if self._survivors and self._restarts_at_once and not self._recorded:
+            self._restart_survivors()
+
+    def _restart_survivors(self) -> None:
+        script = Script(self._scene, FOLLOW_UP)
+        script.crash(group([self._live.alias_of(node, self.faults.from_ns) for node in sorted(self._survivors)]), FLASH)
+        self._survivors.clear()
+        self.faults.add_now(script.faults)
 
     def _until_armed(self) -> Steps:
         """No strike can aim at the sites that are reached before it is armed, so they get no context."""
@@ -108,13 +161,32 @@ class Player:
             return
         self._recorded = True
         self._outcome.duration_ns = max(0, self._live.now_ns - self.faults.from_ns)
+        visitors = self._survey.visitors
         discoveries = self._survey.finish_episode()
         if completed:
-            self._outcome.operations = max(0, self._live.operations() - self._operations_before)
+            self._outcome.operations = max(0, self._throughput().invoked)
             self._outcome.bytes_sent = self._live.bytes_sent() - self._bytes_before
+            self._check_effect(visitors)
             learn(self._scene, self._episode, self._outcome, discoveries)
         self._knowledge.add(Memory(episodes=1))
         self._knowledge.learned.records.append(record_of(self._episode, self._outcome, discoveries))
+
+    def _throughput(self) -> Throughput:
+        return Throughput.between(self._totals_before, self._live.totals(), self._outcome.duration_ns)
+
+    def _check_effect(self, visitors: effects.Visitors) -> None:
+        """An attempt counts only if no background has interfered with it."""
+        episode = self._episode
+        attempt = episode.opening.attempt
+        if attempt is None or any(fault.name == BACKGROUND for fault in episode.faults):
+            return
+        subject = self._live.node_of(episode.opening.subject or LEADER, self.faults.from_ns)
+        struck = self._was_struck or self._outcome.traps_fired > 0
+        worked = effects.had_effect(self._knowledge, attempt, visitors, subject, struck=struck)
+        if worked is not None:
+            LADDERS[attempt.effect].note(self._knowledge, attempt.length_ns, self._outcome.cost, worked=worked)
+        if Trait.FAULTLESS in episode.traits and not struck:
+            note_surge(self._knowledge, self._throughput())
 
     # Scheduling.
 
@@ -133,7 +205,7 @@ class Player:
             self._idle_since_ns = max(self._idle_since_ns, live.now_ns)
             return False
         # Extra load is optional, so it does not prolong the episode.
-        awaits_trigger = any(fault.name != LOAD for fault in self.faults.armed().values())
+        awaits_trigger = any(fault.name not in (LOAD, TRAP) for fault in self.faults.armed().values())
         is_surveying = not self._was_struck and self._episode.context
         grace_ns = self._episode.opening.grace_ns if awaits_trigger or is_surveying else 0
         return live.now_ns >= self._idle_since_ns + grace_ns
@@ -158,6 +230,9 @@ class Player:
         self.faults.on_begin(fault)
         if fault.kind in CRASHES:
             outcome.restarts += len(targets)
+            self._survivors.difference_update(targets)
+        if fault.name == TRAP:
+            self._count_trap(fault)
         if fault.name == STRIKE and not self._was_struck:
             outcome.struck_node = trigger_node if trigger_node in targets else next(iter(targets), trigger_node)
         if is_strike(fault) and fault.trigger:
@@ -167,6 +242,20 @@ class Player:
             on_node = f"agent {self._live.alias_of(trigger_node, self.faults.from_ns)} "
             stalls = {index: one for index, one in self.armed_strikes().items() if one.name == STRIKE}
             self._live.cut_off(index for index, stall in stalls.items() if on_node in str(stall.trigger))
+
+    def on_error_ended(self, error: Fault, survivors: Iterable[int]) -> None:
+        """``survivors`` have run into the error, and are still up. The episode may have its own plans for them."""
+        self._survivors.update(survivors)
+        episode = self._episode
+        crashes = any(fault.kind in CRASHES and fault.name != TRAP for fault in episode.all_faults)
+        is_planned = error.name != TRAP and (crashes or Trait.CHECKS_FIRST in episode.traits)
+        self._restarts_at_once = not is_planned and self._scene.dice.chance(EVENLY)
+
+    def _count_trap(self, fault: Fault) -> None:
+        self._count_strike(fault)
+        self._outcome.traps_fired += 1
+        if self._outcome.traps_fired >= MOST_TRAPS_FIRED:
+            self._live.cut_off(index for index, armed in self.faults.armed().items() if armed.name == TRAP)
 
     def _count_strike(self, fault: Fault) -> None:
         event = event_of(fault.trigger)
@@ -207,7 +296,7 @@ class Player:
 
     def _failover_ns(self) -> int | None:
         """How long the first leader took to be replaced; None if it was not, or if something may have interfered."""
-        if Trait.DEPOSES not in self._episode.traits or not _is_undisturbed(self._episode):
+        if Trait.DEPOSES not in self._episode.traits or not _is_undisturbed(self._episode) or self._outcome.traps_fired:
             return None
         faults = {index: self._live.plan.faults[index] for index in self.faults.indexes}
         first = next((index for index, fault in faults.items() if fault.kind in OUTAGES), None)

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator, Sequence
 
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
-from nemesis.storm.episode import LATE_STRIKE
+from nemesis.storm.episode import LATE_STRIKE, TRAP
 from nemesis.storm.live_plan import SOON_NS, LivePlan
 
-INTERRUPTIBLE_VERIFICATIONS = 2
+INTERRUPTIBLE_VERIFICATIONS = 8
 """More than one, because the recovery from one late strike may lead to the site of another."""
 
 Steps = Iterator[Callable[[], bool]]
@@ -53,10 +53,10 @@ class ScheduledFaults:
     def end_and_verify(self) -> Steps:
         """End the faults, and verify that the system works.
 
-        *Late strikes* are faults that aim at the recovery itself, so they stay armed. One that fires cancels the
+        *Late strikes* and traps aim at the recovery itself, so they stay armed. One that fires cancels the
         verification, which is then repeated. The last round disarms them, so that it cannot be cancelled.
         """
-        late = {index for index, fault in self.armed().items() if fault.name == LATE_STRIKE}
+        late = {index for index, fault in self.armed().items() if fault.name in (LATE_STRIKE, TRAP)}
         self._needs_verification = bool(self.indexes)
         for _ in range(INTERRUPTIBLE_VERIFICATIONS):
             yield from self._verify_if_needed(spared=late)

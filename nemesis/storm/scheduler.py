@@ -20,6 +20,8 @@ from nemesis.damage import may_reorder, substitute_victim
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
 from nemesis.faults import Fault
+from nemesis.faults.clients import READ_BACK
+from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.plan import Plan, Storm
 from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import Record
@@ -28,8 +30,10 @@ from nemesis.storm import tuning
 from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
+from nemesis.storm.effects import NEW_LEADER, note_effect
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
-from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES
+from nemesis.storm.fitting import Throughput, note_swamped
+from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
 from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
@@ -40,6 +44,7 @@ from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduled_faults import Steps
 from nemesis.storm.script import ISOLATE, Script
 from nemesis.storm.selection import next_episode
+from nemesis.storm.sizes import note_trial
 from nemesis.storm.stimuli import action_stimulus
 from nemesis.storm.survey import Survey
 from nemesis.storm.tuning import ANY_LENGTH, EVENLY, KIND_WEIGHTS, MARGINAL, NORMAL, PAIR, SOMETIMES, WITHIN_FAILOVER
@@ -77,7 +82,9 @@ class StormScheduler(LivePlan):
         self._kinds = _enabled_kinds(plan.storm, offer)
         rolling = plan.storm.rolling_upgrade or "upgrade" in plan.storm.kinds
         self._to_upgrade = list(self.names) if rolling else []
-        self._operator = Operator(offer, self.names, self._knowledge, stream(f"{plan.seed}/storm/operator"))
+        # Without healthy peers, a node whose data was destroyed has nobody to get it from.
+        fewest = tuning.SMALLEST_CLUSTER if self._kinds.keys() & DESTRUCTIVE else 1
+        self._operator = Operator(offer, self.names, self._knowledge, stream(f"{plan.seed}/storm/operator"), fewest)
         self._took_effect: set[str] = set()
         self._player: Player | None = None
         self._numbers = count(1)
@@ -96,6 +103,8 @@ class StormScheduler(LivePlan):
 
     def advance(self, now_ns: int) -> None:
         super().advance(now_ns)
+        if self._player and not self.healed and not self.verification.failed:
+            self._player.poll()
         while not self.healed and not self.verification.failed and self._awaited():
             self._awaited = next(self._steps, lambda: False)
         if self.needs_more_time():
@@ -165,6 +174,7 @@ class StormScheduler(LivePlan):
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)
+        running = {view.id for view in self.backend.agents() if view.up}  # the end of a disk error restarts the others
         super()._end(index)
         if active is None or index in self._active:
             return
@@ -172,6 +182,11 @@ class StormScheduler(LivePlan):
             self._took_effect.add(active.fault.kind)
             if active.fault.name == STRIKE or active.fault.kind == INTERLEAVE:
                 self._knowledge.note(EFFECTIVE + active.fault.kind)
+        if active.fault.kind in ERRORS and self._player:
+            affected = active.evidence.get(AFFECTED_CALLS, {})
+            self._player.on_error_ended(active.fault, [node for node in running if affected.get(self.names[node])])
+        if READ_BACK in active.evidence:
+            note_trial(self._knowledge, int(active.params["value_bytes"]), accepted=active.evidence[READ_BACK])
         if active.fault.kind == ACTION:
             self._operator.note(str(active.params["name"]), active.evidence.get("outcomes", {}))
 
@@ -214,12 +229,25 @@ class StormScheduler(LivePlan):
         """Record the sites that are reached without faults, and then measure the failover time."""
         self._survey.start()
         yield lambda: self.now_ns >= min(tuning.WARM_UP_NS, self._planned_ns // 4)
+        yield from self._measure_capacity()
         self._survey.end({self.node_of(LEADER, self.now_ns): LEADING} if self._offer.names_leader else {})
         self._survey.take_discoveries()  # discards them, so that the first episode is not credited with them
         can_fail_over = len(self.names) >= PAIR and self._kinds.keys() & OUTAGES and self._offer.failover_ns
         if can_fail_over and self._knowledge.count(MEASURED) < tuning.MEASUREMENTS:
             yield from self._measure_failover() if self._offer.names_leader else self._measure_outages()
             self._knowledge.note(MEASURED)
+
+    def _measure_capacity(self) -> Steps:
+        """If the system seems to lag behind the steady load, watch it for longer. Later runs then send less."""
+        rate = self.plan.workload.rate
+
+        def so_far() -> Throughput:
+            return Throughput.between({}, self.totals(), self.now_ns)
+
+        if self._storm.fits_rate and "invoke" in self.totals():
+            yield lambda: not so_far().lags_behind(rate) or self.now_ns >= tuning.PATIENT_WARM_UP_NS
+            if so_far().lags_behind(rate):
+                note_swamped(self._knowledge, so_far(), rate)
 
     def _least_episodes(self) -> int:
         episodes = self._storm.scenarios
@@ -297,6 +325,7 @@ class StormScheduler(LivePlan):
             player.faults.add_now(script.faults)
         yield player.poll_settled
         self._survey.end(player.roles(LEADER), election=outage in self.waited_ns)
+        note_effect(self._knowledge, NEW_LEADER, worked=outage in self.waited_ns)
         if outage in self.waited_ns:
             self._knowledge.add(Memory(failovers_ns=[self.waited_ns[outage]]))
         yield from player.verify()

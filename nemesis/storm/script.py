@@ -8,15 +8,18 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from nemesis.aliases import LEADER
-from nemesis.faults import KINDS, Fault, Parameter
+from nemesis.faults import KINDS, Fault, Parameter, fault_params
 from nemesis.plan import SECOND
 from nemesis.storm import tuning
 from nemesis.storm.episode import LOAD, STIMULUS, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, OUTAGES
+from nemesis.storm.ladders import PERIODIC_WORK
 from nemesis.storm.parameters import Parameters, bounded, parameters
+from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
-from nemesis.storm.tuning import BRIEF, EVENLY, HOP, IN_FLIGHT_NS, MEDIUM, RARELY, USUALLY, Span
-from nemesis.triggers import SERVED, ordinal
+from nemesis.storm.sizes import value_bytes
+from nemesis.storm.tuning import EVENLY, HOP, IN_FLIGHT_NS, MEDIUM, RARELY, USUALLY, Span
+from nemesis.triggers import SERVED
 
 ISOLATE: Parameters = {"shape": "isolate"}
 MUTE: Parameters = {"shape": "one_way", "direction": "mute"}
@@ -76,6 +79,8 @@ class Script:
         if target.startswith("@"):
             target = f"agent:{target}"
         chosen = parameters(kind, self.dice, self.scene.offer) | dict(params or {})
+        if kind == "surge":
+            chosen = self._fitted_load(target, chosen)
         self.faults.append(Fault(kind, target, duration_ns=length_ns, params=bounded(kind, chosen), **fields))
 
     def _nanoseconds(self, length: Length) -> int:
@@ -153,37 +158,54 @@ class Script:
     def surge(self, target: str, length: Length, **when: Any) -> None:
         self.add("surge", target, length, name=LOAD, **when)
 
+    def _fitted_load(self, target: str, params: Parameters) -> Parameters:
+        """The parameters of a surge, within what the system has shown that it can serve."""
+        params = {name: value for name, value in params.items() if value}
+        capacity = self.scene.knowledge.capacity
+        if capacity is None:
+            return params
+        wanted = fault_params(Fault("surge", params=params))
+        nodes = len(self.cluster.nodes) if target == "all" else target.count(",") + 1
+        rate = max(1, capacity // nodes)
+        clients = min(int(wanted["clients"]), max(1, rate // 2))  # so that a request queues for half a second at most
+        together = min(int(wanted["together"]), clients)
+        return params | {"per_second": min(int(wanted["per_second"]), rate), "clients": clients, "together": together}
+
     def pile_up(self, length_ns: int, **when: Any) -> None:
         """Send many writes to the leader. They come in groups, because a batch costs little more than one write."""
         together = self.dice.pick(tuning.WRITES_TOGETHER)
-        self.surge(LEADER, length_ns, params={"together": together}, **when)
+        size = self._value_bytes(length_ns, self.scene.knowledge.surge_rate)
+        self.surge(LEADER, length_ns, params={"together": together, "value_bytes": size}, **when)
+
+    def _value_bytes(self, length_ns: int, rate: int) -> int:
+        """Some surges write large values, which span pages and packets."""
+        writes = rate * length_ns / SECOND
+        if length_ns >= tuning.LONG_SURGE_NS:
+            return value_bytes(self.scene, writes, tuning.LONG_SURGE_BYTES * length_ns / tuning.LONG_SURGE_NS)
+        if Trait.UNDISTURBED in self.scene.traits or not self.dice.chance(RARELY):
+            return 0
+        return value_bytes(self.scene, writes, self.dice.log_uniform(*tuning.SURGE_BYTES))
+
+    def full_surge_ns(self) -> int:
+        """The length of a surge that shows the system's periodic work."""
+        return PERIODIC_WORK.sufficient_ns(self.scene.knowledge) or tuning.FULL_SURGE_NS
 
     def backlog_ns(self) -> int:
         """The length of a surge that makes the nodes compact their logs. Writes are the main cost of a run, so it is
-        usually as short as the measured period of that work allows."""
-        work = self.scene.knowledge.periodic_work()
-        if work is None or not self.dice.chance(USUALLY):
-            return tuning.LONGEST_BACKLOG_NS
+        as short as the measured period of that work allows."""
+        full_ns = self.full_surge_ns()
+        work = self.scene.knowledge.periodic_work(full_ns)
+        if work is None:
+            return max(tuning.USUAL_BACKLOG_NS, full_ns // 2)
         _, period_ns = work
         needed_ns = max(tuning.SHORTEST_BACKLOG_NS, int(tuning.PERIODS_IN_BACKLOG * period_ns))
-        return min(needed_ns, tuning.LONGEST_BACKLOG_NS)
-
-    def pile_up_until_compacted(self, limit_ns: int) -> None:
-        """Usually stop soon after the leader has done its periodic work, because further writes add only cost.
-
-        Some systems keep the log of several periods, so the number of periods varies.
-        """
-        work = self.scene.knowledge.periodic_work()
-        if work is None or not self.dice.chance(USUALLY):
-            self.pile_up(limit_ns)
-            return
-        site, _ = work
-        periods = self.dice.pick(tuning.PERIODS_AWAITED)
-        self.pile_up(limit_ns, until=f"{ordinal(periods)} agent {LEADER} {site}", linger_ns=self.dice.time(BRIEF))
+        return min(needed_ns, 2 * full_ns)
 
     def light_writes(self, target: str, length_ns: int, **when: Any) -> None:
         """Add a light write load, so that even a short interval contains several writes."""
-        self.surge(target, min(length_ns, SECOND), params=tuning.LIGHT_WRITES, **when)
+        length_ns = min(length_ns, SECOND)
+        size = self._value_bytes(length_ns, tuning.LIGHT_WRITES["per_second"])
+        self.surge(target, length_ns, params={**tuning.LIGHT_WRITES, "value_bytes": size}, **when)
 
     def writes_during_error(self, length_ns: int, **when: Any) -> None:
         """A disk error harms only what is written while it lasts. Often write several pages, because the next write to
@@ -215,9 +237,20 @@ class Script:
 
         Each node gets ``requests`` in ``Dice.short_ns``.
         """
-        rate = max(tuning.LOWEST_PROBE_RATE, requests * SECOND // self.dice.short_ns)
-        load = {"clients": tuning.PROBE_CLIENTS, "per_second": rate, "reads": EVENLY}
+        load = {"clients": tuning.PROBE_CLIENTS, "per_second": self._probe_rate(requests), "reads": EVENLY}
         self.surge(target, length, params=load, **when)
+
+    def probe_stale(self, node: str, length: Length, **when: Any) -> None:
+        """Write at a healthy node, and read the latest keys at this one, which a fault may have left behind."""
+        length_ns = self._nanoseconds(length)
+        rate = self._probe_rate(tuning.PROBE_REQUESTS)
+        healthy = self.cluster.follower if node == LEADER else LEADER
+        self.surge(healthy, length_ns, params={"clients": tuning.PROBE_CLIENTS, "per_second": rate}, **when)
+        reads = {"clients": 2 * tuning.PROBE_CLIENTS, "per_second": rate, "reads": USUALLY}
+        self.surge(node, length_ns, params=reads, **when)
+
+    def _probe_rate(self, requests: int) -> int:
+        return max(tuning.LOWEST_PROBE_RATE, requests * SECOND // self.dice.short_ns)
 
 
 def group(nodes: Sequence[str]) -> str:

@@ -9,6 +9,7 @@ from nemesis.storm.composer import compose
 from nemesis.storm.episode import Episode
 from nemesis.storm.memory import BASELINE, Memory
 from nemesis.storm.scene import Scene
+from nemesis.storm.traps import with_traps
 
 
 def next_episode(scene: Scene) -> Episode:
@@ -22,7 +23,7 @@ def next_episode(scene: Scene) -> Episode:
         for cause in causes_in(memory, episode):
             for _kind, site in cause:
                 scene.knowledge.note_miss(episode.stimulus, site)
-    return episode
+    return with_traps(episode, scene)
 
 
 def preference(memory: Memory, episode: Episode) -> float:

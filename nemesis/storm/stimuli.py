@@ -13,9 +13,11 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
 from nemesis.storm.comeback import comeback
+from nemesis.storm.endurance import growing_lag, large_batch, minority_away
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
-from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE
+from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
+from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
 from nemesis.storm.pairs import eventful_absence, needed_disk_fails
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
@@ -67,11 +69,13 @@ def quiet_period(script: Script) -> Opening:
 def surge(script: Script) -> Opening:
     """Writes pile up until the nodes compact, rotate or flush their files, or until the strike."""
     if Trait.UNSTRUCK in script.scene.traits:
-        script.pile_up(tuning.FULL_SURGE_NS, until=STRUCK)
-    elif Trait.AT_REST in script.scene.traits:
-        script.surge(LEADER, tuning.FULL_SURGE_NS, until=STRUCK, params=tuning.ONE_WRITER)
+        attempt = PERIODIC_WORK.attempt(script.scene.knowledge, script.dice, tuning.FULL_SURGE_NS)
+        script.pile_up(attempt.length_ns, until=STRUCK)
+        return script.opening(attempt=attempt)
+    if Trait.AT_REST in script.scene.traits:
+        script.surge(LEADER, script.full_surge_ns(), until=STRUCK, params=tuning.ONE_WRITER)
     else:
-        script.pile_up(min(2 * script.backlog_ns(), tuning.FULL_SURGE_NS), until=STRUCK)
+        script.pile_up(min(2 * script.backlog_ns(), script.full_surge_ns()), until=STRUCK)
     return script.opening()
 
 
@@ -219,18 +223,28 @@ def catch_up(script: Script) -> Opening:
         script.pile_up(min(missed_ns, dice.within(script.backlog_ns())))
     else:
         script.light_writes(LEADER, min(missed_ns, dice.short_ns))
+    _probe_on_return(script, node, away_ns)
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script))
 
 
 def state_transfer(script: Script) -> Opening:
-    """A follower misses so many writes that it may need a snapshot. Usually it is down meanwhile, because the
+    """A follower misses so many writes that it needs a snapshot. Usually it is down meanwhile, because the
     connection to a paused or isolated node can hold all that it missed."""
-    scene, node = script.scene, script.cluster.follower
-    missed_ns = script.backlog_ns()
-    away_ns = missed_ns + _without_quorum_ns(script)
-    script.take_away(node, away_ns, scene.crash_kind() if script.dice.chance(USUALLY) else None)
-    script.pile_up_until_compacted(missed_ns)
-    return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script))
+    scene, dice, node = script.scene, script.dice, script.cluster.follower
+    attempt = STATE_TRANSFER.attempt(scene.knowledge, dice, script.backlog_ns())
+    away_ns = attempt.length_ns + _without_quorum_ns(script)
+    is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)
+    script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
+    script.pile_up(attempt.length_ns)
+    _probe_on_return(script, node, away_ns)
+    counted = attempt if is_down and scene.has("surge") else None
+    return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script), attempt=counted)
+
+
+def _probe_on_return(script: Script, node: str, away_ns: int) -> None:
+    """A node that is catching up may answer from its old state, or from one that is half installed."""
+    if script.dice.chance(SOMETIMES):
+        script.probe_stale(node, script.dice.short_ns + script.scene.knowledge.restart_ns, at_ns=away_ns)
 
 
 def _rejoin_ns(script: Script) -> int:
@@ -323,14 +337,27 @@ STIMULI: dict[str, Stimulus] = {
     "catch-up": Part(
         catch_up, weight=NORMAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.MINORITY_DOWN, Trait.RETRIED)
     ),
-    "state transfer": Part(
+    TRANSFER: Part(
         state_transfer,
         weight=CENTRAL,
         needs=OUTAGES,
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.MINORITY_DOWN, Trait.RETRIED),
         affinity={Trait.NO_SURGES: LESS},
+        after=(SURGE, NODE_RESTART),
     ),
+    "minority away": Part(
+        minority_away,
+        weight=MINOR,
+        needs=("partition", "pause", "kill"),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.SELF_CONTAINED, *_INTRICATE),
+        affinity={Trait.NO_SURGES: NEVER},
+        requires=Trait.SPARE_NODES,
+        early=2,
+    ),
+    "growing lag": Part(growing_lag, weight=NORMAL, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE, early=2),
+    "large batch": Part(large_batch, weight=NORMAL, needs=("surge",), traits=_INTRICATE, early=3),
     "long outage": Part(
         long_outage,
         weight=MARGINAL * LESS,

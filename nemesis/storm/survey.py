@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 from typing import Protocol, runtime_checkable
 
+from nemesis.phases import split_anchor
 from nemesis.port import FaultHost
 from nemesis.sites import CODE, LOG, Sighting, SiteHost
 from nemesis.storm.knowledge import Knowledge
@@ -39,6 +40,8 @@ class Survey:
         """Whether the backend watches only the rare lines, instead of all that the context has not yet reached."""
         self._reached: dict[str, int] = {}
         """The sites of the current episode, each with the count 1."""
+        self.visitors: dict[str, set[int]] = defaultdict(set)
+        """Those sites, except the steps of phases, with the nodes that have reached them."""
         self._discoveries: dict[str, Discovery] = {}
         self._known_roles: dict[str, set[str]] = defaultdict(set)
         for sites in knowledge.known.sites.values():
@@ -79,6 +82,10 @@ class Survey:
         """
         sites: dict[str, Roles] = defaultdict(dict)
         for node, site, times in self._sightings():
+            if split_anchor(site)[1]:  # only traps wait at the steps of phases, so those need no context
+                self._reached[site] = 1
+                continue
+            self.visitors[site].add(node)
             role = roles.get(node, OTHER)
             sites[site][role] = Hits(1, times).plus(sites[site].get(role, Hits()))
         if election:
@@ -106,6 +113,7 @@ class Survey:
         """Count the sites that the episode has reached, and return its discoveries."""
         self._knowledge.add(Memory(reached=self._reached))
         self._reached = {}
+        self.visitors = defaultdict(set)
         return self.take_discoveries()
 
     def take_discoveries(self) -> list[Discovery]:

@@ -94,11 +94,11 @@ BARRIER_LOAD_NS = SECOND
 
 # Load.
 FULL_SURGE_NS = 2500 * MILLISECOND  # shows a system's periodic work, such as snapshots
-LONGEST_BACKLOG_NS = 1500 * MILLISECOND
+SURGE_RATE = 250
+USUAL_BACKLOG_NS = 1500 * MILLISECOND  # if no periodic work is known
 SHORTEST_BACKLOG_NS = 400 * MILLISECOND
 WRITES_TOGETHER = (3, 8, 8, 12)
 PERIODS_IN_BACKLOG = 2.5
-PERIODS_AWAITED = (1, 1, 2)
 ONE_WRITER = {"clients": 1, "per_second": 500}
 LIGHT_WRITES = {"clients": 2, "per_second": 30}
 BUSY_WRITES = {"clients": 8, "per_second": 80}
@@ -109,6 +109,42 @@ LOWEST_PROBE_RATE = 20
 BURST_NS = 100 * MILLISECOND
 BURST_CLIENTS = (16, 24, 24, 32, 80)
 BURST_RATE = 25  # per client
+
+# Closed loops.
+RELIABLE = 0.6  # the share of its attempts in which a sufficient rung has the effect
+EARLY_SHARE = 0.4  # of the episodes, until the stimuli that must come early have come
+EARLY_EFFECTS = 3  # state transfers that a campaign causes soon: one to learn the steps, and two to strike them
+CLIMBING_ALLOWANCE = 4000  # what attempts without effect may cost, plus this share of the other episodes' cost
+CLIMBING_SHARE = 0.3
+SWAMPED_SHARE = 0.2  # of a surge's operations that time out
+MEASURABLE_OPERATIONS = 10
+PATIENT_WARM_UP_NS = 3 * SECOND  # if the system seems not to keep up
+LOWEST_CAPACITY = 2
+CAPACITY_GROWTH = 1.25
+STEADY_SHARE = 0.4  # of the capacity, for the load outside surges
+
+# Sizes and long faults.
+TRIAL_BYTES = (250, 1000, 4000, 16_000)  # a little below the usual limits, to leave room for the rest of a request
+SIZE_PRECISION = 1.05
+SMALLEST_LARGE_VALUE = 32
+BATCH_WRITES = {"4": NORMAL, "24": MAJOR, "100": MAJOR, "300": MINOR}
+BATCH_BYTES = (128_000, 1_000_000)
+SURGE_BYTES = (16_000, 256_000)  # of an ordinary surge with large values
+LONG_SURGE_NS = 5 * SECOND  # from here on, values grow too, for the systems whose thresholds are in bytes
+LONG_SURGE_BYTES = 1_500_000
+SHORTEST_HOLD_NS = 5 * SECOND
+HOLD_FAILOVERS = 5
+HOLD_REQUESTS = 500  # in the shortest hold
+FIRST_LAG = (0.17, 0.3)  # of the failover time
+LAG_STAGES = 4
+LAGS_PER_STAGE = 2.2
+
+# Traps.
+RARE_SHARE = 0.1  # of the episodes
+UNSEEN_EPISODES = 15  # added to their number, so that whatever has happened once early on counts as rare
+MOST_WEAR = 30
+MOST_TRAPS = 24
+MOST_TRAPS_FIRED = 8  # in one episode
 
 # Strikes.
 ALTERNATIVES = 5  # rare sites at which one strike waits
@@ -144,9 +180,12 @@ TRIES = 3  # to make a requested kind or a forced action take effect
 MEASUREMENTS = 2  # runs of a campaign that measure the failover time
 NODES_MEASURED = 3  # if the system does not name its leader
 EXTRA_EPISODES = 8  # while no operation has succeeded during a fault
+FIRST_RUN_EPISODES = 3  # each later run has as many as all before it, up to the usual number
 EPISODES_IN_SHORT_RUNS = 36  # later runs are twice as long, so that starting and ending them costs less
 PAIR = 2  # the smallest cluster that has links
 SMALLEST_CLUSTER = 3  # that tolerates a failure
+SMALL_CLUSTER = 0.35  # the weight of a run with two members, and of one with a single member
+EPISODES_BEFORE_SMALL_CLUSTERS = 20
 READMISSION = 0.06  # the chance per episode that a node returns which should stay removed for most of the run
 FALSE_ELECTION_VOTES = -3  # for a log line that failed to mark a new leader
 TIMES_KEPT = 15

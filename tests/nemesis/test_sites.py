@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from nemesis.phases import PHASE_NS
 from nemesis.sites import SIGHTINGS_MAX, SiteWatcher, file_site, log_site, matches
 from nemesis.triggers import TriggerError, parse_trigger
 
@@ -76,3 +77,65 @@ def test_number_of_sites_learned_from_random_text_is_bounded():
     letters = str.maketrans("0123456789", "abcdefghij")
     watcher.log_lines(0, "\n".join(f"key {number}".translate(letters) for number in range(3000)).encode())
     assert len(watcher.sites_seen()) == SIGHTINGS_MAX
+
+
+class Clocked:
+    """A watcher whose clock advances by a millisecond at each event."""
+
+    def __init__(self):
+        self.now_ns = 0
+        self.watcher = SiteWatcher(lambda: self.now_ns)
+
+    def log(self, text, node=0):
+        self.now_ns += 1_000_000
+        return self.watcher.log_lines(node, text.encode())
+
+    def create(self, path, node=0):
+        self.now_ns += 1_000_000
+        return self.watcher.file_operation(node, "create", path)
+
+    def steps(self):
+        return {sighting.site for sighting in self.watcher.sites_seen() if " following " in sighting.site}
+
+
+def test_one_operation_is_a_different_step_after_each_rare_log_line():
+    node = Clocked()
+    node.steps()
+    for number in range(20):
+        node.log(f"applied {number}")
+    for line in ("saving snapshot 7", "installing snapshot 9"):
+        node.log(line)
+        node.log("applied 21")
+        node.create("snap.tmp")
+    assert node.steps() == {
+        "file:create snap.tmp following log:saving snapshot",
+        "file:create snap.tmp following log:installing snapshot",
+    }
+
+
+def test_without_logs_a_step_follows_a_change_of_the_directory():
+    node = Clocked()
+    node.steps()
+    node.create("incoming")
+    node.create("wal.tmp")
+    assert node.steps() == {"file:create wal.tmp following file:create incoming"}
+
+
+def test_step_is_reached_only_soon_after_its_anchor_in_the_same_incarnation():
+    step = "file:create snap.tmp following log:installing"
+    node = Clocked()
+    node.watcher.watch([step])
+    assert node.create("snap.tmp") == []
+    assert node.log("installing snapshot 9") == []
+    assert node.create("snap.tmp", node=1) == []
+    assert node.create("snap.tmp") == [step]
+    node.now_ns += PHASE_NS
+    assert node.create("snap.tmp") == []
+    node.log("installing snapshot 9")
+    node.watcher.note_start(0)
+    assert node.create("snap.tmp") == []
+
+
+def test_invalid_anchor_is_refused():
+    with pytest.raises(TriggerError, match="unknown file operation"):
+        parse_trigger("file:sync wal following file:creat snap")

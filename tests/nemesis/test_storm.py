@@ -182,6 +182,8 @@ def storm(
         45 * SECOND,
         processes=(("n1", "store"),),
         undoes={"add": "remove"},
+        outage_limit_ns=45 * SECOND,
+        max_value_bytes=65_536,
     )
     return model.run(StormScheduler(plan, model, model.record, offer, known=known))
 
@@ -272,6 +274,8 @@ def withheld(campaign, part):
 def test_old_messages_reach_a_leader_after_its_successor_is_elected_and_while_it_is_cut_off(campaign):
     outlasted = 0
     for fault, rows, begin, end in withheld(campaign, "messages after an election"):
+        if end[0] == rows[-1][0]:
+            continue  # the run has ended first
         before_end = rows[: rows.index(end)]
         if fault.target == "agent:@leader" and any(row[1] == "leader" and row[0] > begin[0] for row in before_end):
             latest_cut = [row for row in before_end if row[3] == "partition"][-1]
@@ -329,7 +333,7 @@ def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quor
     memory = Memory()
     models = [Timers(nodes) for _ in range(2)]
     kinds = ("partition", "pause", "kill", "delay", "surge", "withhold")
-    plans = [storm(model, seed, offered=kinds, seconds=30, known=memory) for seed, model in enumerate(models)]
+    plans = [storm(model, seed, offered=kinds, seconds=50, known=memory) for seed, model in enumerate(models)]
     episodes = list(withheld((memory, models, plans), "comeback"))
     comebacks = 0
     for _, rows, begin, end in episodes:
@@ -446,9 +450,9 @@ def test_an_action_is_undone_on_the_same_node(campaign):
 
 @pytest.mark.slow
 def test_some_runs_of_five_nodes_keep_two_removed_and_cut_them_off_with_the_leader():
-    memory = Memory(tried={"removed nodes: 0": 8, "removed nodes: 1": 8})  # so runs that remove two are due
+    memory = Memory(tried={"removed nodes: 0": 12, "removed nodes: 1": 12})  # so runs that remove two are due
     together = 0
-    for seed in range(8):
+    for seed in range(10):
         model, removed = Model(5), set()
         plan = storm(model, seed, seconds=20, known=memory)
         for _, edge, index, kind, nodes, _ in model.rows:

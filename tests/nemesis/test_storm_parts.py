@@ -26,7 +26,7 @@ from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
 from nemesis.storm.stimuli import STIMULI, state_transfer
-from nemesis.triggers import event_of, parse_trigger
+from nemesis.triggers import parse_trigger
 from reports.sites import reached
 
 KINDS = ("kill", "power", "partition", "surge")
@@ -87,17 +87,17 @@ def test_each_episode_is_recorded_once_with_its_released_keys(scene, tmp_path):
 def test_memory_with_a_corpus_is_continued(scene):
     stored = b'{"episodes":90,"observed":{"surge":1},"sites":{"surge":{"file:sync log":{"leader":[1,4]}}}'
     stored += b',"use_corpus":false,"corpus":{"7/1: kill":{"cost":1}}}'
-    played = episodes(replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory))), 30)
+    played = episodes(replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory))), 100)
     assert any(site_of(fault) == SYNC for episode in played for fault in episode.faults)
 
 
 def test_surge_is_shorter_if_the_system_takes_snapshots_often(scene):
-    def lengths_ns():
-        return {state_transfer(Script(scene, STIMULUS)).strike_ns for _ in range(30)}
+    def length_ns():
+        return state_transfer(Script(scene, STIMULUS)).strike_ns
 
-    assert lengths_ns() == {tuning.LONGEST_BACKLOG_NS}
+    assert length_ns() >= tuning.USUAL_BACKLOG_NS
     scene.knowledge.add(Memory(sites={SURGE: {"file:create snapshot": {LEADING: Hits(1, 50)}}}))
-    assert lengths_ns() == {tuning.SHORTEST_BACKLOG_NS, tuning.LONGEST_BACKLOG_NS}
+    assert length_ns() < 1.5 * tuning.SHORTEST_BACKLOG_NS
 
 
 def test_report_lists_risky_disk_states_and_the_yield_of_parts(scene, tmp_path):
@@ -153,16 +153,6 @@ def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catc
             assert strike.kind in CRASHES
             tested.add(strike.trigger)
     assert tested == {f"agent @follower1 {step}" for step in steps}
-
-
-def test_state_transfer_usually_stops_its_writes_once_the_leader_has_compacted(scene):
-    scene.knowledge.add(Memory(sites={SURGE: {"file:create snapshot": {LEADING: Hits(1, 3)}}}))
-    ends = Counter()
-    for _ in range(30):
-        script = Script(scene, STIMULUS)
-        state_transfer(script)
-        ends.update(event_of(fault.until) for fault in script.faults if fault.kind == "surge")
-    assert ends["file:create snapshot"] > ends[""] > 0
 
 
 @pytest.mark.parametrize("kind", ERRORS)

@@ -5,6 +5,8 @@ Rules
 * recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
 * recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it,
   within `recovery_s` after the faults are healed and in each `verify` step.
+* recovery/majority-stalled: nodes that have served writes during a fault with `must_serve` keep serving them.
+  They may pause for `recovery_s` or `failover_s`, whichever is longer.
 * recovery/consumer-stalled: after the faults are healed, every consumer reaches the end from its own offset,
   and every open watch delivers new changes.
 * recovery/node-ended: no node exits after the faults are healed,
@@ -19,7 +21,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from harness.checkers.blackbox import disk_faults, excused_outages
+from harness.checkers.blackbox import disk_faults, excused_outages, stalled_majority
 from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
 from harness.checkers.blackbox.facts import (
     final_fault,
@@ -75,7 +77,8 @@ def check(case: Case) -> CheckResult:
     failed = [row for row in verified if row.evidence["outcome"] == FAILED]
     stuck = [violation for row in failed for violation in stuck_operations(case, row)]
     lost, excused = _lost_nodes(case, bound_s)
-    outages = [*stuck, *_no_progress(case, bound_s), *lost, *_stalled_consumers(case, bound_s)]
+    stalls = stalled_majority.stalls(case)
+    outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *_stalled_consumers(case, bound_s)]
     violations = list(_exits(case))
     doubts = list(_starvation(case))
     first_outage_ns = min((outage.time_ns for outage in outages), default=0)

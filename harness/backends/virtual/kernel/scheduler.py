@@ -56,7 +56,7 @@ class Scheduler:
         No thread runs until the list is empty.
         """
         self.watched: frozenset[str] = frozenset()
-        self.sites = SiteWatcher()
+        self.sites = SiteWatcher(clock=lambda: self.now)
         self.suspended: Thread | None = None
         """The thread that was suspended because it caused ``events``. It runs next."""
         self.running: Thread | None = None

@@ -308,6 +308,7 @@ class Simulation:
 
         if machine is not self.clients:
             log.on_lines = report_sites
+            self.scheduler.sites.note_start(machine.number)
         return log
 
     def _on_end(self, process: Process, code: int) -> None:

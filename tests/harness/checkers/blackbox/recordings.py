@@ -44,6 +44,7 @@ class Run:
         self.rows: list[FaultEvent] = []
         self.faults: list[Fault] = []
         self.timing = Plan().timing
+        self.settle_ns = Plan().settle_ns
         (directory / "logs").mkdir(parents=True)
         self.note(-3, NOTE, **msgspec.to_builtins(declared_by(load(self.system))))
         self.note(-1, "workload", name="test", model=model, init=None)
@@ -93,6 +94,7 @@ class Run:
             faults=tuple(self.faults),
             duration_ns=20 * 10**9,
             timing=self.timing,
+            settle_ns=self.settle_ns,
         )
         for path in self.directory.glob("*/*.rows"):
             path.unlink()

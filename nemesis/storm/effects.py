@@ -1,0 +1,111 @@
+"""Decides whether an episode's stimulus has had the effect that it is meant to have, and remembers the answer.
+
+``ladders.py`` uses the answers to find the right lengths, and the report lists the effects that never appeared.
+"""
+
+import re
+from collections.abc import Collection, Mapping
+
+from nemesis.describe import human_ns
+from nemesis.phases import changes_directory
+from nemesis.sites import LOG
+from nemesis.storm import tuning
+from nemesis.storm.episode import Attempt
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.ladders import LADDERS, PERIODIC_WORK
+from nemesis.storm.memory import NODE_RESTART, STEADY, Memory, aftermath
+from nemesis.storm.sizes import largest_value, smallest_refused_value
+from nemesis.triggers import SAID
+
+Visitors = Mapping[str, Collection[int]]
+"""Site -> the nodes that have reached it in an episode."""
+
+NEW_LEADER = "a new leader"
+SERVICE = "writes while a minority is away"
+_STATE = re.compile(r"snap|checkpoint|compact|state transfer|full ?(re)?sync|install", re.IGNORECASE)
+_COPYING = re.compile(r"install|receiv|\bsen[dt]|transfer|download|fetch|full ?(re)?sync", re.IGNORECASE)
+
+
+def had_effect(
+    knowledge: Knowledge, attempt: Attempt, visitors: Visitors, subject: int, *, struck: bool
+) -> bool | None:
+    """None if that cannot be told, because the signs may also come from a further fault that has ``struck``."""
+    if LADDERS[attempt.effect] is PERIODIC_WORK:
+        return None if struck else any(_is_periodic_work(knowledge, site) for site in visitors)
+    if any(_announces_transfer(knowledge, site) for site in visitors):
+        return True
+    if any(_announces_transfer(knowledge, site) for site in knowledge.known.reached):
+        return False
+    # Its peers have had the same writes, so what the subject alone does is not their periodic work.
+    if any(set(nodes) == {subject} and _replaces_state(knowledge, site) for site, nodes in visitors.items()):
+        return None if struck else True
+    return False
+
+
+def _is_message(site: str, words: re.Pattern[str]) -> bool:
+    return site.startswith((LOG, SAID)) and words.search(site) is not None
+
+
+def _is_usual(knowledge: Knowledge, context: str, site: str) -> bool:
+    return site in knowledge.sites_in(context) and knowledge.reach(context, site) > tuning.SOMETIMES
+
+
+def _is_periodic_work(knowledge: Knowledge, site: str) -> bool:
+    return changes_directory(site) or (_is_message(site, _STATE) and not _is_usual(knowledge, STEADY, site))
+
+
+def _announces_transfer(knowledge: Knowledge, site: str) -> bool:
+    return _is_message(site, _STATE) and _is_message(site, _COPYING) and not _is_usual(knowledge, NODE_RESTART, site)
+
+
+def _replaces_state(knowledge: Knowledge, site: str) -> bool:
+    """Whether the site has to do with snapshots, and is no part of every recovery."""
+    if not (changes_directory(site) or _is_message(site, _STATE)) or _is_usual(knowledge, NODE_RESTART, site):
+        return False
+    recovery = aftermath("kill")
+    return site not in knowledge.sites_in(recovery) or knowledge.reliability(recovery, site) < tuning.SOMETIMES
+
+
+def note_effect(knowledge: Knowledge, effect: str, *, worked: bool) -> None:
+    """For an effect without a ladder, because its fault waits for it."""
+    knowledge.note(f"tried for {effect}")
+    if worked:
+        knowledge.note(f"led to {effect}")
+
+
+def failed_tries(knowledge: Knowledge, effect: str) -> int:
+    """How often the effect was tried for, if it has never appeared; otherwise 0."""
+    return 0 if knowledge.count(f"led to {effect}") else knowledge.count(f"tried for {effect}")
+
+
+def never_seen(memory: Memory) -> list[str]:
+    """The effects that never appeared, each with what was tried."""
+    knowledge = Knowledge(memory)
+    missing = []
+    for ladder in LADDERS.values():
+        tried = ladder.tried(knowledge)
+        if tried and not ladder.all_successes(knowledge):
+            missing.append(f"{ladder.effect} (after up to {human_ns(tried[-1])} of writes)")
+    for effect in (NEW_LEADER, SERVICE):
+        tries = failed_tries(knowledge, effect)
+        if tries:
+            missing.append(f"{effect} ({tries} {'try' if tries == 1 else 'tries'})")
+    return missing
+
+
+def settings_found(memory: Memory) -> list[str]:
+    """What the search has found out about the system's thresholds and limits."""
+    knowledge = Knowledge(memory)
+    found = []
+    for ladder in LADDERS.values():
+        length_ns = ladder.sufficient_ns(knowledge)
+        if length_ns:
+            found.append(f"{human_ns(length_ns)} of writes lead to {ladder.effect}")
+    largest = largest_value(knowledge)
+    if largest:
+        found.append(f"values of {largest:,} bytes are read back")
+    if refused := smallest_refused_value(knowledge):
+        found.append(f"values of {refused:,} bytes are not read back")
+    if knowledge.capacity is not None:
+        found.append(f"the load is limited to {knowledge.capacity:,} operations a second, because more timed out")
+    return found

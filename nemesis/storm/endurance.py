@@ -1,0 +1,126 @@
+"""Stimuli that push one quantity far beyond its usual range: the length of an outage, a delay, or the size of a batch.
+
+A program's queues, timeouts and buffers have limits that the search cannot know. Each of these stimuli covers a wide
+range, so that it crosses them wherever they lie.
+"""
+
+import math
+
+from nemesis.aliases import LEADER
+from nemesis.damage import minority_of
+from nemesis.plan import SECOND
+from nemesis.storm import sizes, tuning
+from nemesis.storm.episode import Opening
+from nemesis.storm.kinds import CRASHES
+from nemesis.storm.parameters import Parameters
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import ISOLATE, Script, group
+from nemesis.storm.tuning import (
+    BRIEF,
+    CENTRAL,
+    DOMINANT,
+    EVENLY,
+    MAJOR,
+    MARGINAL,
+    MINOR,
+    NORMAL,
+    SMALLEST_CLUSTER,
+    USUALLY,
+)
+from nemesis.triggers import SERVED
+
+_OUTAGE_WEIGHTS = {"partition": CENTRAL, "pause": MAJOR, "kill": MINOR}
+"""The peers of a crashed node get errors at once, whereas messages to a silent one pile up."""
+_SLOW_DISK = "slow_sync"
+_LAGS = {
+    "follower in": CENTRAL,
+    "follower out": MAJOR,
+    f"follower {_SLOW_DISK}": NORMAL,
+    "leader in": NORMAL,
+    "leader out": NORMAL,
+    f"leader {_SLOW_DISK}": NORMAL,
+}
+
+
+def tolerated_outages(scene: Scene) -> int:
+    """How many members the system may do without, as far as its file says."""
+    offer, cluster = scene.offer, scene.cluster
+    if not offer.failover_ns or not offer.outage_limit_ns:
+        return 0
+    spare = [nodes - len(cluster.removed) - needed for nodes, needed in offer.quorums]
+    return max(0, min([minority_of(len(cluster.members)), *spare]))
+
+
+def minority_away(script: Script) -> Opening:
+    """A minority stays away for long, under load, and the others must keep serving.
+
+    The fault ends only when they serve a write after that time. The absent node gets requests too, which time out.
+    """
+    scene, dice = script.scene, script.dice
+    shortest_ns = max(tuning.SHORTEST_HOLD_NS, tuning.HOLD_FAILOVERS * dice.failover_ns)
+    factor = int(scene.choose("hold", {"1": DOMINANT, "2": NORMAL, "4": MINOR, "8": MARGINAL}))
+    hold_ns = min(factor * shortest_ns, max(shortest_ns, scene.offer.outage_limit_ns))
+    kind = scene.choose("outage", {kind: weight for kind, weight in _OUTAGE_WEIGHTS.items() if scene.has(kind)})
+    absent = script.cluster.minority[: tolerated_outages(scene)]
+    if scene.fails_over and scene.choose("absent", {"followers": CENTRAL, "leader": NORMAL}) == "leader":
+        absent = [LEADER, *absent[1:]]
+    limit_ns = hold_ns + scene.offer.outage_limit_ns + SECOND
+    shape = ISOLATE if kind == "partition" else None
+    script.add(kind, group(absent), limit_ns, params=shape, until=SERVED, least_ns=hold_ns, must_serve=True)
+
+    # The rate falls as the outage gets longer, so that the cost grows slowly.
+    requests = int(tuning.HOLD_REQUESTS * math.sqrt(factor))
+    present = [node for node in script.cluster.members if node not in absent]
+    targets = [LEADER] if LEADER in present else present
+    rate = requests * SECOND // hold_ns // len(targets)
+    size = sizes.value_bytes(scene, requests * EVENLY, tuning.BATCH_BYTES[1]) if dice.chance(EVENLY) else 0
+    script.surge(group(targets), hold_ns, params={"per_second": max(1, rate), "reads": EVENLY, "value_bytes": size})
+    if kind not in CRASHES:
+        script.add_uncommitted(absent[0], early=False)
+    return Opening(subject=absent[0], window_ns=0, grace_ns=0)
+
+
+def growing_lag(script: Script) -> Opening:
+    """One node's messages or syncs take twice as long at each stage, until they outlast a failover.
+
+    Each timeout of the program thus expires at some stage while the answer is still on its way.
+    """
+    scene, dice = script.scene, script.dice
+    possible = {lag: weight for lag, weight in _LAGS.items() if scene.has(_SLOW_DISK) or _SLOW_DISK not in lag}
+    role, way = scene.choose("lag", possible).split()
+    node = LEADER if role == "leader" else script.cluster.follower
+    lag_ns = int(dice.failover_ns * dice.log_uniform(*tuning.FIRST_LAG))
+    at_ns = 0
+    for _ in range(tuning.LAG_STAGES):
+        length_ns = int(tuning.LAGS_PER_STAGE * lag_ns)
+        if way == _SLOW_DISK:
+            script.add(way, node, length_ns, at_ns=at_ns, params={"delay_ns": lag_ns})
+        else:
+            script.delay(node, length_ns, by=lag_ns, way=way, at_ns=at_ns)
+        at_ns += length_ns
+        lag_ns *= 2
+    script.probe_stale(node, at_ns)
+    return script.opening(subject=node, window_ns=at_ns)
+
+
+def large_batch(script: Script) -> Opening:
+    """Many writes with large values arrive at once. Usually a follower misses them, and gets them all on its return."""
+    scene, dice = script.scene, script.dice
+    trials = sizes.sizes_to_try(scene)
+    for size in trials:
+        script.surge("all", dice.failover_ns, at_ns=-dice.failover_ns, params={"value_bytes": size, "trial": 1})
+    if trials and not sizes.largest_value(scene.knowledge):
+        return script.opening()
+
+    writes = int(scene.choose("batch", tuning.BATCH_WRITES))
+    size = sizes.value_bytes(scene, writes, dice.log_uniform(*tuning.BATCH_BYTES))
+    # One group of writes is due in each two thirds of the surge.
+    rate = int(1.5 * writes * SECOND / tuning.BURST_NS)
+    load: Parameters = {"clients": writes, "together": writes, "per_second": rate, "value_bytes": size}
+    script.surge(LEADER, tuning.BURST_NS, params=load)
+    if len(script.cluster.members) < SMALLEST_CLUSTER or not dice.chance(USUALLY):
+        return script.opening(window_ns=tuning.BURST_NS)
+    away_ns = tuning.BURST_NS + dice.moment_ns + dice.time(BRIEF)
+    node = script.cluster.follower
+    script.take_away(node, away_ns, scene.crash_kind() if dice.chance(USUALLY) else None)
+    return script.opening(subject=node, strike_ns=away_ns)

@@ -1,0 +1,105 @@
+"""Closed loops: how long a stimulus must last to have its effect on this system.
+
+A *ladder* is a series of growing lengths, its *rungs*. The search climbs until the effect appears, and then stays on the
+lowest rung that usually has it. The attempts are counts in the campaign's memory, so parallel runs add up.
+"""
+
+from dataclasses import dataclass
+
+from nemesis.plan import SECOND
+from nemesis.storm import tuning
+from nemesis.storm.dice import Dice
+from nemesis.storm.episode import Attempt
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.memory import FRESH, Totals
+
+WASTED = "cost of attempts without effect"
+"""The key in ``Memory.tried``."""
+
+
+@dataclass(frozen=True)
+class Ladder:
+    effect: str
+    rungs_ns: tuple[int, ...]
+    """Each is about 1.4 times the previous one."""
+    stride: int
+    """How many rungs to climb at a time, until the effect has appeared."""
+
+    def tries(self, knowledge: Knowledge, rung_ns: int) -> int:
+        return knowledge.count(f"tried for {self.effect}: {rung_ns}")
+
+    def successes(self, knowledge: Knowledge, rung_ns: int) -> int:
+        return knowledge.count(f"led to {self.effect}: {rung_ns}")
+
+    def all_successes(self, knowledge: Knowledge) -> int:
+        return sum(self.successes(knowledge, rung_ns) for rung_ns in self.rungs_ns)
+
+    def tried(self, knowledge: Knowledge) -> list[int]:
+        return [rung_ns for rung_ns in self.rungs_ns if self.tries(knowledge, rung_ns)]
+
+    def note(self, knowledge: Knowledge, rung_ns: int, cost: int, *, worked: bool) -> None:
+        knowledge.note(f"tried for {self.effect}: {rung_ns}")
+        if worked:
+            knowledge.note(f"led to {self.effect}: {rung_ns}")
+        elif self.sufficient_ns(knowledge) is None:
+            knowledge.note(WASTED, cost)
+
+    def sufficient_ns(self, knowledge: Knowledge) -> int | None:
+        """The lowest rung that usually has the effect."""
+        for rung_ns in self.tried(knowledge):
+            if self.successes(knowledge, rung_ns) >= tuning.RELIABLE * self.tries(knowledge, rung_ns):
+                return rung_ns
+        return None
+
+    def is_climbing(self, knowledge: Knowledge) -> bool:
+        """Whether the effect is still missing, and the campaign can afford the next attempt."""
+        return self.sufficient_ns(knowledge) is None and self._higher_ns(knowledge) is not None
+
+    def attempt(self, knowledge: Knowledge, dice: Dice, guess_ns: int) -> Attempt:
+        """The next rung to try. ``guess_ns`` is where to begin."""
+        first_ns = next((rung_ns for rung_ns in self.rungs_ns if rung_ns >= guess_ns), self.rungs_ns[-1])
+        tried = self.tried(knowledge)
+        sufficient_ns = self.sufficient_ns(knowledge)
+        if sufficient_ns is not None:
+            return Attempt(self.effect, self._near(knowledge, dice, sufficient_ns))
+        if not tried:
+            return Attempt(self.effect, first_ns)
+        higher_ns = self._higher_ns(knowledge)
+        if higher_ns is not None:
+            return Attempt(self.effect, higher_ns)
+        # The effect may merely be invisible, so all lengths keep their turns, at equal costs.
+        weights = {str(rung_ns): tried[0] / rung_ns for rung_ns in tried}
+        return Attempt(self.effect, int(knowledge.choose(f"length without {self.effect}", weights, dice.draw)))
+
+    def _near(self, knowledge: Knowledge, dice: Dice, sufficient_ns: int) -> int:
+        """Now and then try one rung less, which is cheaper. Each failure there makes that rarer."""
+        lower_ns = self.rungs_ns[max(0, self.rungs_ns.index(sufficient_ns) - 1)]
+        failures = self.tries(knowledge, lower_ns) - self.successes(knowledge, lower_ns)
+        is_settled = self.all_successes(knowledge) >= tuning.EARLY_EFFECTS
+        return lower_ns if is_settled and dice.chance(tuning.SOMETIMES / (1 + failures)) else sufficient_ns
+
+    def _higher_ns(self, knowledge: Knowledge) -> int | None:
+        """The next rung; None at the top, or while failed attempts have had their share of the campaign."""
+        tried = self.tried(knowledge)
+        if not tried:
+            return self.rungs_ns[0]
+        higher = self.rungs_ns[self.rungs_ns.index(tried[-1]) + 1 :]
+        if not higher:
+            return None
+        stride = 1 if self.all_successes(knowledge) else self.stride
+        rung_ns = higher[:stride][-1]
+        spent = knowledge.known.parts.get(FRESH, Totals()).cost
+        budget = tuning.CLIMBING_ALLOWANCE + tuning.CLIMBING_SHARE * spent
+        expected_cost = rung_ns * knowledge.surge_rate / SECOND
+        return rung_ns if knowledge.count(WASTED) + expected_cost <= budget else None
+
+
+def _rungs_ns(lowest: int, highest: int) -> tuple[int, ...]:
+    """Half powers of two of the usual surge, in whole milliseconds."""
+    lengths_ns = (tuning.FULL_SURGE_NS * 2 ** (step / 2) for step in range(lowest, highest + 1))
+    return tuple(int(round(length_ns, -6)) for length_ns in lengths_ns)
+
+
+PERIODIC_WORK = Ladder("a snapshot or a new file", _rungs_ns(0, 9), stride=3)
+STATE_TRANSFER = Ladder("a state transfer", _rungs_ns(-7, 10), stride=2)
+LADDERS = {ladder.effect: ladder for ladder in (PERIODIC_WORK, STATE_TRANSFER)}

@@ -1,0 +1,144 @@
+"""Traps: faults that wait at rare steps in every episode, whatever its stimulus.
+
+Rare work, such as installing a snapshot, mostly happens by accident, when no strike is aimed at it. A trap costs
+nothing until it fires. All steps of a *phase* (``nemesis/phases.py``) get one at once: a node that is interrupted
+begins its work again and gets one step further each time, so a single occasion tests them all.
+"""
+
+from collections import defaultdict
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from nemesis.draws import weighted
+from nemesis.faults import Fault
+from nemesis.phases import changes_directory, split_anchor
+from nemesis.sites import LOG
+from nemesis.storm import tuning
+from nemesis.storm.episode import TRAP, TRIGGER_NODE, Episode
+from nemesis.storm.parameters import Parameters
+from nemesis.storm.parts import Trait
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import ISOLATE, Script
+from nemesis.storm.tuning import BEYOND_FAILOVER, FLASH, MAJOR, MARGINAL, MINOR, NORMAL, RARELY
+
+_KINDS_AT_FILES = {"kill": MAJOR, "io_error": MAJOR, "power": NORMAL, "partition": MARGINAL}
+_KINDS_ELSEWHERE = {"kill": NORMAL, "power": NORMAL, "partition": NORMAL, "io_error": MINOR}
+
+
+@dataclass(frozen=True)
+class _Phase:
+    sites: list[str]
+    """The anchor, and then its steps."""
+    share: float
+    """A low estimate of the share of the episodes that reach it."""
+    chance: float
+    """The chance that this episode does."""
+
+    @property
+    def changes_directory(self) -> bool:
+        return any(map(changes_directory, self.sites))
+
+
+def with_traps(episode: Episode, scene: Scene) -> Episode:
+    if Trait.UNDISTURBED in episode.traits:
+        return episode
+    phases = _phases(scene, episode.stimulus)
+    at_once = [phase for phase in phases if _may_interrupt(episode, phase)]
+    later = [phase for phase in phases if not _may_interrupt(episode, phase)]
+    faults = (*episode.faults, *_traps(scene, at_once, episode.opening.strike_ns))
+    return replace(episode, faults=faults, late_traps=tuple(_traps(scene, later, at_ns=0)))
+
+
+def _may_interrupt(episode: Episode, phase: _Phase) -> bool:
+    """A scenario with exactly timed faults gives way only to rare work on files. Other traps wait until it is over."""
+    if Trait.SELF_CONTAINED in episode.traits:
+        return False
+    is_delicate = Trait.PRECISE in episode.traits or Trait.INTRICATE in episode.traits
+    return not is_delicate or (phase.changes_directory and phase.share < tuning.RARE_SHARE)
+
+
+def _traps(scene: Scene, phases: list[_Phase], at_ns: int) -> list[Fault]:
+    script = Script(scene, TRAP)
+    _arm_every_step(script, [phase for phase in phases if phase.changes_directory], at_ns)
+    _arm_one_step(script, [phase for phase in phases if not phase.changes_directory], at_ns)
+    return script.faults
+
+
+def _phases(scene: Scene, stimulus: str) -> list[_Phase]:
+    """Every file operation with an anchor is in a phase, and so is every log line, if only by itself."""
+    knowledge = scene.knowledge
+    reached = knowledge.known.reached
+    steps: dict[str, list[str]] = defaultdict(list)
+    for site, episodes in reached.items():
+        _, anchor = split_anchor(site)
+        if anchor and episodes > tuning.LESS * reached.get(anchor, 0):  # otherwise it has followed by coincidence
+            steps[anchor].append(site)
+    anchors = dict.fromkeys([*steps, *(site for site in reached if site.startswith(LOG))])
+    phases = []
+    for anchor in anchors:
+        share = reached.get(anchor, 1) / (knowledge.known.episodes + tuning.UNSEEN_EPISODES)
+        reach = knowledge.reach(stimulus, anchor) if anchor in knowledge.sites_in(stimulus) else 0
+        phases.append(_Phase([anchor, *steps.get(anchor, ())], share, max(share, reach)))
+    return phases
+
+
+def _arm_every_step(script: Script, phases: list[_Phase], at_ns: int) -> None:
+    """A rare phase is always armed. A more frequent one is armed less, and the less the more it has been tested."""
+    scene = script.scene
+    for phase in sorted(phases, key=lambda phase: -phase.chance / phase.share):
+        kind = _least_fired_kind(scene, phase.sites, _KINDS_AT_FILES)
+        luck = script.dice.draw()
+        for site in phase.sites if kind else ():
+            wear = min(tuning.MOST_WEAR, (1 + scene.knowledge.strikes(site, kind)) ** tuning.SHARPNESS)
+            if luck * phase.share * wear < tuning.RARE_SHARE and len(script.faults) < tuning.MOST_TRAPS:
+                _arm(script, kind, site, at_ns)
+
+
+def _arm_one_step(script: Script, phases: list[_Phase], at_ns: int) -> None:
+    """Choose among the rare phases, until their traps together have a small chance to disturb the episode."""
+    scene = script.scene
+    strikes = scene.knowledge.known.strikes
+    rare = {phase.sites[0]: phase for phase in phases if phase.chance < tuning.RARE_SHARE}
+    weights = {
+        anchor: 1 / (1 + sum(sum(strikes.get(site, {}).values()) for site in phase.sites)) ** 2
+        for anchor, phase in rare.items()
+    }
+    chance_left = tuning.RARE_SHARE
+    for _ in range(min(len(rare), tuning.ALTERNATIVES)):
+        anchor = weighted(script.dice.draw, weights)
+        del weights[anchor]
+        phase = rare[anchor]
+        chance_left -= phase.chance
+        if chance_left < 0:
+            return
+        _arm(script, _least_fired_kind(scene, phase.sites, _KINDS_ELSEWHERE), script.dice.pick(phase.sites), at_ns)
+
+
+def _least_fired_kind(scene: Scene, sites: list[str], weights: dict[str, float]) -> str:
+    """Relative to its weight; "" if none of the kinds is enabled."""
+
+    def due(kind: str) -> float:
+        tested = sum(scene.knowledge.strikes(site, kind) for site in sites) / len(sites)
+        return (tested + tuning.CHOICE_OFFSET + tuning.FAR_LESS * scene.dice.draw()) / weights[kind]
+
+    return min((kind for kind in weights if scene.has(kind)), key=due, default="")
+
+
+def _arm(script: Script, kind: str, site: str, at_ns: int) -> None:
+    if not kind or (_repeats_finding(script.scene, kind, site) and not script.dice.chance(RARELY * RARELY)):
+        return
+    if kind == "partition":
+        script.add(kind, TRIGGER_NODE, BEYOND_FAILOVER, on=site, at_ns=at_ns, params=ISOLATE)
+    elif kind == "io_error":  # if later operations failed too, they would report an error that the first has lost
+        once: Parameters = {"operations": 1}
+        script.add(kind, TRIGGER_NODE, script.dice.moment_ns, on=site, at_ns=at_ns, params=once)
+    else:
+        script.add(kind, TRIGGER_NODE, FLASH, on=site, at_ns=at_ns)
+
+
+def _repeats_finding(scene: Scene, kind: str, site: str) -> bool:
+    """Whether such a fault has led to a finding at this operation, in whatever phase."""
+    operation, _ = split_anchor(site)
+    faults = (fault for cause in scene.knowledge.known.avoided for fault in cause)
+    return any(other_kind == kind and split_anchor(other_site)[0] == operation for other_kind, other_site in faults)

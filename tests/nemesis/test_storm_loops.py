@@ -1,0 +1,189 @@
+"""The search adapts to a system's thresholds, limits and rare steps. The model is that of ``test_storm.py``."""
+
+import pytest
+from msgspec.structs import replace
+
+from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.faults.clients import READ_BACK
+from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
+from nemesis.sites import SiteWatcher
+from nemesis.storm.effects import never_seen
+from nemesis.storm.fitting import Throughput, fitted, note_surge
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.ladders import STATE_TRANSFER
+from nemesis.storm.memory import Memory
+from nemesis.storm.offer import Offer
+from nemesis.storm.scheduler import StormScheduler
+from nemesis.storm.sizes import largest_value
+from tests.nemesis.test_storm import Model, plan_of, storm
+
+INSTALLATION = (("create", "snap.tmp"), ("write", "snap.tmp"), ("rename", "snap.tmp", "snap"))
+CRASHES_AND_LOAD = ("kill", "surge")
+
+
+class Installing(Model):
+    """A node that was down for ``needed_ns`` installs a snapshot, and begins again if it is interrupted."""
+
+    def __init__(self, needed_ns, announcement=b"installing snapshot"):
+        super().__init__()
+        self.sites = SiteWatcher(self.now_ns)
+        self.needed_ns, self.announcement = needed_ns, announcement
+        self.left_ns, self.steps = {}, {}
+        self.interrupted_after = set()
+
+    def kill(self, agents, *how):
+        for node in set(agents) - self.down:
+            self.left_ns[node] = self.now
+            if node in self.steps:
+                self.interrupted_after.add(self.steps[node])
+                self.steps[node] = -1
+        return super().kill(agents)
+
+    def restart(self, agents):
+        for node in agents:
+            self.sites.note_start(node)
+            if self.now - self.left_ns.get(node, self.now) >= self.needed_ns:
+                self.steps[node] = -1
+        return super().restart(agents)
+
+    def _works(self):
+        return super()._works() and not self.steps
+
+    def _tick(self, scheduler):
+        super()._tick(scheduler)
+        for node in sorted(self.steps.keys() - self.down):
+            step = self.steps[node] = self.steps[node] + 1
+            if step == 0:
+                self._reach(scheduler, node, self.sites.log_lines(node, self.announcement))
+            elif step <= len(INSTALLATION):
+                self._reach(scheduler, node, self.sites.file_operation(node, *INSTALLATION[step - 1]))
+            else:
+                del self.steps[node]
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(
+    ("needed_ms", "announcement"), [(600, b"installing snapshot"), (6000, b"installing snapshot"), (3000, b"")]
+)
+def test_follower_stays_away_about_as_long_as_a_state_transfer_needs(needed_ms, announcement):
+    memory = Memory()
+    storm(Installing(needed_ms * MILLISECOND, announcement), 1, offered=CRASHES_AND_LOAD, seconds=60, known=memory)
+    assert needed_ms <= STATE_TRANSFER.sufficient_ns(Knowledge(memory)) / MILLISECOND < 3 * needed_ms
+    assert not any("transfer" in effect for effect in never_seen(memory))
+
+
+def test_missing_state_transfer_is_reported():
+    memory = Memory()
+    storm(Model(), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)
+    assert any("state transfer" in effect for effect in never_seen(memory))
+
+
+def test_every_step_of_a_rare_phase_is_interrupted_and_the_plan_replays():
+    model, again = Installing(2 * SECOND), Installing(2 * SECOND)
+    plan = storm(model, 1, offered=CRASHES_AND_LOAD, seconds=40)
+    assert model.interrupted_after >= set(range(len(INSTALLATION) + 1))
+    trapped = {fault.scenario for fault in plan.faults if "following log:installing" in (fault.trigger or "")}
+    assert any("state transfer" not in scenario for scenario in trapped)
+    again.run(ChainedScheduler(plan, again, again.record))
+    assert again.rows == model.rows
+
+
+def test_node_that_survives_a_disk_error_restarts_in_the_same_episode():
+    class Swallowing(Model):
+        def disk_fault(self, index, kind, agents, *details):
+            return {f"n{node + 1}": {"so_far": 0} for node in agents}
+
+        def heal_disk(self, index, kind, agents):
+            return {f"n{node + 1}": {"operations_failed": 1} for node in agents}
+
+    model = Swallowing()
+    plan = storm(model, 1, offered=("io_error", "kill"), seconds=40)
+    rows = [(edge, kind, nodes, plan.faults[index].scenario) for _, edge, index, kind, nodes, _ in model.rows]
+    errors = [place for place, row in enumerate(rows) if row[:2] == ("begin", "io_error") and row[3] != rows[-1][3]]
+    assert len(errors) > 3
+    for place in errors:
+        _, _, nodes, scenario = rows[place]
+        restarts = [row for row in rows[place:] if row[:2] == ("end", "kill") and row[3] == scenario]
+        assert set(nodes) <= {node for row in restarts for node in row[2]}
+
+
+def test_values_grow_to_the_limit_of_the_system_and_not_beyond():
+    class Limited(Model):
+        passed = ()
+
+        def send_to_clients(self, word):
+            super().send_to_clients(word)
+            command, *arguments = word.split()
+            if command == "try_size" and int(arguments[2]) <= 9000:
+                self.passed += (arguments[0],)
+
+        def client_report(self):
+            return super().client_report() | {READ_BACK: self.passed}
+
+    memory = Memory()
+    plan = storm(Limited(), 1, offered=("surge",), seconds=40, known=memory)
+    written = [fault.params.get("value_bytes", 0) for fault in plan.faults if not fault.params.get("trial")]
+    assert 4000 <= max(written) <= largest_value(Knowledge(memory)) <= 9000
+
+
+def minority_outages(model, **offered):
+    offer = Offer(("partition", "surge"), names_leader=True, failover_ns=45 * SECOND, outage_limit_ns=45 * SECOND)
+    plan = plan_of(model.nodes, seconds=80, seed=1, storm=Storm())
+    plan = model.run(StormScheduler(plan, model, model.record, replace(offer, **offered)))
+    times_ns = {(edge, index): time_ns for time_ns, edge, index, *_ in model.rows}
+    demanding = [index for index, fault in enumerate(plan.faults) if fault.must_serve]
+    return [(times_ns["end", index] - times_ns["begin", index]) / SECOND for index in demanding]
+
+
+class Blocking(Model):
+    """It serves nothing once a node has been cut off for ``patience_ns``."""
+
+    def __init__(self, patience_ns):
+        super().__init__()
+        self.patience_ns, self.whole_ns = patience_ns, 0
+
+    def _tick(self, scheduler):
+        if not self.cuts:
+            self.whole_ns = self.now
+        if self.now <= self.whole_ns + self.patience_ns:
+            super()._tick(scheduler)
+
+
+def test_outage_of_a_minority_lasts_until_the_limit_only_if_the_others_stop_serving():
+    assert 5 <= minority_outages(Model())[0] < 6
+    assert minority_outages(Blocking(2 * SECOND), failover_ns=SECOND)[0] > 45
+    assert 5 <= minority_outages(Blocking(0), failover_ns=SECOND)[0] < 6
+
+
+@pytest.mark.parametrize("declared", [{"failover_ns": 0}, {"quorums": ((3, 3),)}])
+def test_system_that_needs_every_node_is_not_asked_to_serve_without_one(declared):
+    assert minority_outages(Model(), **declared) == []
+
+
+def test_load_falls_after_a_surge_has_swamped_the_system_and_rises_again():
+    knowledge = Knowledge()
+    plan = plan_of(storm=Storm(fits_rate=True), workload=Workload(rate=80))
+    note_surge(knowledge, Throughput(invoked=600, answered=600, unknown=0, length_ns=3 * SECOND))
+    assert fitted(plan, knowledge.known, starts_short=False) == plan
+    note_surge(knowledge, Throughput(invoked=150, answered=90, unknown=60, length_ns=3 * SECOND))
+    assert fitted(plan, knowledge.known, starts_short=False).workload.rate < 30
+
+    faults = storm(Model(), 1, offered=("surge",), known=Memory(capacities=[30]), seconds=1).faults
+    assert {fault.params["per_second"] <= 30 for fault in faults if fault.kind == "surge"} == {True}
+    note_surge(knowledge, Throughput(invoked=90, answered=90, unknown=0, length_ns=3 * SECOND))
+    assert knowledge.capacity > 30
+
+
+def test_first_runs_of_a_campaign_are_short():
+    plan = plan_of(storm=Storm(scenarios=12))
+    lengths = [fitted(plan, Memory(episodes=played), starts_short=True).storm.scenarios for played in (0, 6, 50)]
+    assert lengths == [3, 6, 12]
+    assert fitted(plan, Memory(), starts_short=False) == plan
+
+
+def test_some_runs_go_down_to_a_single_member():
+    memory = Memory(episodes=50, tried={"removed nodes: 0": 9, "removed nodes: 1": 9})
+    plan = storm(Model(), 1, offered=("action",), known=memory, seconds=5)
+    actions = [fault.params["name"] for fault in plan.faults if fault.kind == "action"]
+    assert actions[:2] == ["remove", "remove"]
+    assert "add" in actions
