@@ -15,6 +15,8 @@ ABLATIONS = {
     "pairs": {"storm/stimuli.py": "del STIMULI['eventful absence'], STIMULI['needed disk fails']"},
     "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
+    "traps": {"storm/traps.py": "def with_traps(episode, scene): return episode"},
+    "endurance": {"storm/stimuli.py": "del STIMULI['minority away'], STIMULI['growing lag'], STIMULI['large batch']"},
     "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
     "interleaving": {"storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {

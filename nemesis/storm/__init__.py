@@ -12,5 +12,8 @@ A part is a function that reads a ``scene`` and writes faults to its own ``scrip
 ``selection`` avoids episodes that repeat a finding, ``scheduler`` orders the episodes of a run, and ``player`` runs
 one. ``memory`` holds what the campaign has seen and tried, and ``tuning`` the constants.
 
+The search adapts to the program. ``effects`` checks what a stimulus has achieved, ``ladders`` lengthens it until that
+is enough, ``sizes`` and ``fitting`` find the system's limits, and ``traps`` keeps faults armed at its rare steps.
+
 Measure every change with ``python -m benchmarks.search compare``. A mechanism without a measured benefit goes.
 """

@@ -12,15 +12,14 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace as replace_fields
 
-from nemesis.draws import weighted
+from nemesis.storm.agenda import early_stimulus, is_climbing, prerequisite
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
 from nemesis.storm.effects import SERVICE, failed_tries
 from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
-from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.memory import EFFECTIVE, PLAYED, SURGE, TRANSFER
+from nemesis.storm.memory import EFFECTIVE
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.races import has_threads
 from nemesis.storm.scene import Scene
@@ -30,9 +29,6 @@ from nemesis.storm.strikes import STRIKES, Strike, strike_at
 from nemesis.storm.sweeps import Sweep, barrier_sweep, file_sweep, line_sweep
 from nemesis.storm.tuning import (
     BRIEF,
-    CENTRAL,
-    EARLY_EFFECTS,
-    EARLY_SHARE,
     FAR_MORE,
     MAJOR,
     MORE,
@@ -45,7 +41,6 @@ from nemesis.storm.tuning import (
 
 CHOSEN_KIND = "strike: "
 """The prefix of the keys in ``Memory.tried`` that count how often each fault kind was chosen for a strike."""
-_LADDERS = {SURGE: PERIODIC_WORK, TRANSFER: STATE_TRANSFER}
 AnyPart = TypeVar("AnyPart", bound=Part[Any])
 
 
@@ -57,53 +52,23 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     # Cheap stimuli are preferred. A sweep, if one is due, chooses the stimulus and the strike itself.
     weights = {name: weight / math.sqrt(knowledge.cost(name)) for name, weight in scene.weights(stimuli).items()}
     possible = {name: stimuli[name] for name in weights}
-    name = "" if only else _early_stimulus(scene, possible)
+    name = "" if only else early_stimulus(scene, possible)
     sweep = None if only or name else _due_sweep(scene, possible)
     if sweep:
         name = sweep.stimulus
-    name = name or knowledge.choose("free choice of stimulus", weights, scene.dice.draw)
-    if not sweep:
-        unknown = (
-            other for other in stimuli[name].after if other in possible and other not in knowledge.known.observed
-        )
-        name = next(unknown, name)
+    else:
+        name = name or knowledge.choose("free choice of stimulus", weights, scene.dice.draw)
+        name = prerequisite(scene, name, possible) or name
     stimulus = stimuli[name]
     scene = replace(scene, stimulus=name).having(*stimulus.traits)
     if Trait.SELF_CONTAINED in stimulus.traits:
-        return _stimulus_alone(scene.having(Trait.UNSTRUCK), stimulus)
-    is_climbing = not sweep and _is_climbing(scene, name)
-    if name not in knowledge.known.observed or (is_climbing and name == SURGE):
-        return _stimulus_alone(scene.having(Trait.UNSTRUCK, Trait.UNDISTURBED), stimulus)
-    if is_climbing:
-        return _stimulus_alone(scene.having(Trait.UNSTRUCK), stimulus)
+        return _stimulus_alone(scene, stimulus)
+    seeks_effect = not sweep and is_climbing(scene, name)
+    if name not in knowledge.known.observed or (seeks_effect and Trait.PERIODIC in stimulus.traits):
+        return _stimulus_alone(scene.having(Trait.UNDISTURBED), stimulus)
+    if seeks_effect:
+        return _stimulus_alone(scene, stimulus)
     return _full_episode(Outline(scene), stimulus, sweep)
-
-
-def _is_climbing(scene: Scene, stimulus: str) -> bool:
-    """Whether the search is still looking for the length at which the stimulus has its effect."""
-    ladder = _LADDERS.get(stimulus)
-    return ladder is not None and scene.has("surge") and ladder.is_climbing(scene.knowledge)
-
-
-def _early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
-    """Sometimes a stimulus that a short campaign would otherwise hardly play, because it is expensive; or else ""."""
-    knowledge = scene.knowledge
-    due = {name: NORMAL for name, part in stimuli.items() if knowledge.count(PLAYED + name) < part.early}
-    # A ladder's attempts depend on each other, so they begin first.
-    if SURGE in stimuli and _is_climbing(scene, SURGE):
-        due[SURGE] = CENTRAL
-    elif TRANSFER in stimuli and (_is_climbing(scene, TRANSFER) or _has_few_transfers(scene)):
-        due[TRANSFER] = CENTRAL
-    return weighted(scene.dice.draw, due) if due and scene.dice.chance(EARLY_SHARE) else ""
-
-
-def _has_few_transfers(scene: Scene) -> bool:
-    """Only some episodes count for the ladder, so this also ends after a number of others."""
-    knowledge = scene.knowledge
-    attempts = sum(STATE_TRANSFER.tries(knowledge, rung_ns) for rung_ns in STATE_TRANSFER.rungs_ns)
-    successes = STATE_TRANSFER.all_successes(knowledge)
-    uncounted = knowledge.count(PLAYED + TRANSFER) - attempts
-    return successes > 0 and successes + uncounted < EARLY_EFFECTS
 
 
 def single(scene: Scene, kind: str, window_ns: int) -> Episode:
@@ -173,6 +138,7 @@ def _system_traits(scene: Scene) -> list[Trait]:
 
 def _stimulus_alone(scene: Scene, stimulus: Stimulus) -> Episode:
     """Other faults would hide some of its sites, or its effect."""
+    scene = scene.having(Trait.UNSTRUCK)
     script = Script(scene, STIMULUS)
     opening = stimulus.build(script)
     name = scene.stimulus

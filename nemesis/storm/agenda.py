@@ -1,0 +1,45 @@
+"""The stimuli that a campaign plays early. They are expensive, so a short campaign would hardly choose them freely."""
+
+from collections.abc import Mapping
+
+from nemesis.draws import weighted
+from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
+from nemesis.storm.memory import PLAYED, SURGE, TRANSFER
+from nemesis.storm.scene import Scene
+from nemesis.storm.stimuli import Stimulus
+from nemesis.storm.tuning import CENTRAL, EARLY_EFFECTS, EARLY_SHARE, NORMAL
+
+_LADDERS = {SURGE: PERIODIC_WORK, TRANSFER: STATE_TRANSFER}
+
+
+def is_climbing(scene: Scene, stimulus: str) -> bool:
+    """Whether the search is still looking for the length at which the stimulus has its effect."""
+    ladder = _LADDERS.get(stimulus)
+    return ladder is not None and scene.has("surge") and ladder.is_climbing(scene.knowledge)
+
+
+def early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
+    """Sometimes one that is due, and otherwise ""."""
+    knowledge = scene.knowledge
+    due = {name: NORMAL for name, part in stimuli.items() if knowledge.count(PLAYED + name) < part.early}
+    # A ladder's attempts depend on each other, so they begin first.
+    if SURGE in stimuli and is_climbing(scene, SURGE):
+        due[SURGE] = CENTRAL
+    elif TRANSFER in stimuli and (is_climbing(scene, TRANSFER) or _has_few_transfers(scene)):
+        due[TRANSFER] = CENTRAL
+    return weighted(scene.dice.draw, due) if due and scene.dice.chance(EARLY_SHARE) else ""
+
+
+def prerequisite(scene: Scene, name: str, stimuli: Mapping[str, Stimulus]) -> str:
+    """A stimulus whose sites must be learned before this one is played, or ""."""
+    observed = scene.knowledge.known.observed
+    return next((other for other in stimuli[name].after if other in stimuli and other not in observed), "")
+
+
+def _has_few_transfers(scene: Scene) -> bool:
+    """Only some episodes count for the ladder. The others are assumed to have had the effect."""
+    knowledge = scene.knowledge
+    attempts = sum(STATE_TRANSFER.tries(knowledge, rung_ns) for rung_ns in STATE_TRANSFER.rungs_ns)
+    successes = STATE_TRANSFER.all_successes(knowledge)
+    uncounted = knowledge.count(PLAYED + TRANSFER) - attempts
+    return successes > 0 and successes + uncounted < EARLY_EFFECTS
