@@ -27,6 +27,8 @@ from paxos_impl.state_machine import StateMachine
 MAX_LIST = 1000
 MAX_TEXT_BYTES = 65_536
 """The limit for a key, a value or an expected value, in UTF-8."""
+_SURELY_SHORT = MAX_TEXT_BYTES // 4
+"""So many characters are within the limit, because a character takes at most four bytes."""
 FUNCTIONS = ("read", "write", "cas", "delete", "append", "multi")
 
 
@@ -64,7 +66,7 @@ def is_readable(value: Any) -> bool:
 def problem_with_length(command: Command) -> str | None:
     """Why the command is too long, or None."""
     for name, text in (("key", command.key), ("value", command.value), ("expected value", command.expected)):
-        if text is None or (type(text) is str and len(text) <= MAX_TEXT_BYTES // 4):
+        if text is None or (type(text) is str and len(text) <= _SURELY_SHORT):
             continue
         length = length_of(text)
         if length > MAX_TEXT_BYTES:
@@ -95,6 +97,10 @@ class KeyValueStore(MultiOps, StateMachine):
 
     def apply(self, operation: str, *args: Any) -> Any:
         """A client of the library sends an operation and its arguments. They are checked like any other command."""
+        if operation == "write" and len(args) == 2:  # the usual case, without building and checking a Command
+            key, value = args
+            if type(key) is str and type(value) is str and len(key) + len(value) <= _SURELY_SHORT:
+                return self.write(key, value)
         match operation, args:
             case ("read" | "delete", (key,)):
                 command = Command(0, 0, 0, operation, key)

@@ -16,8 +16,9 @@ from collections.abc import Collection
 
 from paxos_impl.agent import Component, Context
 from paxos_impl.members import Membership
-from paxos_impl.messages import Value
+from paxos_impl.messages import Ballot, Value
 from paxos_impl.proposing.collector import PromiseCollector
+from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.proposing.slots import Proposal, Slots
 
 
@@ -28,6 +29,8 @@ class Quorums(Component):
         self.collector = collector
         self.fixed = not self.config.by_decree
         self.fixed_size = self.config.quorum
+        self._last_promised: tuple[Ballot, Membership] | None = None
+        """A leader asks ``promised_by`` after every event, and its promises no longer change. This caches the answer."""
 
     def is_quorum(self, nodes: Collection[int], size: int) -> bool:
         """Any two quorums intersect: a quorum has ``size`` acceptors, each counted once (PTP section 2.1, B2)."""
@@ -93,10 +96,16 @@ class Quorums(Component):
 
     def promised_by(self, members: Membership) -> bool:
         """A quorum of these members has promised. A promise from before a node's readmission does not count."""
+        leadership = self.collector.leadership
+        if (leadership.ballot, members) == self._last_promised:
+            return True
         promised_in = self.collector.promised_in
-        return self.is_quorum_among(
-            members, [one for one in self.collector.promised() if self.is_member(one, promised_in.get(one, 0), members)]
-        )
+        counted = [one for one in self.collector.promised() if self.is_member(one, promised_in.get(one, 0), members)]
+        if not self.is_quorum_among(members, counted):
+            return False
+        if leadership.state == LEADING:
+            self._last_promised = (leadership.ballot, members)
+        return True
 
     # -- phase 2 ------------------------------------------------------------------------------------------------------
 
