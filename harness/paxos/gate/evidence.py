@@ -1,19 +1,13 @@
 """Stores the run that broke a rule, with its report and explanation."""
 
-import json
 import shutil
-import subprocess
-import sys
 from pathlib import Path
-from typing import Any
 
-from harness.paxos.gate.revision import CannotRun, Revision, environment_for
+from harness.paxos.gate.revision import CannotRun, Revision, run_torture
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Check, Checked, Failed
 from harness.record.store import new_run_directory
 from harness.regression.result import Broken
-
-COMMAND_TIMEOUT_S = 120
 
 
 def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broken:
@@ -27,13 +21,13 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
         return Broken(what, outcome.rule, outcome.sentence, _keep_plan(violated.request, session.head, store))
     if outcome.directory:
         directory = str(shutil.move(outcome.directory, store / "gate"))
-        _torture(code, "report", str(Path(directory).absolute()))
+        run_torture(code, "report", str(Path(directory).absolute()))
     else:
         directory = _record(outcome.plan, session.scratch, code, store)
         if _base_fails_too(outcome, session.base):
             what += ", on which the base breaks this rule too"
     if directory:
-        _torture(code, "explain", str(Path(directory).absolute()), "--store", str(session.scratch / "store"))
+        run_torture(code, "explain", str(Path(directory).absolute()), "--store", str(session.scratch / "store"))
     return Broken(what, outcome.rule, outcome.sentence, directory)
 
 
@@ -57,19 +51,6 @@ def _keep_plan(request: Check, head: Revision, store: Path) -> str:
 def _record(plan: bytes, scratch: Path, code: Path, store: Path) -> str:
     file = scratch / "plan.json"
     file.write_bytes(plan)
-    printed = _torture(code, "run", "--backend", "simulator", "--plan", str(file), "--store", str(store.absolute()))
+    printed = run_torture(code, "run", "--backend", "simulator", "--plan", str(file), "--store", str(store.absolute()))
     recorded = printed.get("run_directory")
     return str(store / "gate" / Path(recorded).name) if recorded else ""
-
-
-def _torture(code: Path, *arguments: str) -> dict[str, Any]:
-    """What the command printed. It is empty if the command failed, which must not hide the violation."""
-    command = [sys.executable, "-m", "harness", *arguments, "--json"]
-    try:
-        done = subprocess.run(
-            command, cwd=code, env=environment_for(code), capture_output=True, timeout=COMMAND_TIMEOUT_S, check=False
-        )
-        printed: dict[str, Any] = json.loads(done.stdout)
-    except (subprocess.TimeoutExpired, ValueError):
-        return {}
-    return printed

@@ -30,6 +30,7 @@ from harness.paxos.gate.revision import (
     copy_packages,
 )
 from harness.paxos.gate.search import Search
+from harness.paxos.gate.server_search import ServerSearch
 from harness.paxos.gate.session import Moment, Session, Violated
 from harness.paxos.meters.requests import Check, Failed
 from harness.record.own_commit import PACKAGE_ROOT
@@ -45,6 +46,7 @@ from harness.temporary import TemporaryDirectory, remove_leftovers
 FIRST_SEARCH_UNTIL = 0.15
 COSTS_UNTIL = 0.65
 RECOVERY_UNTIL = 0.8
+SERVER_UNTIL = 0.9
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -77,7 +79,7 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
         lines = _prepare_trees(scratch, root, repository, change, changed)
         code = root if change is None or change.in_working_tree else scratch / "head"
         with _session(scratch, len(lines), options, listener, began) as session:
-            gate = _Gate(session, lines, list(changed), result)
+            gate = _Gate(session, lines, list(changed), result, ServerSearch(session, code, options.store))
             gate.run(code, options.store)
     remove_leftovers()  # of real processes that were killed
     return gate.result
@@ -138,8 +140,11 @@ def _session(scratch: Path, probes: int, options: Options, listener: Listener, b
 
 
 class _Gate:
-    def __init__(self, session: Session, lines: Sequence[Line], files: Sequence[str], result: GateResult) -> None:
+    def __init__(
+        self, session: Session, lines: Sequence[Line], files: Sequence[str], result: GateResult, server: ServerSearch
+    ) -> None:
         self._session = session
+        self._server = server
         self._result = result
         real_files_changed = any(path.startswith(sources.REAL_PROCESSES) for path in files)
         self._real = RealChecks(session, real_files_changed) if sys.platform == "linux" else None
@@ -182,6 +187,9 @@ class _Gate:
         if self.result.worse:
             session.notes.append("the search ended early, because of the regression")
             return
+        if self._search.needs_server and (broken := self._server.run(SERVER_UNTIL)):
+            self._result = replace(self._result, broken=(broken,))
+            return
         self._search.run(until=1.0)
         self._search.collect_real_runs(block=True)
 
@@ -197,7 +205,7 @@ class _Gate:
     @property
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
-        unknown = [*self._costs.unknown, *self._real_costs.unknown]
+        unknown = [*self._costs.unknown, *self._real_costs.unknown, *self._server.unknown]
         notes = list(self._session.notes)
         first_round = None
         if self._recovery is not None:

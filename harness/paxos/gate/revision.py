@@ -2,6 +2,7 @@
 
 import contextlib
 import importlib.util
+import json
 import marshal
 import os
 import pickle
@@ -104,6 +105,19 @@ def environment_for(tree: Path) -> dict[str, str]:
     unwanted = ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "PYTHONOPTIMIZE")
     inherited = {name: value for name, value in git_environment().items() if name not in unwanted}
     return inherited | {"PYTHONPATH": str(tree), "PYTHONHASHSEED": "0", "OPENBLAS_NUM_THREADS": "1"}
+
+
+def run_torture(code: Path, *arguments: str, timeout_s: float = 120) -> dict[str, Any]:
+    """Run a command of the revision in ``code``. Returns what it printed, or nothing if it failed."""
+    command = [sys.executable, "-m", "harness", *arguments, "--json"]
+    try:
+        done = subprocess.run(
+            command, cwd=code, env=environment_for(code), capture_output=True, timeout=timeout_s, check=False
+        )
+        printed: dict[str, Any] = json.loads(done.stdout)
+    except (subprocess.TimeoutExpired, ValueError):
+        return {}
+    return printed
 
 
 class Revision:

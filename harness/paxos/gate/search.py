@@ -7,6 +7,7 @@ from harness.paxos.gate.real_checks import RealChecks
 from harness.paxos.gate.revision import Answer
 from harness.paxos.gate.scenarios import SIMULATED
 from harness.paxos.gate.session import Session
+from harness.paxos.gate.sources import LIBRARY
 from harness.paxos.meters.requests import Check
 from harness.regression.aim import Aim, Choice
 from harness.regression.changed_lines import Line
@@ -77,6 +78,11 @@ class Search:
         if self._real is None:
             return False
         return self._real.files_changed or bool(self._changed & (self._runs_by_line.keys() - self._simulated))
+
+    @property
+    def needs_server(self) -> bool:
+        """Whether the change has code that the library's TCP server may run, but the simulator has not."""
+        return any(self._lines[index].path.startswith(LIBRARY) for index in self._changed - self._simulated)
 
     @property
     def reach(self) -> Reach:

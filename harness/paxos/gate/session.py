@@ -55,10 +55,13 @@ class Session:
     runs: int = 0
     """The checked runs of the newer code."""
     notes: list[str] = field(default_factory=list)
+    other_processor_s: float = 0.0
+    """Used by processes other than those of the revisions."""
 
     def spent(self) -> float:
         """The share of the budget that is used up. It counts processor time, so a busy machine checks no less."""
         workers_s = sum(revision.processor_s for revision in (self.head, self.probed, self.base) if revision)
+        workers_s += self.other_processor_s
         per_job_s = (workers_s + time.process_time() - self.began.processor_s) / self.jobs
         real_s = time.monotonic() - self.began.real_s
         return max(per_job_s, real_s / MAX_STRETCH) / self.budget_s

@@ -13,6 +13,8 @@ SURROUNDINGS = ("harness/paxos/", "harness/ipc/", "nemesis/", "harness/plugins/p
 """What configures, hosts and checks the system."""
 UNUSED = ("paxos_impl/mutants/", "harness/paxos/mutation/")
 REAL_PROCESSES = ("paxos_impl/process/", "paxos_impl/ipc/", "harness/ipc/", "harness/paxos/backends/real/")
+LIBRARY = ("paxos_impl/process/", "paxos_impl/calls.py", "paxos_impl/comparing.py", "paxos_impl/settings.py")
+"""What the library's TCP server has besides the protocol."""
 
 
 def matters(path: str) -> bool:

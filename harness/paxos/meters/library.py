@@ -4,6 +4,7 @@ import tempfile
 from typing import Any
 
 import paxos_impl
+from harness.paxos.meters import files_contract
 from harness.paxos.meters.requests import Checked
 
 COMMANDS_PER_ROUND = 100
@@ -34,6 +35,8 @@ def check(store: str) -> Checked:
     """Append while each node is down in turn, restart the whole cluster, and read back."""
     if not hasattr(paxos_impl, "Cluster"):
         return Checked()
+    if (files := files_contract.check(store)).rule:
+        return files
     try:
         positions, entries = _append_and_read(tempfile.mkdtemp(dir=store))
     except paxos_impl.NodeFailed as error:

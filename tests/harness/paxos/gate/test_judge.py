@@ -1,6 +1,7 @@
 """The gate on plain edits to a copy of the project."""
 
 import ast
+import os
 import shutil
 from contextlib import closing
 
@@ -11,10 +12,12 @@ from harness.api.listener import Listener
 from harness.paxos.gate import real_checks, recovery, scenarios, search, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
+from harness.paxos.meters import files_contract
 from harness.paxos.meters.requests import Check
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import TARGET_VARIABLES
 from nemesis.plan import decode_plan
+from paxos_impl.process.files import DirectoryFiles
 from tests.harness.regression.repositories import commit, new_repository
 
 IN_VERSION_0_3 = {
@@ -155,6 +158,23 @@ def test_library_check_rejects_swapped_results_and_accepts_the_real_client(proje
         with closing(Revision(project.top)) as revision:
             outcomes.append(revision.ask(request).value.rule)
     assert outcomes == ["", "library/wrong-result"]
+
+
+@pytest.mark.parametrize(
+    ("method", "edit", "blamed"),
+    [
+        ("sync", lambda files, name: os.fdatasync(files._open[name].fd), ""),
+        ("sync", lambda files, name: files._open[name].size and os.fdatasync(files._open[name].fd), "is not durable"),
+        ("sync_directory", lambda files: None, "names of the files are not durable"),
+        ("truncate", lambda files, name, size: None, "does not hold what was written"),
+    ],
+)
+def test_real_files_must_keep_the_promises_of_the_simulated_ones(method, edit, blamed, monkeypatch, tmp_path):
+    monkeypatch.setattr(DirectoryFiles, method, edit)
+    monkeypatch.setattr(files_contract, "SIZES", (1, 2))
+    checked = files_contract.check(str(tmp_path))
+    assert checked.rule == ("library/files" if blamed else "")
+    assert blamed in checked.sentence
 
 
 @pytest.mark.slow
