@@ -1,4 +1,4 @@
-"""A candidate's received promises. An acceptor splits a long promise into pages, each covering a range of slots.
+"""Paged promises. An acceptor splits a long promise into pages, each covering a range of slots; a candidate joins them.
 
 Rules (Paxos Made Simple, section 2.2)
 * A promise counts only when its pages cover every requested slot. Pages are joined by slot range, not counted, because
@@ -8,14 +8,37 @@ Rules (Paxos Made Simple, section 2.2)
 """
 
 from collections import Counter
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 import msgspec
 
-from paxos_impl.messages import Ballot, PastVote, Promise
+from paxos_impl.messages import Ballot, PastVote, Promise, value_bytes
 
 AFTER_ALL_SLOTS = 1 << 62
 """The end of a last page, which covers all further slots."""
+_VOTE_OVERHEAD_BYTES = 32
+"""The estimated size of a ``PastVote`` without its value."""
+
+
+def pages_of_votes(
+    votes: Iterable[PastVote], first_slot: int, page_bytes: int
+) -> Iterator[tuple[int, tuple[PastVote, ...], bool]]:
+    """Yields (the first slot that a page covers, its votes, whether it is the last). The last one may be empty."""
+    page: list[PastVote] = []
+    size = 0
+    start = first_slot
+    for vote in votes:
+        if vote.slot < first_slot:
+            continue  # unrequested votes could fill every page of the answer
+        page.append(vote)
+        size += _VOTE_OVERHEAD_BYTES + value_bytes(vote.value)
+        if size >= page_bytes:
+            yield start, tuple(page), False
+            page = []
+            size = 0
+            start = vote.slot + 1
+    yield start, tuple(page), True
 
 
 class PromiseBook:

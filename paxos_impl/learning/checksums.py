@@ -16,6 +16,17 @@ Rules (Paxos Made Live, section 6.2)
 * Logs therefore cannot be compacted without such a majority.
   With separate roles, tolerating a long outage of one learner takes three.
 
+A learner is in one of four states. Each field holds the slot whose checksum has led to the state, or 0.
+
+============  =============  ==========================================  =====================================
+state         field          begins when                                 ends when
+============  =============  ==========================================  =====================================
+sound         (none)         a majority has the same checksum            the next checksum is computed
+waiting       ``undecided``  this learner has computed a checksum        a majority has the same or another one
+in doubt      ``doubted``    it has waited, and some checksums differ    a majority has the same or another one
+damaged       ``damaged``    a majority has another checksum             the state is rebuilt up to that slot
+============  =============  ==========================================  =====================================
+
 With ``checksum_every`` 0, nothing is compared and snapshots are used immediately.
 """
 
@@ -97,12 +108,14 @@ class Checksums(Component):
         """
         cannot_lead = self.context.forgot and self.node in self.checksum_voters()
         distinct_checksums = set(self.reported.get(slot, {}).values())
-        needed = 1 if cannot_lead else 2
-        return len(distinct_checksums) >= needed
+        if cannot_lead:
+            return bool(distinct_checksums)
+        return len(distinct_checksums) > 1
 
     def may_be_confirmed(self, slot: int) -> bool:
         """A checksum of the state after this slot is about to be computed."""
-        return slot == self.decree_slot and self.scans.summing is None and not (self.damaged or self.chosen.recovering)
+        can_compute = self.scans.summing is None and not self.damaged and not self.chosen.recovering
+        return slot == self.decree_slot and can_compute
 
     def begin_checksum(self) -> None:
         """The checksum covers the state between two slots."""
@@ -143,7 +156,9 @@ class Checksums(Component):
 
         Uses a timer, since reads may not advance the log.
         """
-        return self.scans.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
+        is_computing = self.scans.summing is not None
+        others_may_be_computing = self.undecided > 0 and "slower_sums" in self.context.timers
+        return is_computing or others_may_be_computing
 
     def last_checksum(self) -> int:
         """The slot from which a leader counts to the next decree.
@@ -216,20 +231,29 @@ class Checksums(Component):
     def on_comparison_due(self) -> None:
         """Ask the silent learners until a majority agrees. If checksums differ meanwhile, the state is in doubt."""
         reported = self.reported.get(self.undecided, {})
-        applied = self.applier.applied
         if self.node not in reported:
             return
-        if len(set(reported.values())) > 1 and not self.doubted:
-            self.doubted = self.undecided
-            self.context.gate.withdraw_answers()
-            self.trace("state_doubted", None, self.doubted, None, sorted(reported.items()))
+        checksums_differ = len(set(reported.values())) > 1
+        if checksums_differ and not self.doubted:
+            self._begin_to_doubt(reported)
         for learner in self.config.learners:
             if learner not in reported:
                 self.send(learner, StateChecksum(self.undecided, reported[self.node], asks=True))
         self.set_timer("compare", self.config.election_timeout_ns)
+        self._sum_stalled_state()
+
+    def _begin_to_doubt(self, reported: Mapping[int, int]) -> None:
+        self.doubted = self.undecided
+        self.context.gate.withdraw_answers()
+        self.trace("state_doubted", None, self.doubted, None, sorted(reported.items()))
+
+    def _sum_stalled_state(self) -> None:
+        """Learners in doubt do not lead, so no further decree may come. They then compare the state where it stopped."""
+        applied = self.applier.applied
         is_stalled = self.applied_when_asked == applied
         self.applied_when_asked = applied
-        if self.doubted and is_stalled and applied > self.undecided and self.scans.summing is None:
+        is_new_state = applied > self.undecided
+        if self.doubted and is_stalled and is_new_state and self.scans.summing is None:
             self.begin_checksum()
 
     def on_confirmed(self, slot: int) -> None:
@@ -244,7 +268,8 @@ class Checksums(Component):
 
     def on_damaged(self, slot: int, checksums: list[int]) -> None:
         """A majority has a different state after this slot: discard this one."""
-        self.damaged, self.doubted = slot, 0
+        self.damaged = slot
+        self.doubted = 0
         self.context.gate.withdraw_answers()
         self.trace("state_damaged", None, slot, None, checksums)
         self.set_timer("rebuild", self.config.heartbeat_ns)
