@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from textwrap import indent
 from typing import Protocol
-from xml.etree import ElementTree as ET
 
 from harness.checkers.anomalies.causes import without_faults
 from harness.files import write_atomically
@@ -15,6 +14,7 @@ from harness.record.log_warnings import LogWarnings
 from reports import caveats
 from reports.explanation import abridged
 from reports.failure import explain_command
+from reports.junit_document import Case, CaseOutcome, Tag, junit_document
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.summary import (
     MAX_ANNOTATIONS,
@@ -170,23 +170,21 @@ def _annotations(campaign: Outcome) -> str:
 def _junit_xml(campaign: Outcome) -> bytes:
     """A new finding is a failure, and a known one is skipped. One more test case stands for the campaign itself."""
     name = shown(campaign.system or "campaign", 120)
-    root = ET.Element("testsuites")
-    suite = ET.SubElement(root, "testsuite", name=name)
+    cases = []
     titles: Counter[str] = Counter()
     for finding in campaign.findings:
         title = shown(finding.title, 200)
         titles[title] += 1
         unique = title if titles[title] == 1 else f"{title} #{titles[title]}"
-        case = ET.SubElement(suite, "testcase", name=unique, classname=name)
-        tag = "failure" if finding.status == NEW else "skipped"
-        outcome = ET.SubElement(case, tag, message=shown(f"{finding.label} {headline(finding)}", 500))
-        outcome.text = f"{shown(description(finding), 2000)}\n{shown(finding.command, 2000)}"
-    whole = ET.SubElement(suite, "testcase", name="campaign", classname=name)
-    if campaign.verdict != "PASS" and suite.find("testcase/failure") is None:
-        tag = "failure" if campaign.verdict == "FAIL" else "error"
-        ET.SubElement(whole, tag, type=campaign.verdict, message=shown(campaign.sentence, 500))
-    for total, path in {"tests": "*", "failures": "*/failure", "errors": "*/error", "skipped": "*/skipped"}.items():
-        for element in (root, suite):
-            element.set(total, str(len(suite.findall(path))))
-    ET.indent(root)
-    return bytes(ET.tostring(root, encoding="UTF-8", xml_declaration=True)) + b"\n"
+        details = f"{shown(description(finding), 2000)}\n{shown(finding.command, 2000)}"
+        tag: Tag = "failure" if finding.status == NEW else "skipped"
+        cases.append(Case(name, unique, CaseOutcome(tag, f"{finding.label} {headline(finding)}", text=details)))
+    cases.append(Case(name, "campaign", _unexplained_verdict(campaign)))
+    return junit_document(name, cases).encode()
+
+
+def _unexplained_verdict(campaign: Outcome) -> CaseOutcome | None:
+    """None if the campaign has passed, or a new finding accounts for its verdict."""
+    if campaign.verdict == "PASS" or any(finding.status == NEW for finding in campaign.findings):
+        return None
+    return CaseOutcome("failure" if campaign.verdict == "FAIL" else "error", campaign.sentence, campaign.verdict)

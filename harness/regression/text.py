@@ -4,9 +4,9 @@ import shlex
 import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import groupby
-from xml.etree import ElementTree as ET
 
 from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult, is_accepted
+from reports.junit_document import Case, CaseOutcome, junit_document
 from reports.palette import VERDICT_SIGNS
 from reports.summary import code, table, text
 from reports.wording import count, shown
@@ -197,49 +197,35 @@ def _markdown_row(finding: Finding) -> tuple[str, ...]:
 
 def junit_xml(result: GateResult) -> str:
     """One case for safety and one for each metric. A regression in an advisory metric is reported, but passes."""
-    cases = [_safety(result)]
+    cases = [Case("gate.safety", "no rule is broken", _safety(result))]
     for comparison in result.comparisons:
         cases += [_case(comparison, finding, result.accepted) for finding in comparison.findings]
-    cases += [_unknown(number, why) for number, why in enumerate(result.unknown, 1)]
-    failures = sum(case.find("failure") is not None for case in cases)
-    errors = sum(case.find("error") is not None for case in cases)
-    totals = {"tests": str(len(cases)), "failures": str(failures), "errors": str(errors)}
-    root = ET.Element("testsuites", totals)
-    suite = ET.SubElement(root, "testsuite", {"name": "torture gate", **totals}, skipped="0")
-    suite.extend(cases)
-    ET.indent(root)
-    return '<?xml version="1.0" encoding="UTF-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
+    for number, why in enumerate(result.unknown, 1):
+        cases.append(Case("gate", f"comparison {number}", CaseOutcome("error", why, "cannot tell")))
+    return junit_document("torture gate", cases)
 
 
-def _safety(result: GateResult) -> ET.Element:
-    case = ET.Element("testcase", classname="gate.safety", name="no rule is broken")
+def _safety(result: GateResult) -> CaseOutcome | None:
     if result.broken:
         first = result.broken[0]
-        failure = ET.SubElement(case, "failure", type=shown(first.rule, 120), message=shown(first.sentence, 500))
-        failure.text = "\n".join(
+        lines = (
             f"{shown(broken.what, 80)}: {shown(broken.rule, 120)}: {shown(broken.sentence, 400)}"
             for broken in result.broken[:MAX_VIOLATIONS]
         )
-    elif result.interrupted:
-        ET.SubElement(case, "error", type="interrupted", message=result.sentence)
-    return case
+        return CaseOutcome("failure", first.sentence, first.rule, "\n".join(lines))
+    if result.interrupted:
+        return CaseOutcome("error", result.sentence, "interrupted")
+    return None
 
 
-def _case(comparison: Comparison, finding: Finding, accepted: Sequence[str]) -> ET.Element:
-    case = ET.Element("testcase", classname=f"gate.{comparison.kind.replace(' ', '-')}", name=finding.metric)
+def _case(comparison: Comparison, finding: Finding, accepted: Sequence[str]) -> Case:
     message = f"{finding.base} to {finding.head}: {DECISION_WORDS[finding.decision]}: {finding.sentence}"
     message = "; ".join([message, *finding.causes])
     counts = comparison.hard and not is_accepted(finding.metric, accepted)
     if finding.decision == "worse" and counts:
-        ET.SubElement(case, "failure", type="regression", message=shown(message, 500))
+        outcome = CaseOutcome("failure", message, "regression")
     elif finding.decision == "unknown" and counts:
-        ET.SubElement(case, "error", type="cannot tell", message=shown(message, 500))
+        outcome = CaseOutcome("error", message, "cannot tell")
     else:
-        ET.SubElement(case, "system-out").text = shown(message, 500)
-    return case
-
-
-def _unknown(number: int, why: str) -> ET.Element:
-    case = ET.Element("testcase", classname="gate", name=f"comparison {number}")
-    ET.SubElement(case, "error", type="cannot tell", message=shown(why, 500))
-    return case
+        outcome = CaseOutcome("system-out", text=shown(message, 500))
+    return Case(f"gate.{comparison.kind.replace(' ', '-')}", finding.metric, outcome)
