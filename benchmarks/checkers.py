@@ -28,7 +28,6 @@ from rich.table import Table
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import CasRegister
-from harness.checkers.linearizability.witness import check_witness
 from harness.checkers.linearizability.zones import CAS, READ, WRITE, Columns, check_columns
 from harness.histories.export import write_edn, write_native
 from harness.histories.reader import read_history
@@ -44,13 +43,7 @@ NONE = -1
 
 
 def columns(operations: int, keys: int, clients: int, *, cas: bool = False, seed: int = 1) -> Columns:
-    """A linearizable history of registers, in which every written value is unique."""
-    history, _ = with_log(operations, keys, clients, cas=cas, seed=seed)
-    return history
-
-
-def with_log(operations: int, keys: int, clients: int, *, cas: bool = False, seed: int = 1) -> tuple[Columns, Ints]:
-    """Like ``columns``, but also returns each operation's position in the linearization.
+    """A linearizable history of registers, in which every written value is unique.
 
     Each operation takes effect at a random time between its call and its return, and finds the value of that time.
     """
@@ -75,11 +68,7 @@ def with_log(operations: int, keys: int, clients: int, *, cas: bool = False, see
     expected[order] = np.where(kind[order] == CAS, found, NONE)
     key_of_value = np.concatenate((np.arange(keys), key[order][writes]))
     is_initial = np.arange(len(key_of_value)) < keys
-    history = Columns(kind, cluster=value, source=expected, call=call, ret=ret, key_of=key_of_value, initial=is_initial)
-
-    position = np.empty(count, np.int64)
-    position[np.argsort(effect_time, kind="stable")] = np.arange(count)
-    return history, position
+    return Columns(kind, cluster=value, source=expected, call=call, ret=ret, key_of=key_of_value, initial=is_initial)
 
 
 def _value_ids(key: Ints, writes: NDArray[np.bool_], keys: int) -> tuple[Ints, Ints]:
@@ -321,14 +310,6 @@ def search_rows(table: Table, size: int) -> None:
     )
 
 
-def witness_rows(table: Table, size: int) -> None:
-    """Verifying a given order, such as that of the Paxos log."""
-    for keys in (1, 100):
-        history, place = with_log(size, keys=keys, clients=10)
-        assert check_witness(history, place) is None
-        row(table, f"witness, {keys} keys", size, best(partial(check_witness, history, place)))
-
-
 def record_rows(table: Table, size: int) -> None:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "c.rows"
@@ -451,7 +432,6 @@ def main(quick: bool, huge: bool) -> None:
     search_rows(table, 20_000 // scale)
     agreement_rows(table, 1_000_000 // scale)
     online_rows(table, 20_000 // scale)
-    witness_rows(table, 1_000_000 // scale)
     record_rows(table, 1_000_000 // scale)
     import_rows(table, 100_000 // scale)
     cold_start_rows(table, 1_000_000 // scale)

@@ -41,6 +41,7 @@ MODULES: dict[str, str] = {
     "harness.checkers.linearizability.models.own_check": "harness.checkers.linearizability.models.invariant",
     "harness.checkers.linearizability.models.owned_lock": "harness.checkers.linearizability.models.locks",
     "harness.checkers.linearizability.models.reentrant_lock": "harness.checkers.linearizability.models.locks",
+    "harness.checkers.linearizability.witness": "harness._compat.witness_engine",
     "harness.checkers.linearizable": "harness.checkers.recorded.linearizable",
     "harness.checkers.liveness": "harness.paxos.checkers.liveness",
     "harness.checkers.local_reads": "harness.paxos.checkers.local_reads",

@@ -91,6 +91,18 @@ TYPES_ONLY = {
 """The only imports that may point upwards or close a cycle, and only for mypy. A thread knows its machine, and a machine
 its threads, its disk and the network."""
 MAX_FILES_IN_TYPE_CYCLE = 15
+LOADED_BY_SHORT_NAME = {
+    "harness.commands": "harness/cli.py",
+    "harness.examples": "harness/[cs]*/*.py",
+    "harness.systems": "harness/systems/find.py",
+    "harness.paxos.meters": "harness/paxos/gate/revision.py",
+    "harness.paxos.strategies": "harness/plugins/paxos.toml",
+    "nemesis": "nemesis/*.py",
+    "nemesis.faults": "nemesis/faults/__init__.py",
+    "nemesis.strategies": "nemesis/strategies/*.py",
+    "paxos_impl.mutants": "paxos_impl/mutants/*.py",
+}
+"""A package -> the files that load its modules by their last names."""
 
 
 def package_of(module: str) -> str:
@@ -152,6 +164,20 @@ def test_every_package_has_its_layer() -> None:
 
 def test_no_module_is_imported_by_its_old_path() -> None:
     assert [edge for edge in edges() if edge[1] not in imports()] == []
+
+
+def test_every_module_is_used_by_the_product() -> None:
+    """A module that only tests or benchmarks import is dead. If a release had it, it belongs in ``harness/_compat``."""
+    product = {module: path for module, path in sources().items() if not module.startswith("harness._compat")}
+    used = {module for user, module in edges() if user in product}
+    for path in (*product.values(), *ROOT.glob("harness/**/*.toml"), *ROOT.glob("*.py"), ROOT / "Makefile"):
+        used.update(re.findall(r"\b[a-z_]+(?:\.\w+)+", path.read_text()))
+    for package, pattern in LOADED_BY_SHORT_NAME.items():
+        words = {word for path in ROOT.glob(pattern) for word in re.findall(r"\w[\w-]*", path.read_text())}
+        used.update(f"{package}.{word.replace('-', '_')}" for word in words)
+    used.update(module for module in product if module.startswith(f"{VIRTUAL}.calls."))  # it imports all its modules
+    entry_points = ("__init__", "__main__")
+    assert [module for module, path in product.items() if module not in used and path.stem not in entry_points] == []
 
 
 def test_nothing_is_imported_from_a_layer_above() -> None:

@@ -5,8 +5,6 @@
 * *zones* checks registers, compare-and-set chains, lists and texts whose values are unique, all keys in one pass.
 * *levels* checks grow-only sets, and *dependencies* checks transactions.
 * *search* takes the rest key by key, smallest first, until a key has no legal order or the budget runs out.
-
-The *witness* engine needs a decided log and has its own entry point, ``witness.check_witness``.
 """
 
 from typing import Any, Literal

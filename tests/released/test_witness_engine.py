@@ -1,4 +1,4 @@
-"""Verifying a decided log as the order of operations, compared with brute force."""
+"""The retired engine that verifies a decided log as the order of operations, compared with brute force."""
 
 from __future__ import annotations
 
