@@ -46,7 +46,7 @@ _FOREIGN_LINES = 2
 """Other threads may print this many lines into a traceback."""
 
 _HEADER = re.compile(r"(Exception Group )?Traceback \(most recent call last\)")
-_FRAME = re.compile(r'\s+File "(?P<file>.*)", line \d+,? in (?P<function>\S+)')
+_FRAME = re.compile(r'\s+File "(?P<file>.*)", line (?P<line>\d+),? in (?P<function>\S+)')
 _EXCEPTION = re.compile(r"[A-Za-z_][\w.<>]*(: |:?$)")
 _BUG = re.compile(rf"AssertionError\b|{PROGRAMMING_ERROR}")
 _MARGIN = re.compile(r"((?:  )+)(?:\|(?: |$)|\+ (?=Exception Group))")
@@ -58,6 +58,7 @@ _CONTEXT = "During handling of the above exception"
 class Frame(NamedTuple):
     file: str
     function: str
+    line: int
 
 
 @dataclass
@@ -100,7 +101,7 @@ def without_margin(line: str) -> str:
 
 def frame_in(line: str) -> Frame | None:
     frame = _FRAME.match(without_margin(line[:LONGEST_LINE]))
-    return Frame(frame["file"], frame["function"]) if frame else None
+    return Frame(frame["file"], frame["function"], int(frame["line"])) if frame else None
 
 
 def is_header(line: str) -> bool:
@@ -113,6 +114,12 @@ def first_below(lines: Sequence[str], header: int) -> Raised | None:
     if "Exception Group" in lines[header]:  # its members follow it
         return next(iter(reader.read_all()), None)
     return next(reader.read(), None)
+
+
+def last_raised(lines: Sequence[str]) -> Raised | None:
+    """The last exception in the output of a process, which has typically ended it."""
+    found = _around(lines, len(lines))
+    return found[-1] if found else None
 
 
 def raised_at(lines: Sequence[str], position: int) -> Raised | None:

@@ -1,14 +1,11 @@
 """Where an agent on a real process crashed, from the traceback in its log."""
 
-import re
-
+from harness.findings.python_tracebacks import last_raised
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.source import frame_in, place
 from harness.record.explanation import Event
 from harness.record.results import Violation
 from reports.model import RunModel, run_time
-
-_FRAME = re.compile(r'File "(.+)", line (\d+), in (\S+)')
 
 
 def recorded_crash(model: RunModel, violation: Violation) -> Account:
@@ -22,8 +19,10 @@ def recorded_crash(model: RunModel, violation: Violation) -> Account:
         log = (model.directory / "logs" / f"{agent}.{next(incarnations, 1)}.log").read_text(errors="replace")
     except OSError:
         return Account()
-    last_traceback = log.rpartition("Traceback (most recent call last)")[2]
-    frames = [frame_in(file, int(line), function) for file, line, function in _FRAME.findall(last_traceback)]
+    raised = last_raised(log.splitlines())
+    if raised is None:
+        return Account()
+    frames = [frame_in(frame.file, frame.line, frame.function) for frame in raised.frames]
     stack = tuple(frame for frame in reversed(frames) if frame is not None)
     if not stack:
         return Account()
