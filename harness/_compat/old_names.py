@@ -254,8 +254,9 @@ NAMES: dict[str, dict[str, str]] = {
         "LONGEST_LIST": "MAX_ITEMS_SHOWN",
     },
     "harness.checkers.recorded.evidence": {
-        "KEEPS_AWAY": "DISABLING_KINDS",
-        "LEAST_WINDOW_NS": "MIN_WINDOW_NS",
+        "KEEPS_AWAY": "harness.checkers.recorded.fault_results:DISABLING_KINDS",
+        "LEAST_WINDOW_NS": "harness.checkers.recorded.fault_results:MIN_WINDOW_NS",
+        "fault_results": "harness.checkers.recorded.fault_results:fault_results",
     },
     "harness.checkers.recorded.linearizable": {
         "around": "context_of",

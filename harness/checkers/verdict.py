@@ -20,6 +20,7 @@ from harness.checkers.case import Case
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.not_tried import not_tried
 from harness.checkers.recorded import availability, evidence
+from harness.checkers.recorded.fault_results import fault_results
 from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
@@ -132,7 +133,7 @@ def _check_evidence(case: Case) -> tuple[list[FaultResult], CheckResult]:
     steps: list[FaultResult] = []
 
     def check(case: Case) -> CheckResult:
-        steps.extend(evidence.fault_results(case))
+        steps.extend(fault_results(case))
         return evidence.check(case, tuple(step for step in steps if step.kind != VERIFY))
 
     result = guarded(evidence.NAME, evidence.ABOUT, check, case)

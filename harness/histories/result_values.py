@@ -1,7 +1,19 @@
-"""Decide whether an operation's result is data or a status.
+"""Decides whether an operation's result is data or a status, in a history file that has no fixed format.
 
-A read that returns ``"timeout"`` has probably timed out, unless a client wrote that word. So the rule is: a value that
-is written anywhere in the file is data. ``outcomes`` defines the statuses. ``f`` is the operation's function.
+A value that a client writes anywhere in the file is data. Otherwise:
+
+==================  ====================================  ====================================
+result              of                                    means
+==================  ====================================  ====================================
+true                a change, an acquire or a release     it succeeded
+false or "no"       a compare-and-set                     it found another value
+false               another of these                      it did not succeed
+"ok", "not found"   a read or a change                    that status (``outcomes.py``)
+"timeout", "error"  any operation                         that status
+-1, "NACK"          a change                              perhaps a status that we do not know
+==================  ====================================  ====================================
+
+The *changes* are the ``STATUS_FUNCTIONS``, such as write and delete, which return nothing but a status.
 """
 
 from collections.abc import Iterable, Mapping
@@ -12,50 +24,58 @@ from harness.histories.outcomes import Outcome, is_flag, is_http_status, outcome
 from harness.histories.status_fields import STATUS_FUNCTIONS, Record
 from harness.histories.unknown_fields import MAX_STATUS_VALUES
 
+_FLAG_FUNCTIONS = frozenset({*STATUS_FUNCTIONS, "acquire", "release"})
+"""These return true or false for their success."""
+
 
 class ResultValues:
+    """``user_names`` is the option ``--names``. ``write_results`` is what each write of the file returned."""
+
     def __init__(
         self, fields: Fields, user_names: Mapping[str, str], written: set[Any], write_results: Iterable[Any]
     ) -> None:
-        """``user_names``: the option ``--names``. ``write_results``: what each write of the file returned."""
         self._fields = fields
         self._user_names = user_names
         self._written = written
         numbers = [result for result in write_results if type(result) is int]
         self._writes_return_codes = _look_like_status_codes(numbers, written)
 
-    def status_in(self, result: Any, f: str) -> Outcome | None:
-        """The outcome that a result such as ``true`` or ``"timeout"`` stands for. None if the result is data."""
-        if is_flag(result) and (f in STATUS_FUNCTIONS or f in ("acquire", "release")):
-            return self._status_of_flag(result, f)
-        if f in STATUS_FUNCTIONS and str(result) in self._user_names:
+    def status_in(self, result: Any, function: str) -> Outcome | None:
+        """The outcome that the result stands for. None if the result is data."""
+        if is_flag(result) and function in _FLAG_FUNCTIONS:
+            return self._status_of_flag(result, function)
+        is_named_by_user = function in STATUS_FUNCTIONS and str(result) in self._user_names
+        if is_named_by_user:
             return outcome_of(result, self._user_names)
-        if isinstance(result, str) and result not in self._written and not result.isdecimal():
-            return self._status_of_word(result, f)
+        is_word = isinstance(result, str) and not result.isdecimal()
+        if is_word and result not in self._written:
+            return self._status_of_word(result, function)
         return None
 
-    def _status_of_flag(self, flag: Any, f: str) -> Outcome | None:
+    def _status_of_flag(self, flag: Any, function: str) -> Outcome | None:
         if flag:
             return "ok"
-        if f == "cas":
+        if function == "cas":
             return "differed"
-        return None if flag in self._written else "no"
+        if flag in self._written:  # the operation may have returned the previous value
+            return None
+        return "no"
 
-    def _status_of_word(self, word: str, f: str) -> Outcome | None:
-        if f == "cas" and word.lower() in ("false", "no"):
+    def _status_of_word(self, word: str, function: str) -> Outcome | None:
+        if function == "cas" and word.lower() in ("false", "no"):
             return "differed"
         outcome = outcome_of(word, self._user_names)
-        if f == "read" or f in STATUS_FUNCTIONS:
+        if function == "read" or function in STATUS_FUNCTIONS:
             return outcome
         # Other functions may return words that nobody wrote, so only a clear failure counts.
         return outcome if outcome in ("fail", "info") else None
 
-    def status_in_record(self, row: Record, result: Any, f: str) -> Outcome | None:
-        """Like ``status_in``, but a read's true or false is a status too if its value is in another field."""
-        has_separate_value = f == "read" and self._fields.get(row, "value") is not None
+    def status_in_record(self, row: Record, result: Any, function: str) -> Outcome | None:
+        """Like ``status_in``, but it also understands a read such as ``{"value": 5, "result": true}``."""
+        has_separate_value = function == "read" and self._fields.get(row, "value") is not None
         if has_separate_value and is_flag(result) and result not in self._written:
             return "ok" if result else "no"
-        return self.status_in(result, f)
+        return self.status_in(result, function)
 
     def split_tag(self, result: Any) -> tuple[Outcome, Any]:
         """Split ``["ok", 5]``, as Erlang and Go return it. Any other result gets the tag "ok"."""
@@ -72,13 +92,15 @@ class ResultValues:
             return result in self._written
         return result is not None and not self.status_in(result, "read")
 
-    def may_be_unknown_status(self, result: Any, f: str, argument: Any) -> bool:
+    def may_be_unknown_status(self, result: Any, function: str, argument: Any) -> bool:
         """Whether a change returned something like -1 or "NACK", rather than a revision or a written value."""
         if isinstance(result, (int, float)):
-            return result < 0 or (f == "write" and self._writes_return_codes)
+            is_status_code = function == "write" and self._writes_return_codes
+            return result < 0 or is_status_code
         if isinstance(argument, tuple):
             return False  # it may return a part of [key, value]
-        return result not in self._written and str(result) != str(argument)
+        echoes_argument = str(result) == str(argument)
+        return result not in self._written and not echoes_argument
 
 
 def _look_like_status_codes(numbers: list[int], written: set[Any]) -> bool:

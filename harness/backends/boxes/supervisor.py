@@ -42,7 +42,7 @@ from harness.backends.isolation.private_files import mount_scratch
 from harness.backends.isolation.subordinate_ids import reclaim
 from harness.backends.launcher import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
-from harness.backends.restored_files import restore_files
+from harness.backends.restoring_mounts import restore_files
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, print_to
 from harness.ipc.syscalls import pidfd_open

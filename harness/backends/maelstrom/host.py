@@ -43,7 +43,8 @@ from harness.backends.maelstrom.event_loop import EventLoop
 from harness.backends.maelstrom.latency import HostDelay, Latencies
 from harness.backends.maelstrom.message_log import MessageLog, MessageTrace
 from harness.backends.maelstrom.program import FINAL_READS, PeerMessage, Program
-from harness.backends.restored_files import Restoration, restore_files
+from harness.backends.restored_files import Restoration
+from harness.backends.restoring_mounts import restore_files
 from harness.clients.processes import run_load
 from harness.ipc.children import print_to
 from harness.ipc.syscalls import pidfd_open

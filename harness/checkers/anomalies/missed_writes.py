@@ -4,8 +4,9 @@ This only explains a violation that a checker has proved. It needs every value o
 built-in workloads, and finds nothing otherwise.
 """
 
-from collections.abc import Iterable, Iterator
-from typing import Any
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Sequence
+from typing import Any, ClassVar
 
 import msgspec
 
@@ -91,39 +92,30 @@ def _cas_accesses(op: Op) -> Iterator[Access]:
         yield Access(op, op.key, "write", freeze(new))
 
 
-class KeyHistory:
-    """The accesses to one key. They can explain a violation only if ``usable`` is true."""
+class KeyHistory(ABC):
+    """The accesses to one key. They can explain a violation only if ``usable`` is true.
 
-    def __init__(self, found: Iterable[Access]) -> None:
-        found = list(found)
+    What it means to miss a value differs between a register and a container; the two subclasses define it.
+    """
+
+    is_container: ClassVar[bool]
+
+    def __init__(self, found: Sequence[Access]) -> None:
         writes = [access for access in found if access.writes]
         self.writes = {write.value: write for write in writes}
-        self.is_container = any(write.f in APPENDING_FUNCTIONS for write in writes)
         self.reads = [access for access in found if not access.writes]
         self.usable = len(self.writes) == len(writes) and all(write.f in _KNOWN for write in writes)
-        if self.is_container:
-            self.usable &= all(isinstance(read.value, tuple | frozenset | None) for read in self.reads)
         self._answered = [access for access in found if access.op.type == "ok"]
-
-    def shows(self, read: Access, value: Any) -> bool:
-        return value in (read.value or ()) if self.is_container else bool(read.value == value)
 
     def miss(self, read: Access, write: Op | None = None) -> Miss | None:
         """Find the write that the read missed: the given one, or else the most recent."""
         missed = self._missed_by(read)
-        acknowledged = [access for access in missed if access.writes and (write is None or access.op == write)]
         if not missed:
             return None
-        newer = max(acknowledged or missed, key=lambda other: other.op.time_ns)
-        value = newer.value
-        if self.is_container and not newer.writes:
-            value = next(item for item in newer.value if not self.shows(read, item))
-        if self.is_container:
-            seen = [other for other in self.reads if self.shows(other, value)]
-        else:
-            values = {access.value for access in missed}
-            seen = [other for other in self.reads if other.value in values]
-        last_seen = max(seen, key=lambda other: other.op.time_ns, default=None)
+        acknowledged = [access for access in missed if access.writes and (write is None or access.op == write)]
+        newer = max(acknowledged or missed, key=_end_ns)
+        value = self._missed_value(read, newer)
+        last_seen = max(self._better_informed(value, missed), key=_end_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
 
     def caught_up(self, miss: Miss) -> bool:
@@ -136,25 +128,101 @@ class KeyHistory:
         """Yield a copy of ``miss`` for each read that lacks the value and began after the value was last seen."""
         since_ns = max(miss.newer.op.time_ns, miss.last_seen.op.time_ns if miss.last_seen else 0)
         for read in self.reads:
-            lacks = not self.shows(read, miss.value) if self.is_container else read.value == miss.read.value
-            if lacks and since_ns < read.op.start_ns:
+            if since_ns < read.op.start_ns and self._repeats(read, miss):
                 yield msgspec.structs.replace(miss, read=read)
 
+    def _ended_before(self, read: Access) -> list[Access]:
+        return [access for access in self._answered if access.op.time_ns < read.op.start_ns]
+
+    @abstractmethod
+    def shows(self, read: Access, value: Any) -> bool:
+        """Whether the read returned the value."""
+
+    @abstractmethod
     def _missed_by(self, read: Access) -> list[Access]:
         """The accesses that ended before ``read`` began, and prove a newer state than it returned."""
-        before = [access for access in self._answered if access.op.time_ns < read.op.start_ns]
-        if self.is_container:
-            contents = frozenset(read.value or ())
-            writes = [access for access in before if access.writes and access.value not in contents]
-            reads = (access for access in before if not access.writes)
-            return writes or [other for other in reads if not contents.issuperset(other.value or ())]
-        others = [access for access in before if access.value is not None and access.value != read.value]
+
+    @abstractmethod
+    def _missed_value(self, read: Access, newer: Access) -> Any:
+        """A value that ``newer`` wrote or saw, and ``read`` did not return."""
+
+    @abstractmethod
+    def _better_informed(self, value: Any, missed: list[Access]) -> list[Access]:
+        """The reads, at any time, that returned what was missed."""
+
+    @abstractmethod
+    def _repeats(self, read: Access, miss: Miss) -> bool:
+        """Whether the read has the same gap as that of ``miss``."""
+
+
+class RegisterHistory(KeyHistory):
+    """Each write replaces the value. A read misses a value if it returns an older one."""
+
+    is_container = False
+
+    def shows(self, read: Access, value: Any) -> bool:
+        return bool(read.value == value)
+
+    def _missed_by(self, read: Access) -> list[Access]:
+        with_values = (access for access in self._ended_before(read) if access.value is not None)
+        others = [access for access in with_values if access.value != read.value]
         if read.value is None:
             return others
-        # A register's other value is newer if it came after the returned one was established, or replaced it.
+        # Another value is newer if it came after the returned one was established, or replaced it.
         same = (access.op.time_ns for access in self._answered if access.value == read.value)
         established_ns = min(same, default=read.op.time_ns)
         return [other for other in others if other.op.start_ns > established_ns or _replaces(other, read.value)]
+
+    def _missed_value(self, read: Access, newer: Access) -> Any:
+        return newer.value
+
+    def _better_informed(self, value: Any, missed: list[Access]) -> list[Access]:
+        values = {access.value for access in missed}
+        return [read for read in self.reads if read.value in values]
+
+    def _repeats(self, read: Access, miss: Miss) -> bool:
+        return bool(read.value == miss.read.value)
+
+
+class ContainerHistory(KeyHistory):
+    """Each write adds an element to a list or set. A read misses an element if it does not contain it."""
+
+    is_container = True
+
+    def __init__(self, found: Sequence[Access]) -> None:
+        super().__init__(found)
+        self.usable &= all(isinstance(read.value, tuple | frozenset | None) for read in self.reads)
+
+    def shows(self, read: Access, value: Any) -> bool:
+        return value in (read.value or ())
+
+    def _missed_by(self, read: Access) -> list[Access]:
+        before = self._ended_before(read)
+        contents = frozenset(read.value or ())
+        if writes := [access for access in before if access.writes and access.value not in contents]:
+            return writes
+        return [access for access in before if not access.writes and not contents.issuperset(access.value or ())]
+
+    def _missed_value(self, read: Access, newer: Access) -> Any:
+        if newer.writes:
+            return newer.value
+        return next(element for element in newer.value if not self.shows(read, element))
+
+    def _better_informed(self, value: Any, missed: list[Access]) -> list[Access]:
+        return [read for read in self.reads if self.shows(read, value)]
+
+    def _repeats(self, read: Access, miss: Miss) -> bool:
+        return not self.shows(read, miss.value)
+
+
+def key_history(found: Sequence[Access]) -> KeyHistory:
+    """The history of the key to which all these accesses go."""
+    is_container = any(access.f in APPENDING_FUNCTIONS for access in found)
+    return ContainerHistory(found) if is_container else RegisterHistory(found)
+
+
+def _end_ns(access: Access) -> int:
+    return access.op.time_ns
 
 
 def _replaces(access: Access, value: Any) -> bool:

@@ -19,7 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.checkers.anomalies import causes
-from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, accesses
+from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, accesses, key_history
 from harness.checkers.blackbox.facts import final_rounds_ns, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
@@ -243,7 +243,7 @@ class Explainer:
 
     def _key_history(self, key: str) -> KeyHistory:
         if key not in self._key_histories:
-            self._key_histories[key] = KeyHistory(self._accesses.get(key, ()))
+            self._key_histories[key] = key_history(self._accesses.get(key, ()))
         return self._key_histories[key]
 
     @cached_property

@@ -1,10 +1,14 @@
-"""Finds protocol methods without side effects.
+"""Finds planted bugs whose effect can be seen by calling the correct method again.
 
-These can be called again to see whether a planted bug changed their result.
+This bug changes one answer, and nothing else::
 
-Purity is decided conservatively from the source: a method, and all that it calls, may only read, compare and return.
-The bug's override must be pure too, and must be the bug's only method, or the bug could change the state that the
-correct method reads.
+    class PromisesAnything(Acceptor):
+        def may_promise(self, ballot):
+            return True
+
+After each call of the override, the kill matrix calls ``Acceptor.may_promise`` too, and counts how often the answers
+differ. That is safe only if both methods are *pure*: they, and all that they call, only read, compare and return.
+Purity is decided from the source, and whatever is not understood counts as impure.
 """
 
 import ast
@@ -13,7 +17,7 @@ import inspect
 import textwrap
 from collections.abc import Callable
 from types import FunctionType
-from typing import Any, get_type_hints
+from typing import Any, NamedTuple, get_type_hints
 
 from paxos_impl.parts import CORRECT
 
@@ -34,22 +38,33 @@ _CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
 """A node's components refer to each other by the field names of ``Parts``, and to their replica as ``local``."""
 
 
+class _Scope(NamedTuple):
+    """Where the calls of a method lead."""
+
+    self_class: type
+    super_class: type
+    callers: tuple[Any, ...] = ()
+    """The methods whose purity is being decided, and depends on this one."""
+
+
 @functools.cache
 def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None:
     """(name, correct method) of the bug's only override, if both are pure and return a bool or number.
 
     Otherwise None.
     """
+    if class_.__bases__ != (base,) or type(class_) is not type(base):
+        return None
     own = {name: value for name, value in vars(class_).items() if _is_written_by_author(name, value)}
-    if len(own) != 1 or class_.__bases__ != (base,) or type(class_) is not type(base):
+    if len(own) != 1:  # a second method could change the state that the correct one reads
         return None
     ((name, override),) = own.items()
     rule: Any = inspect.getattr_static(base, name, None)
-    if not _is_pure(override, class_, base) or not _is_pure(rule, base, base):
+    if not _is_pure(override, _Scope(class_, base)) or not _is_pure(rule, _Scope(base, base)):
         return None
-    if get_type_hints(rule).get("return") in COMPARABLE_RETURN_TYPES:
-        return (name, rule)
-    return None
+    if get_type_hints(rule).get("return") not in COMPARABLE_RETURN_TYPES:
+        return None
+    return name, rule
 
 
 def _is_written_by_author(name: str, value: Any) -> bool:
@@ -57,21 +72,22 @@ def _is_written_by_author(name: str, value: Any) -> bool:
     return not name.startswith("__") or isinstance(value, FunctionType)
 
 
-def _is_pure(method: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:
-    """Calls on ``self`` are looked up in ``class_``, and calls on ``super()`` in ``base``."""
-    if method in callers:  # recursion: the outer call checks this body
+def _is_pure(method: Any, scope: _Scope) -> bool:
+    if method in scope.callers:  # recursion: the outer call checks this body
         return True
     body = _body_of(method)
     if not body:
         return False
-    for node in (node for statement in body for node in ast.walk(statement)):
-        if not isinstance(node, PURE_NODES):
-            return False
-        if isinstance(node, ast.Attribute | ast.Subscript) and not isinstance(node.ctx, ast.Load):
-            return False
-        if isinstance(node, ast.Call) and not _is_pure_call(node.func, method, class_, base, callers):
-            return False
-    return True
+    inside = scope._replace(callers=(*scope.callers, method))
+    return all(_is_pure_node(node, inside) for statement in body for node in ast.walk(statement))
+
+
+def _is_pure_node(node: ast.AST, scope: _Scope) -> bool:
+    if isinstance(node, ast.Attribute | ast.Subscript):
+        return isinstance(node.ctx, ast.Load)  # only local names may be assigned
+    if isinstance(node, ast.Call):
+        return _is_pure_call(node.func, scope)
+    return isinstance(node, PURE_NODES)
 
 
 def _body_of(function: Any) -> list[ast.stmt]:
@@ -87,22 +103,30 @@ def _body_of(function: Any) -> list[ast.stmt]:
     return method.body[1:] if ast.get_docstring(method) is not None else method.body
 
 
-def _is_pure_call(called: ast.expr, caller: FunctionType, class_: type, base: type, callers: tuple[Any, ...]) -> bool:
-    """Whether the expression ``called`` names a pure function. Whatever cannot be resolved counts as impure."""
+def _is_pure_call(called: ast.expr, scope: _Scope) -> bool:
     if isinstance(called, ast.Name):
-        return called.id == "super" or (called.id in BUILTINS and called.id not in caller.__globals__)
+        is_shadowed = called.id in scope.callers[-1].__globals__
+        return called.id == "super" or (called.id in BUILTINS and not is_shadowed)
     if not isinstance(called, ast.Attribute):
         return False
     if called.attr in MAPPING_READERS:
         return True
-    of_super = isinstance(called.value, ast.Call) and ast.unparse(called.value) == "super()"
-    if of_super or ast.unparse(called.value) == "self":
-        method = inspect.getattr_static(base if of_super else class_, called.attr, None)
-        return _is_pure(method, class_, base, (*callers, caller))
-    # A call into another component of the node, such as `self.quorums.voters()` or `self.local.members().at(slot)`.
-    root, *path = ast.unparse(called.value).removesuffix("()").split(".")
-    part = _CLASS_OF_FIELD.get(path[-1]) if root == "self" else None
-    if part is None:
+    receiver = ast.unparse(called.value)
+    if receiver == "self":
+        owner = scope.self_class
+    elif receiver == "super()":
+        owner = scope.super_class
+    elif component := _component_class(receiver):
+        owner = component
+        scope = _Scope(component, component, scope.callers)
+    else:
         return False
-    method = inspect.getattr_static(part, called.attr, None)
-    return _is_pure(method, part, part, (*callers, caller))
+    return _is_pure(inspect.getattr_static(owner, called.attr, None), scope)
+
+
+def _component_class(receiver: str) -> type | None:
+    """The class of another component of the node, such as ``self.quorums`` or ``self.local.members()``."""
+    root, *path = receiver.removesuffix("()").split(".")
+    if root != "self" or not path:
+        return None
+    return _CLASS_OF_FIELD.get(path[-1])

@@ -17,7 +17,8 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.restored_files import Original, copy_with_owner, link_target, links_and_target
+from harness.backends.restored_files import Original, link_target, links_and_target
+from harness.backends.restoring_mounts import copy_with_owner
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.files import write_atomically
 from harness.record.campaign_database import DATABASE

@@ -109,11 +109,11 @@ def test_likely_duplicate_does_not_hide_an_unfamiliar_symptom_in_the_same_run(tm
     assert [(one.status, one.sentence) for one in result.findings] == [("new", "full")]
 
 
-def test_shrinking_takes_at_most_half_of_a_campaign():
+def test_allowances_for_shrinking_add_up_to_half_of_the_workers_time():
     budget = ShrinkBudget(jobs=2, limit_s=900)
     while seconds := budget.allowance_s(10, is_over=False, is_repeat=False, decides_verdict=False):
         budget.spent_s += seconds
-    assert budget.spent_s == 900
+    assert budget.spent_s == budget.jobs * budget.limit_s / 2
 
 
 @pytest.fixture(scope="module")
@@ -252,12 +252,13 @@ def test_shrinking_for_the_verdict_ends_with_the_time_limit():
     assert allowed == [240, 80, 0]
 
 
-def test_failure_that_cannot_be_shrunk_does_not_keep_later_ones_from_being_recognized(tmp_path):
-    grouping = Grouping(known_after(tmp_path, "clock"))
+@pytest.mark.parametrize("may_be_known", [False, True])
+def test_failure_repeats_one_that_could_not_be_shrunk_unless_it_may_be_known(tmp_path, may_be_known):
+    grouping = Grouping(known_after(tmp_path, "clock") if may_be_known else [])
     cause = (Step("clock_jump"), Step("partition"), Step("sync_error"))
     first, second = (Member(Failure(LOST, ""), cause, run) for run in range(2))
     grouping.close(grouping.add(first), Signature((LOST,), cause), is_minimal=False)
-    assert not Triage._is_repeat(SimpleNamespace(grouping=grouping), grouping.add(second))
+    assert Triage._is_repeat(SimpleNamespace(grouping=grouping), grouping.add(second)) is not may_be_known
 
 
 @pytest.mark.parametrize(("failed", "unsorted"), [(1, [1]), (3, [0, 0])])

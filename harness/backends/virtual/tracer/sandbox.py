@@ -14,7 +14,8 @@ from harness.backends.isolation.image_root import enter_image, mount_volumes
 from harness.backends.isolation.namespaces import Mount, Space, enter, mount, unshare
 from harness.backends.isolation.network import CLIENTS_ADDRESS, DEVICE, connect_box, make_box
 from harness.backends.isolation.private_files import VOLATILE, make_private, mount_scratch
-from harness.backends.restored_files import Restoration, restore_files
+from harness.backends.restored_files import Restoration
+from harness.backends.restoring_mounts import restore_files
 from harness.backends.virtual.calls import host_facts
 from harness.backends.virtual.messages import CLOCK, FOLDERS, SCRATCH
 from harness.images.layers import resolve_in

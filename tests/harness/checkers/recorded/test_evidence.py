@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.recorded import evidence
+from harness.checkers.recorded.fault_results import fault_results
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
@@ -19,7 +20,7 @@ DROP = Fault("drop", target="agent:r1", at_ns=0, duration_ns=10_000_000)
 
 
 def weigh(case: Any) -> CheckResult:
-    return evidence.check(case, evidence.fault_results(case))
+    return evidence.check(case, fault_results(case))
 
 
 def begin_and_end(builder: Any, kind: str, begin: dict[str, Any], end: dict[str, Any], work: bool = True) -> None:
@@ -38,7 +39,7 @@ def test_fault_that_took_effect_passes(builder: Any) -> None:
     builder.with_faults(KILL)
     begin_and_end(builder, "kill", {"killed": 1}, {"restarted": ["r1"]})
     builder.operate(1, "write", "k", "after")
-    (fault,) = evidence.fault_results(builder.case())
+    (fault,) = fault_results(builder.case())
     assert fault.landed
     assert fault.operations_ok_inside == 1
     assert fault.evidence == {"killed": 1, "restarted": ["r1"]}
@@ -99,7 +100,7 @@ def test_link_fault_masked_by_another_fault_does_not_change_the_verdict(builder:
     builder.faults.append(
         FaultEvent(builder.tick(), "end", 1, "partition", ("r1",), {"links": 4, "messages": 9, "dropped": 9})
     )
-    drop, partition = evidence.fault_results(builder.case())
+    drop, partition = fault_results(builder.case())
     assert (drop.landed, partition.landed) == (False, True)
     assert drop.evidence.get("overshadowed_by") == (None if met else [1])
     assert evidence.check(builder.case(), (drop, partition)).verdict is (Verdict.INCONCLUSIVE if met else Verdict.PASS)
@@ -114,12 +115,16 @@ def test_link_fault_that_affected_messages_is_reported_as_effective(builder: Any
 def test_trigger_that_never_fired_is_reported(builder: Any) -> None:
     builder.with_faults(KILL)
     builder.faults.append(FaultEvent(builder.tick(), "note", 0, "kill", (), {"not_begun": "trigger did not come"}))
-    assert "did not come" in weigh(builder.case()).summary
+    result = weigh(builder.case())
+    assert result.verdict is Verdict.INCONCLUSIVE
+    assert "did not come" in result.summary
 
 
 def test_fault_missing_from_the_record_is_reported(builder: Any) -> None:
     builder.with_faults(KILL)
-    assert weigh(builder.case()).verdict is Verdict.INCONCLUSIVE
+    result = weigh(builder.case())
+    assert result.verdict is Verdict.INCONCLUSIVE
+    assert "fault 0 (kill): not_begun: the record has no event" in result.summary
 
 
 def test_no_success_during_any_fault_is_inconclusive(builder: Any) -> None:
@@ -134,7 +139,7 @@ def test_no_success_during_any_fault_is_inconclusive(builder: Any) -> None:
 def test_fault_evidence_records_both_begin_and_end_values_if_they_differ(builder: Any) -> None:
     builder.with_faults(KILL)
     begin_and_end(builder, "kill", {"r1": {"state": "gone", "ms": 3}, "n": 1}, {"r1": {"ms": 9, "pid": 7}, "n": 1})
-    (fault,) = evidence.fault_results(builder.case())
+    (fault,) = fault_results(builder.case())
     assert fault.evidence == {"r1": {"state": "gone", "ms": 3, "ms_at_end": 9, "pid": 7}, "n": 1}
 
 
@@ -148,7 +153,7 @@ def test_link_fault_on_a_node_that_was_down_throughout_is_reported_as_masked(
     builder.faults.append(FaultEvent(begin, "begin", 1, "kill", ("r1",), {"killed": 1}))
     begin_and_end(builder, "drop", {"links": 4}, {"links": 4, "messages": 0, "dropped": 0})
     builder.faults.append(FaultEvent(begin + length * 1_000_000, "end", 1, "kill", ("r1",), {}))
-    drop, kill = evidence.fault_results(builder.case())
+    drop, kill = fault_results(builder.case())
     assert (drop.landed, kill.landed) == (False, True)
     assert ("overshadowed_by" in drop.evidence) is (verdict is Verdict.PASS)
     result = evidence.check(builder.case(), (drop, kill))
@@ -160,7 +165,7 @@ def test_link_fault_on_a_node_that_was_down_throughout_is_reported_as_masked(
 def test_link_fault_that_matched_no_link_had_no_effect(builder: Any) -> None:
     builder.with_faults(DROP)
     begin_and_end(builder, "drop", {"links": 0}, {})
-    (fault,) = evidence.fault_results(builder.case())
+    (fault,) = fault_results(builder.case())
     assert not fault.landed
     assert evidence.check(builder.case(), (fault,)).verdict is Verdict.INCONCLUSIVE
 
