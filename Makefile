@@ -122,7 +122,7 @@ nightly: set-up ## test other packages, toolchains and servers, find every plant
 	@$(BIN)/torture simulate --runs 100000 --jobs $(JOBS) --seed "$$(date +%s)" $(SHORT)
 
 power: set-up ## compare how fast the default strategy and a Jepsen-style nemesis find planted bugs (about two hours)
-	@$(BIN)/torture matrix --power --write --budget 100 --trials 2 --jobs $(JOBS) --state store/power.jsonl
+	@$(BIN)/torture matrix --power --budget 100 --trials 2 --jobs $(JOBS) --state store/power.jsonl
 
 clean: ## remove the virtual environment and caches; keep the runs in store/
 	rm -rf .venv .venv-oldest .venv-newest .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info

@@ -407,7 +407,6 @@ NAMES: dict[str, dict[str, str]] = {
         "ANSWER_S": "TIMEOUT_S",
         "PRICES": "COST_FIELDS",
     },
-    "harness.devtools.documents.planted_bugs": {"document": "harness._compat.retired:planted_bugs_page"},
     "harness.devtools.documents.rules": {"judges": "checkers_with_rules"},
     "harness.devtools.documents.tables": {"markdown": "markdown_table"},
     "harness.devtools.kill_matrix.confirmation": {
@@ -416,7 +415,7 @@ NAMES: dict[str, dict[str, str]] = {
         "not_free": "why_not_in_real_time",
         "plan_for_free": "plans_for_real_time",
     },
-    "harness.devtools.kill_matrix.document": {"origin": "harness.devtools.documents.planted_bugs:origin"},
+    "harness.devtools.kill_matrix.document": {"origin": "harness._compat.planted_bug_tables:origin"},
     "harness.devtools.kill_matrix.page": {"write_kill_matrix_page": "harness._compat.retired:write_kill_matrix_page"},
     "harness.devtools.known_bugs.matrix": {
         "told": "describe",

@@ -146,15 +146,6 @@ def write_whole(path: Path, text: str) -> None:
     write_atomically(path, text.encode())
 
 
-def planted_bugs_page() -> str:
-    from harness.devtools.documents import pages, planted_bugs
-
-    path = pages.DOCS / "reference/mutants.md"
-    if path.exists():
-        return pages.PAGES["reference/mutants.md"](path.read_text("utf-8"))
-    return planted_bugs.tables()
-
-
 def write_kill_matrix_page(matrix: Any, path: Path) -> Path:
     from harness.devtools.kill_matrix.page import kill_matrix_html
     from reports.templating import write_page

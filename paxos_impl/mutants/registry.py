@@ -197,7 +197,7 @@ def _must_override(class_: type, part: str) -> None:
     if "__init__" in vars(class_) or any(name in known for name in own):
         return
     close = [near for name in own for near in difflib.get_close_matches(name, known, 1)]
-    hint = f"; did you mean {close[0]}?" if close else "; docs/reference/protocol.md lists the rule methods"
+    hint = f"; did you mean {close[0]}?" if close else "; the class in paxos_impl shows its methods"
     raise MutantError(
         f"{class_.__name__} overrides no method of {base.__name__} ({', '.join(own) or 'it is empty'}){hint}"
     )

@@ -93,7 +93,6 @@ its threads, its disk and the network."""
 MAX_FILES_IN_TYPE_CYCLE = 15
 LOADED_BY_SHORT_NAME = {
     "harness.commands": "harness/cli.py",
-    "harness.examples": "harness/[cs]*/*.py",
     "harness.systems": "harness/systems/find.py",
     "harness.paxos.meters": "harness/paxos/gate/revision.py",
     "harness.paxos.strategies": "harness/plugins/paxos.toml",
@@ -176,6 +175,7 @@ def test_every_module_is_used_by_the_product() -> None:
         words = {word for path in ROOT.glob(pattern) for word in re.findall(r"\w[\w-]*", path.read_text())}
         used.update(f"{package}.{word.replace('-', '_')}" for word in words)
     used.update(module for module in product if module.startswith(f"{VIRTUAL}.calls."))  # it imports all its modules
+    used.update(module for module in product if module.startswith("harness.examples."))  # users run these
     entry_points = ("__init__", "__main__")
     assert [module for module, path in product.items() if module not in used and path.stem not in entry_points] == []
 

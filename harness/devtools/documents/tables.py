@@ -13,7 +13,7 @@ from harness.checkers.linearizability.models import MODELS
 from harness.checkers.recorded import evidence
 from harness.checkers.registry import BLACK_BOX_CHECKS
 from harness.commands.list import parameters
-from harness.devtools.documents import api, planted_bugs
+from harness.devtools.documents import api
 from harness.devtools.documents.commands import EXIT_CODES
 from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
@@ -133,7 +133,6 @@ TABLES: dict[str, Callable[[], str]] = {
     "excuses": excuses,
     "black box checks": lambda: checks(BLACK_BOX_CHECKS),
     "api": api.reference,
-    "planted bugs": planted_bugs.tables,
     "fields": fields,
     "formats": formats,
     "models": models,

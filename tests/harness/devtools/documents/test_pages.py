@@ -12,6 +12,7 @@ import click
 import pytest
 
 from harness.cli import COMMANDS, torture
+from harness.commands import matrix
 from harness.devtools.documents import site
 from harness.devtools.documents.pages import DOCS, PAGES
 from harness.devtools.documents.tables import fill
@@ -100,7 +101,8 @@ def test_pages_named_in_the_source_exist() -> None:
     named = {
         name for path in sources for name in re.findall(r"docs/[\w./-]+\.(?:md|json|html)\b", path.read_text("utf-8"))
     }
-    assert {name for name in named if not (DOCS.parent / name).exists()} == set()
+    written_on_request = {str(matrix.CONFIRMED), str(matrix.POWER)}
+    assert {name for name in named - written_on_request if not (DOCS.parent / name).exists()} == set()
 
 
 def test_architecture_page_lists_every_package() -> None:

@@ -1,8 +1,8 @@
-"""The rules and citations that docs/reference/protocol.md takes from the docstrings."""
+"""The rules and citations that the released module ``paxos_impl.rules`` takes from the docstrings."""
 
 from __future__ import annotations
 
-from harness.devtools.documents.protocol import rule_classes, rules_of, source_of
+from harness._compat.protocol_rules import rule_classes, rules_of, source_of
 from paxos_impl.acceptor import Acceptor
 
 

@@ -1,4 +1,4 @@
-"""Generates the tables of all planted bugs in ``docs/reference/mutants.md``."""
+"""All planted bugs as Markdown tables, which the manual no longer has."""
 
 import re
 
@@ -7,7 +7,7 @@ from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import FAMILIES, Mutant, all_mutants
 
 
-def tables() -> str:
+def document() -> str:
     blocks = []
     for family in FAMILIES:
         bugs = (_cells(bug) for bug in all_mutants().values() if bug.family == family)

@@ -1,4 +1,4 @@
-"""Generates ``docs/reference/protocol.md`` from the docstrings of the methods that a planted bug may override."""
+"""Lists the methods that a planted bug may override, with their docstrings. The manual no longer has this page."""
 
 import dataclasses
 import inspect
