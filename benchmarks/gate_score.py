@@ -14,7 +14,8 @@ from typing import NamedTuple
 
 import click
 
-from harness.paxos.gate.revision import environment_for
+from harness.paxos.gate.revision import borrow_compiled, environment_for
+from harness.paxos.gate.sources import PACKAGES
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.repository import Repository
 from harness.temporary import TemporaryDirectory
@@ -68,6 +69,8 @@ def main(paths: tuple[Path, ...], budget: str, jobs: int, results: Path | None) 
     scores = []
     with TemporaryDirectory() as scratch:
         Repository(scratch).git("clone", "--quiet", "--shared", str(PACKAGE_ROOT), "clone")
+        for package in PACKAGES:  # as after `make set-up`
+            borrow_compiled(scratch / "clone" / package, PACKAGE_ROOT / package)
         for patch in patches:
             began_s = time.monotonic()
             used_s = processor_s()
