@@ -2,7 +2,6 @@
 
 import os
 import sys
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
@@ -19,11 +18,13 @@ from harness.api.planning import given_plan
 from harness.api.running import usable_cores
 from harness.backends.registry import find_backend, recorded_backend
 from harness.backends.virtual.fingerprint import file_hashes
+from harness.campaigns.clock import CampaignClock
 from harness.errors import HarnessFault, UserError
 from harness.findings.finding import kept_for
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import ensure_writable, find_run, read_environment
 from harness.reproducing.backend_choice import named_backend, search_backend
+from harness.reproducing.ongoing import ongoing_runs
 from harness.reproducing.pinning.start import on_one_build
 from harness.reproducing.recorded_runner import RecordedRunner
 from harness.reproducing.replay import ReplayResult, replay_plan
@@ -35,7 +36,9 @@ from harness.runs.bundle_file import is_bundle
 from harness.runs.checking import render
 from harness.runs.plan_file import plan_path
 from harness.temporary import TemporaryDirectory
+from harness.workers.deadline import OutOfTime, deadline, seconds_left
 from harness.workers.interrupt import interruptible, note_interrupt
+from harness.workers.pool import WorkerDied, call_within_deadline
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, members
 from reports.wording import count
@@ -44,6 +47,8 @@ SHRINK_S = 120.0
 """The default time limit for shrinking real programs on a deterministic backend."""
 EXPLAIN_S = 60.0
 """The time for explaining the result, unless the user has set a time limit."""
+PICTURES_S = 4.0
+"""With less time left, the reports have no plots."""
 CONFIRM_RUNS = 3
 INTERRUPTED = "interrupted"
 
@@ -140,9 +145,10 @@ def shrink(
 
     The search ends after ``budget`` runs (default 400) or ``time_limit``. On the backend ``virtual`` the default is two
     minutes on all cores, and the result is then tried ``confirm`` times in real time (default 3). After an
-    interrupt, the same call resumes from the best plan so far. With ``explain``, the result's run is explained if
-    that fits into ``time_limit``.
+    interrupt, the same call resumes from the best plan so far. With ``explain``, the result's run is explained. A
+    ``time_limit`` covers all of that: the call ends within 5 % of it, or within 15 s if that is more.
     """
+    clock = CampaignClock(None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9)
     listener = guarded(listener)
     check_positive(budget=budget, jobs=jobs)
     plan, run, plan_directory = _resolve(target, system, {"mutant": mutant}, listener)
@@ -150,21 +156,26 @@ def shrink(
     _must_be_runnable(plan, run, runner)
     directory = _output_directory(out, target, plan_directory)
     ensure_writable(directory, "--out")
-    limits = _limits(runner, budget, time_limit, jobs)
-    ends_s = time.monotonic() + limits.seconds if time_limit is not None and limits.seconds else None
+    limits = _limits(runner, budget, clock, jobs)
 
-    with interruptible():
-        result = _search(plan, run, runner, limits, directory, listener)
+    with interruptible(), deadline(clock.work_left_s):
+        try:
+            result = _search(plan, run, runner, limits, directory, listener)
+        except OutOfTime:
+            raise UserError(
+                f"the plan has not failed within the {clock.limit_s:g} s of --for, so nothing was shrunk; allow more "
+                "time, or give the directory of the failed run, which saves running the whole plan"
+            ) from None
         if result.rule is None:
             return result
         try:
             if result.stopped != INTERRUPTED:
                 if explain and result.run:
                     listener.busy("explaining the result")
-                    try_to_explain(Path(result.run), EXPLAIN_S if ends_s is None else ends_s - time.monotonic())
+                    try_to_explain(Path(result.run), EXPLAIN_S if time_limit is None else seconds_left())
                 if _is_virtual(runner) and confirm != 0:
                     result = _confirm(result, confirm or CONFIRM_RUNS, directory / SHRUNK_RUN, listener)
-                _write_reports(result, directory, run, listener, pictures=True)
+                _write_reports(result, directory, run, listener, pictures=clock.reports_left_s() > PICTURES_S)
                 return result
         except KeyboardInterrupt:
             note_interrupt()
@@ -189,17 +200,19 @@ class _Limits(NamedTuple):
     runs: int
     seconds: float | None
     jobs: int
+    clock: CampaignClock
+    """It has run since the start of the call. Its limit is the user's."""
 
 
-def _limits(runner: Runner, budget: int | None, time_limit: Duration | None, jobs: int | None) -> _Limits:
+def _limits(runner: Runner, budget: int | None, clock: CampaignClock, jobs: int | None) -> _Limits:
     """Fill in the backend's defaults."""
-    seconds = None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9
+    seconds = clock.limit_s
     if not _is_virtual(runner):
-        return _Limits(budget or BUDGET, seconds, jobs or 1)
+        return _Limits(budget or BUDGET, seconds, jobs or 1, clock)
     if budget is None:
         budget = sys.maxsize
         seconds = seconds or SHRINK_S
-    return _Limits(budget, seconds, jobs or usable_cores())
+    return _Limits(budget, seconds, jobs or usable_cores(), clock)
 
 
 def _search(
@@ -218,7 +231,7 @@ def _search(
         listener.step(f"{runs:4} runs: {_faults(smaller)}, {smaller.duration_ns / 1e9:.3g} s")
 
     with TemporaryDirectory(directory, ".shrinking-") as scratch, on_one_build(runner, plan, scratch):
-        resumed = checkpoint.resume(scratch)
+        resumed = call_within_deadline(checkpoint.resume, scratch) if checkpoint.exists() else None
         best, start = resumed or (plan, _recorded(run, runner, other_backend))
         if resumed:
             listener.step(f"resuming an interrupted shrink from its best plan, with {_faults(best)}")
@@ -231,7 +244,9 @@ def _search(
             jobs=limits.jobs,
             scratch=scratch,
             measure=True,
-            before_runs=partial(_report_progress, faults_before, limits, listener),
+            before_runs=partial(_report_progress, faults_before, limits, scratch, listener),
+            spent_s=limits.clock.elapsed_s(),
+            isolated=_is_virtual(runner) or (limits.clock.limit_s is not None and not runner.in_memory),
         )
         try:
             result = shrinker.shrink(start, other_seeds=_is_virtual(runner) and other_backend)
@@ -250,10 +265,14 @@ def _faults(plan: Plan) -> str:
     return count(count_faults(plan.faults), "fault")
 
 
-def _report_progress(faults_before: int, limits: _Limits, listener: Listener, best: Plan, runs: int) -> None:
+def _report_progress(
+    faults_before: int, limits: _Limits, scratch: Path, listener: Listener, best: Plan, runs: int
+) -> None:
     total = None if limits.runs == sys.maxsize else max(runs, limits.runs)
     left = count_faults(best.faults)
     detail = f"best plan: {left} of {count(faults_before, 'fault')}, {best.duration_ns / 1e9:.3g} s"
+    for run in ongoing_runs(scratch)[:1]:
+        detail += f"; {run.in_words()}"
     listener.work_progress(Work("shrinking", runs, total, detail=detail, limit_s=limits.seconds))
 
 
@@ -314,19 +333,29 @@ def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> 
         while done < runs and not problem:
             listener.step(f"trying it on backend {real.backend}: run {done + 1} of {runs}")
             listener.work_progress(Work("confirming", done, runs))
-            attempt = real.attempt(replace(result.plan, seed=result.plan.seed + done), None)
+            attempt = _attempt_in_time(real, replace(result.plan, seed=result.plan.seed + done), run.parent)
             if attempt.verdict is Verdict.ERROR:
                 raise HarnessFault(attempt.sentence)
             done += 1
             if any(real.same_failure(result.rule or "", rule) for rule in attempt.rules):
                 failed += 1
-    except (UserError, HarnessFault) as error:
+    except (UserError, HarnessFault, WorkerDied) as error:
         problem = str(error)
+    except OutOfTime:
+        problem = "--for left no time"
     text = f"failed in {failed} of {done} runs on backend {real.backend}"
     result = replace(result, confirmation=text if done else f"not tried on backend {real.backend}: {problem}")
     if result.run:
         write_shrink_facts(result, run)
     return result
+
+
+def _attempt_in_time(runner: Runner, plan: Plan, directory: Path) -> Attempt:
+    """Raises OutOfTime, at once if the plan's duration exceeds what a deadline leaves."""
+    if seconds_left() < plan.duration_ns / 1e9:
+        raise OutOfTime
+    with TemporaryDirectory(directory, ".confirming-") as scratch:
+        return call_within_deadline(runner.attempt, plan, scratch)
 
 
 def _write_reports(

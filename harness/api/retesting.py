@@ -26,6 +26,7 @@ from harness.record.results import SHRUNK_PLAN
 from harness.record.store import ensure_writable, new_run_directory
 from harness.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.reproducing.causes import SHORT_PLAN, signature_of
+from harness.reproducing.passed_retests import note_retest
 from harness.reproducing.pinning.start import on_one_build
 from harness.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest, RetestResult
 from harness.reproducing.runner import Attempt, Runner, runner_for
@@ -88,6 +89,7 @@ def retest(
                 Trials(runner, tactics, jobs or default_jobs(runner, cluster), scratch, cluster) as trials,
             ):
                 results.append(current.run(trials, tactics, max_runs, report.progress))
+            note_retest(Path(store), results[-1], plan, changes.files)
             current = None
     if len(results) == len(subjects):
         return RetestResult(tuple(results))

@@ -159,7 +159,10 @@ class _Campaign:
     def retest(self, earlier: EarlierCampaign, known: Sequence[Known], today: Plan, cluster: str | None) -> None:
         ledger = self._ledger
         _announce_changes(ledger, earlier.build, self._observer)
-        retester = Retester(ledger.runner, self._jobs, cluster, ledger.store.scratch, today, self._observer.retesting)
+        stores = [campaign.absolute().parent.parent for campaign in (ledger.store.directory, earlier.directory)]
+        retester = Retester(
+            ledger.runner, self._jobs, cluster, ledger.store.scratch, today, self._observer.retesting, stores
+        )
         _retest_inherited(ledger, retester, known, self._observer)
 
     def search(

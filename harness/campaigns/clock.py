@@ -1,4 +1,4 @@
-"""Keeps the promise of ``--for``: a campaign ends within 5 % or 15 s of its limit, whichever is more.
+"""Keeps the promise of ``--for``: a campaign or a shrink ends within 5 % or 15 s of its limit, whichever is more.
 
 Runs start until the limit. Work in progress is abandoned a little later, and the rest of the tolerance is for reports.
 """

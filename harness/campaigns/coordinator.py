@@ -7,7 +7,8 @@
   recorded history is still valid, so the campaign goes on and reports it, and the first run of each finding is repeated
   too.
 * Shrinking a finding occupies one worker, while the others go on searching (``triage.py``). So does explaining it
-  afterwards (``explainer.py``), but only a worker that no shrink needs.
+  afterwards (``explainer.py``), but only a worker that no shrink needs. Both come before repeats. A finding that
+  cannot be shrunk yet is explained as it is, and that replay replaces its repeat.
 """
 
 import itertools
@@ -15,6 +16,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -34,6 +36,8 @@ from harness.errors import Disturbed, HarnessFault, UserError, WorkersUnusable
 from harness.findings.finding import NOT_SHRUNK
 from harness.findings.grouping import Group
 from harness.record.results import Verdict
+from harness.record.store import read_environment
+from harness.reproducing.ongoing import ongoing_runs
 from harness.reproducing.pinning.own_code import OwnCodeWatch
 from harness.reproducing.runner import Runner, discard_record
 from harness.workers.deadline import OutOfTime
@@ -102,9 +106,10 @@ class Coordinator:
         self._setbacks = Setbacks()
         self._own_code = OwnCodeWatch() if self._runner.in_memory else None
         self._queued: deque[_Runs] = deque()
-        """Repeats and lost calls. They come before new tasks."""
+        """Lost calls. They come first."""
+        self._repeats: deque[_Runs] = deque()
+        """They come before new tasks."""
         self._lost_shrinks: Counter[Group[FailedTask]] = Counter()
-        self._is_explaining = False
         self._pool: Pool[_Call] = Pool(self._make_executor)
 
     def run(self, progress: Progress | None) -> None:
@@ -114,11 +119,13 @@ class Coordinator:
                 while self._feed():
                     self._ledger.publish()
                     self._collect()
+                    if self._work.scratch is not None and not self._runner.in_memory:
+                        self._state.ongoing = ongoing_runs(self._work.scratch)
                     if progress is not None:
                         progress(self._state)
         except OutOfTime:
             unfinished = len(self._pool) - self._add_finished()
-            self._ledger.abandoned = unfinished - self._is_explaining
+            self._ledger.abandoned = unfinished + len(self._repeats) - self._state.explaining
         except (KeyboardInterrupt, HarnessFault, UserError):
             self._add_finished()
             raise
@@ -149,8 +156,9 @@ class Coordinator:
             if call.digest or not is_over:
                 self._submit(call)
         self._start_shrinks(is_over=is_over or self._exhausted)
-        if not is_over:
+        if not is_over or (self._repeats and not self._runner.in_memory):
             self._start_explanation()
+        self._start_repeats()
         while not self._exhausted and not is_over and self._has_room():
             batch = list(itertools.islice(self._tasks, self._batch_size))
             self._exhausted = len(batch) < self._batch_size
@@ -180,14 +188,19 @@ class Coordinator:
             self._pool.submit(group, run_shrink_job, job, self._runner, self._work.scratch)
         self._state.shrinking = len(self._triage.shrinking)
 
+    def _start_repeats(self) -> None:
+        """They wait for an explanation in progress, which may make one unnecessary."""
+        while self._repeats and self._has_room() and (self._repeat_all or not self._state.explaining):
+            self._submit(self._repeats.popleft())
+
     def _start_explanation(self) -> None:
         """One at a time, so that the other workers stay free for shrinks."""
-        if self._explainer is None or self._is_explaining or not self._state.findings or not self._has_room():
+        if self._explainer is None or self._state.explaining or not self._state.findings or not self._has_room():
             return
-        unsettled = self._triage.unsettled(self._state.wall_s)
+        unsettled = self._triage.unsettled(self._state.wall_s, {repeat.digest for repeat in self._repeats})
         if job := next(self._explainer.jobs(self._state.findings, unsettled), None):
             self._pool.submit(job, self._explainer.work, job)
-            self._is_explaining = True
+            self._state.explaining = True
 
     # -- collecting
 
@@ -242,10 +255,19 @@ class Coordinator:
 
     def _finish_explanation(self, job: ExplainJob, outcome: ExplainOutcome | None) -> None:
         assert self._explainer is not None
-        self._is_explaining = False
+        self._state.explaining = False
         if outcome is not None:
             self._explainer.store(job, outcome)
             self._ledger.refresh_views()
+            if outcome.explanation.exact and not self._repeat_all and not self._runner.in_memory:
+                with suppress(OSError, UserError):  # its finding may have been merged into another
+                    self._count_as_repeated(read_environment(Path(job.run)).get("digest", ""))
+
+    def _count_as_repeated(self, digest: str) -> None:
+        for repeat in [repeat for repeat in self._repeats if repeat.digest == digest]:
+            self._repeats.remove(repeat)
+            self._state.repeating -= 1
+            self._state.reruns += 1
 
     def _finish_runs(self, call: _Runs, result: Callable[[], list[RunRow]]) -> None:
         try:
@@ -318,7 +340,7 @@ class Coordinator:
             if self._should_repeat(row, is_new):
                 # Repeat the stored plan, as a replay would.
                 stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
-                self._queued.append(_Runs([stored], row.digest))
+                self._repeats.append(_Runs([stored], row.digest))
                 self._state.repeating += 1
 
     def _should_repeat(self, row: RunRow, is_new_finding: bool) -> bool:

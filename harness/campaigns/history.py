@@ -19,7 +19,8 @@ from harness.files import write_atomically
 from harness.findings.finding import BACK_AGAIN, BEST_PLAN, FIXED, NEW, NOT_CONFIRMED, STILL_FAILING, Finding
 from harness.findings.grouping import is_recurrence
 from harness.findings.signature import Signature
-from harness.record.results import Verdict
+from harness.record.results import SHRUNK_PLAN, Verdict
+from harness.reproducing.passed_retests import earlier_pass
 from harness.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest
 from harness.reproducing.runner import Attempt, Runner
 from harness.reproducing.trials import Trials
@@ -120,7 +121,10 @@ def on_todays_system(plan: Plan, today: Plan) -> Plan:
 
 @dataclass(frozen=True)
 class Retester:
-    """Retests inherited findings, with the method of `torture retest`. ``progress`` gets the runs done and expected."""
+    """Retests inherited findings, with the method of `torture retest`. ``progress`` gets the runs done and expected.
+
+    A plan is not run if one of the ``stores`` shows that it has passed that command on this build.
+    """
 
     runner: Runner
     jobs: int
@@ -128,6 +132,7 @@ class Retester:
     scratch: Path
     today: Plan
     progress: Callable[[Finding, int, int], None]
+    stores: Sequence[Path] = ()
 
     def retest(self, finding: Finding, others: Sequence[Signature], limit_s: float) -> tuple[PlanRetest, bool]:
         """Returns the worst outcome of the finding's plans, and whether there was time for all of them."""
@@ -152,6 +157,8 @@ class Retester:
         return worst, worst.verdict is not Verdict.ERROR
 
     def _retest_plan(self, finding: Finding, path: Path, others: Sequence[Signature]) -> PlanRetest:
+        if passed := self._earlier_pass(finding, path):
+            return passed
         plan = on_todays_system(load_plan(path), self.today)
         if plan.reproducer is None or plan.reproducer.backend != self.runner.backend:  # it has no failure rate here
             plan = replace(plan, reproducer=Reproducer(finding.symptoms, self.runner.backend))
@@ -166,6 +173,18 @@ class Retester:
 
         with Trials(self.runner, tactics, self.jobs, self.scratch, self.cluster, isolated=True) as trials:
             return retest.run(trials, tactics, most, progress)
+
+    def _earlier_pass(self, finding: Finding, path: Path) -> PlanRetest | None:
+        """The user may have shrunk the finding's run since, and retested that plan."""
+        shrunk = Path(finding.directory, SHRUNK_PLAN)
+        is_of_first_run = path.parent == shrunk.parent and shrunk.is_file()
+        for file in dict.fromkeys([path, shrunk] if is_of_first_run else [path]):
+            with suppress(PlanError):
+                plan = on_todays_system(load_plan(file), self.today)
+                for store in self.stores:
+                    if passed := earlier_pass(store, file, plan):
+                        return passed
+        return None
 
 
 def _keep_for_shrinking(finding: Finding, plan: Plan, attempt: Attempt) -> str:

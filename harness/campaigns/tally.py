@@ -16,6 +16,7 @@ from harness.record.excuses import Excuse, added_up
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
 from harness.record.strategy_totals import StrategyTotals
+from harness.reproducing.ongoing import OngoingRun
 from harness.runs.result import RunResult
 
 DIGEST_BYTES = 16
@@ -158,6 +159,9 @@ class CampaignState:
         """The number of runs that are being repeated to compare their digests."""
         self.shrinking = 0
         """The number of failures that are being shrunk."""
+        self.ongoing: tuple[OngoingRun, ...] = ()
+        """How far the runs of local workers have got."""
+        self.explaining = False
         self.log_warnings = LogWarnings()
         self.processor_s = 0.0
         self.by_rule: Counter[str] = Counter()

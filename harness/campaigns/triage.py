@@ -4,7 +4,7 @@ A *member* is one failure of a run. A group of them is *open* until its ``first`
 Its ``waiting`` members are then sorted again, and may start other groups (``harness/findings/grouping.py``).
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -158,12 +158,19 @@ class Triage:
                 return group, self._job(group, seconds)
         return None
 
-    def unsettled(self, elapsed_s: float) -> set[str]:
-        """The directories of the kept runs that are being shrunk, or may yet be."""
-        groups = self.grouping.groups
-        if self._budget.has_ended(elapsed_s):
-            groups = [group for group in groups if group in self.shrinking or group.finding.resembles]
-        return {group.finding.directory for group in groups if group.is_open}
+    def unsettled(self, elapsed_s: float, urgent_digests: Collection[str] = ()) -> set[str]:
+        """The directories of the kept runs that are being shrunk, or may yet be.
+
+        The runs with the ``urgent_digests`` do not wait for a shrink that has not begun.
+        """
+        has_ended = self._budget.has_ended(elapsed_s)
+        directories = set()
+        for group in self.grouping.groups:
+            is_urgent = group.first is not None and group.first.run.row.digest in urgent_digests
+            may_wait = not (has_ended or is_urgent)
+            if group.is_open and (may_wait or group in self.shrinking or group.finding.resembles):
+                directories.add(group.finding.directory)
+        return directories
 
     def postpone(self, group: Group[FailedTask]) -> None:
         """The job was lost. The next one for this group resumes from its best plan."""

@@ -119,6 +119,8 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
             repeating=state.repeating,
             shrinking=state.shrinking,
             findings=tuple(map(_finding_line, state.findings)),
+            explaining=state.explaining,
+            ongoing=tuple(f"seed {run.seed}: {run.in_words()}" for run in state.ongoing),
         )
         self._show(view, first_at_once=True)
 

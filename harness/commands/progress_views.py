@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from harness.commands.control_characters import one_line
+from harness.runs.progress import PHASES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -23,9 +24,9 @@ if TYPE_CHECKING:
 LABEL_WIDTH = 11
 LONGEST_BAR = 40
 MAX_FINDINGS = 5
+MAX_ONGOING = 4
 _LEVELS = "▁▂▃▄▅▆▇█"
 _ASCII_LEVELS = "_.:-=+*#"
-_PHASES = {"start": "starting", "torture": "testing", "heal": "healing", "settle": "recovering", "stop": "stopping"}
 _NODE_STYLES = {"down": "magenta", "paused": "yellow", "leader": "bold cyan", "up": "none"}
 
 
@@ -97,7 +98,7 @@ class RunView:
         totals = f"{counts.get('ok', 0):,} ok, {counts.get('fail', 0):,} failed, {counts.get('info', 0):,} unknown"
         return _stacked(
             [
-                _bar(_PHASES.get(status.phase, status.phase), elapsed_ns / max(1, status.duration_ns), times, width),
+                _bar(PHASES.get(status.phase, status.phase), elapsed_ns / max(1, status.duration_ns), times, width),
                 *self._nodes(width - LABEL_WIDTH),
                 _row("faults", self._faults()),
                 _row("throughput", self._throughput(width)),
@@ -151,18 +152,23 @@ class CampaignView:
     repeating: int
     shrinking: int
     findings: tuple[str, ...]
+    explaining: bool = False
+    ongoing: tuple[str, ...] = ()
+    """How far each run in progress has got."""
 
     def line(self) -> str:
         wall_s = time.monotonic() - self.started_s
         limit = "" if self.limit_s is None else f"/{self.limit_s:g}"
         parts = (f"{wall_s:4.0f}{limit} s", f"{self._runs()} ({pace(self.runs, wall_s)})", *self._outcomes())
-        return "  ".join((*parts, *self._side_work()))
+        return "  ".join((*parts, *self._side_work(), *self.ongoing[:1]))
 
     def frame(self, width: int) -> RenderableType:
         wall_s = time.monotonic() - self.started_s
         share, left_s = _estimate(self.runs, self.max_runs, wall_s, self.limit_s)
         runs = ", ".join((f"{self._runs()} ({pace(self.runs, wall_s)})", *self._outcomes()))
         rows = [_bar("searching", share, _times(wall_s, left_s), width), _row("so far", _text(runs))]
+        for number, run in enumerate(self.ongoing[:MAX_ONGOING]):
+            rows.append(_row("" if number else "running", _text(run)))
         if side_work := self._side_work():
             rows.append(_row("also", _text(", ".join(side_work))))
         findings = [_text(finding, "magenta") for finding in self.findings[:MAX_FINDINGS]]
@@ -186,6 +192,8 @@ class CampaignView:
             parts.append(f"repeating {self.repeating} to check exact replay")
         if self.shrinking:
             parts.append(f"shrinking {self.shrinking}")
+        if self.explaining:
+            parts.append("explaining 1")
         return parts
 
 

@@ -97,6 +97,11 @@ class Changes:
         tested.changes = list(dict.fromkeys(changes))
 
     @property
+    def files(self) -> Mapping[str, str]:
+        """Path -> hash of the files that the runs have opened."""
+        return self._files
+
+    @property
     def has_other_configuration(self) -> bool:
         return bool(self._of_configuration or list(self._variable_changes()))
 

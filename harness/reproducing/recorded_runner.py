@@ -17,6 +17,7 @@ from harness.errors import Disturbed, UserError
 from harness.findings.symptoms import Failure, failures_in
 from harness.record.results import Results, Verdict, Violation, times_ns
 from harness.record.rows import FaultEvent, RecordedRun
+from harness.reproducing.ongoing import reporting
 from harness.reproducing.pinning.guard import pinned_attempt
 from harness.reproducing.pinning.pins import Pins
 from harness.reproducing.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
@@ -84,7 +85,17 @@ class RecordedRunner:
 
     def _attempt_in(self, directory: Path, plan: Plan, generated: bool) -> Attempt:
         store = directory.parent
-        done = execute(plan, store, backend=self.backend, directory=directory, adaptive=generated, report=False)
+        with reporting(directory, plan.seed) as reporter:
+            done = execute(
+                plan,
+                store,
+                backend=self.backend,
+                directory=directory,
+                adaptive=generated,
+                report=False,
+                progress=reporter.progress,
+                recorded=reporter.recorded,
+            )
         if done.results.interrupted:
             raise KeyboardInterrupt
         if done.disturbance:

@@ -184,6 +184,14 @@ class Best(Protocol):
     older_findings: Sequence[Signature]
     """In a campaign, the findings that the failure may turn out to belong to."""
 
+    @property
+    def jobs(self) -> int:
+        """How many candidates run side by side."""
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether only a few runs of the original plan are affordable."""
+
     def count_replay(self) -> None:
         """Charge an extra run to the budget."""
 

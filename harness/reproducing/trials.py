@@ -23,13 +23,15 @@ from nemesis.plan import Plan
 
 MAX_REPEATS = 3
 """How often a run is repeated whose worker died, or that was disturbed from outside."""
+WAIT_S = 1.0
 T = TypeVar("T")
 
 
 class Trials:
     """Use it as a context manager. Runs are recorded below ``scratch``. ``cluster``: a Dask scheduler's address.
 
-    ``isolated``: even a single job runs in a worker, which a deadline can end.
+    ``isolated``: even a single job runs in a worker, which a deadline can end. ``on_wait`` is called about once a
+    second while workers run.
     """
 
     def __init__(
@@ -41,8 +43,10 @@ class Trials:
         cluster: str | None = None,
         *,
         isolated: bool = False,
+        on_wait: Callable[[], None] = lambda: None,
     ) -> None:
         self._isolated = isolated
+        self._on_wait = on_wait
         self.jobs = 1 if runner.in_memory and cluster is None else jobs
         self._cluster = cluster
         self._runner = runner
@@ -90,7 +94,8 @@ class Trials:
             self._pool.submit(index, call)
         results: dict[int, Callable[[], T]] = {}
         while len(self._pool):
-            results.update(self._pool.collect())
+            results.update(self._pool.collect(WAIT_S))
+            self._on_wait()
         return [results[index] for index in range(len(calls))]
 
     def _fetched(self, result: Callable[[], tuple[Attempt, bytes]]) -> Attempt:

@@ -7,6 +7,8 @@ import msgspec
 
 REPORT_DELAY_NS = 300_000_000
 """Clients report ten times a second, so after this delay their totals include all earlier operations."""
+PHASES = {"start": "starting", "torture": "testing", "heal": "healing", "settle": "recovering", "stop": "stopping"}
+"""How a ``Status.phase`` is shown."""
 
 
 class Status(msgspec.Struct, frozen=True):

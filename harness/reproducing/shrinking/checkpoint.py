@@ -30,6 +30,9 @@ class ShrinkCheckpoint:
     def save(self, best: Plan, failure: Attempt) -> None:
         write_atomically(self._path, msgspec.json.encode(_Saved(self._origin, best, failure.failures[0].symptom)))
 
+    def exists(self) -> bool:
+        return self._path.is_file()
+
     def resume(self, scratch: Path) -> tuple[Plan, Attempt] | None:
         """The saved plan and a new run of it; None if there is no such plan, or if it no longer fails in that way."""
         try:

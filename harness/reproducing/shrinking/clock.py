@@ -1,43 +1,61 @@
 """Divides the time limit of a shrink between searching and measuring the result.
 
-Plans run in *batches*, one plan for each job. Recent batches predict the next, because plans get shorter.
+Plans run in *batches*, one plan for each job. Recent batches predict the next, in proportion to the plans' lengths.
 """
 
 import statistics
 import time
 from collections import deque
 
+from nemesis.plan import SECOND, Plan
+
 MEASURING_SHARE = (0.12, 0.3)
 """The least and the most of a time limit that is set aside for measuring the result."""
 COMPARING_SHARE = 0.3
 """The most that is set aside for the comparisons that decide whether a plan is kept."""
 RECENT_BATCHES = 6
+START_AND_END_NS = 2 * SECOND
+"""Starting the nodes and reading them at the end is assumed to cost as much as a load of this length."""
+SLOW_S = 10.0
+FEW_RUNS = 12
+"""A plan is slow if it takes ``SLOW_S``, or if the time limit has room for only so few runs of it."""
 
 
 class ShrinkClock:
-    def __init__(self, limit_s: float | None) -> None:
+    """``spent_s``: how much of the limit has been used already."""
+
+    def __init__(self, limit_s: float | None, spent_s: float = 0) -> None:
         self.limit_s = limit_s
-        self._began_s = time.monotonic()
-        self._recent_s: deque[float] = deque(maxlen=RECENT_BATCHES)
+        self._began_s = time.monotonic() - spent_s
+        self._recent_rates: deque[float] = deque(maxlen=RECENT_BATCHES)
+        """Seconds of real time for each nanosecond of a plan."""
 
     def elapsed_s(self) -> float:
         return time.monotonic() - self._began_s
 
-    def note_batch(self, took_s: float) -> None:
-        self._recent_s.append(took_s)
+    def note_batch(self, longest: Plan, took_s: float) -> None:
+        self._recent_rates.append(took_s / _length_ns(longest))
 
-    def has_time_for_batch(self, reserve_s: float = 0) -> bool:
-        """Whether one more batch would leave that much of the time limit."""
-        return self.limit_s is None or self.elapsed_s() + self._batch_s() + reserve_s <= self.limit_s
+    def is_slow(self, plan: Plan) -> bool:
+        slow_s = SLOW_S if self.limit_s is None else min(SLOW_S, self.limit_s / FEW_RUNS)
+        return self._batch_s(plan) >= slow_s
 
-    def measuring_s(self, batches: float) -> float:
+    def has_time_for(self, plan: Plan, reserve_s: float = 0) -> bool:
+        """Whether one more batch of such plans would leave that much of the time limit."""
+        return self.limit_s is None or self.elapsed_s() + self._batch_s(plan) + reserve_s <= self.limit_s
+
+    def measuring_s(self, plan: Plan, batches: float) -> float:
         """The time to set aside for a measurement of that many batches."""
         least_s, most_s = (share * (self.limit_s or 0) for share in MEASURING_SHARE)
-        return min(max(least_s, self._batch_s() * batches), most_s)
+        return min(max(least_s, self._batch_s(plan) * batches), most_s)
 
-    def comparing_s(self, batches: float) -> float:
+    def comparing_s(self, plan: Plan, batches: float) -> float:
         """The time to set aside for comparisons of that many batches."""
-        return min(self._batch_s() * batches, COMPARING_SHARE * (self.limit_s or 0))
+        return min(self._batch_s(plan) * batches, COMPARING_SHARE * (self.limit_s or 0))
 
-    def _batch_s(self) -> float:
-        return statistics.median(self._recent_s or [0])
+    def _batch_s(self, plan: Plan) -> float:
+        return statistics.median(self._recent_rates or [0]) * _length_ns(plan)
+
+
+def _length_ns(plan: Plan) -> int:
+    return plan.duration_ns + START_AND_END_NS

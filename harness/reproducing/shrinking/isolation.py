@@ -63,12 +63,17 @@ def _episodes_alone(run: FailedRun, seeds: Iterator[int]) -> Iterator[Plan]:
         tried.append(group)
         setting = SETTINGS[tries % len(SETTINGS)]
         plan = _isolated(run, group, setting, tries)
-        # For an earlier episode, the final power cut stands in for the later faults that exposed its damage. It
-        # could also expose another bug, which only a specific symptom rules out.
-        stands_in = run.suspects[-1] not in group and is_specific(run.attempt.failures[0].symptom)
-        needs_cut = run.needs_final_cut or stands_in
         seed = plan.seed if setting.same_seed else next(seeds)
-        yield replace(plan, seed=seed, final_power_cut=plan.final_power_cut and needs_cut)
+        yield replace(plan, seed=seed, final_power_cut=needs_final_cut(run, group))
+
+
+def needs_final_cut(run: FailedRun, group: list[int]) -> bool:
+    """For an earlier episode, the final power cut stands in for the later faults that exposed its damage.
+
+    It could also expose another bug, which only a specific symptom rules out.
+    """
+    stands_in = run.suspects[-1] not in group and is_specific(run.attempt.failures[0].symptom)
+    return run.plan.final_power_cut and (run.needs_final_cut or stands_in)
 
 
 def _isolated(run: FailedRun, group: list[int], setting: Setting, tries: int) -> Plan:

@@ -35,6 +35,7 @@ from harness.reproducing.shrinking.moves import in_order
 from harness.reproducing.shrinking.rate_comparison import LOOKS, Outcome
 from harness.reproducing.trials import Trials, missed_faults
 from harness.temporary import TemporaryDirectory
+from harness.workers.deadline import OutOfTime
 from nemesis.describe import describe
 from nemesis.faults.verify import VERIFY, count_faults
 from nemesis.narrative import narrative
@@ -56,6 +57,8 @@ MAX_CONSECUTIVE_ERRORS = 3
 """A candidate whose run ends in ERROR is rejected; this many in a row end the shrink."""
 REAL_TIME_COMPARED = 20
 """The most variations of each plan that a comparison gets in real time."""
+OVERTIME_S = 5.0
+"""The few runs that complete the result may exceed the time limit by this much."""
 T = TypeVar("T")
 
 
@@ -120,7 +123,9 @@ class Shrinker:
     ``scratch``, and only the record of ``last`` is kept there. ``as_recorded``: count only violations that a record
     shows. ``measure``: store the failure rate in the plan. ``enough`` ends the search when it accepts a plan and its
     run. ``is_other_bug`` rejects a candidate although it has the symptom. The causes of ``older_findings`` are tried
-    early. ``before_runs`` is called before each batch, with the best plan and the number of runs so far.
+    early. ``before_runs`` is called before each batch and while workers run it, with the best plan and the number of
+    runs so far. ``spent_s`` of ``seconds`` have passed already. If ``isolated``, all runs happen in workers, and a
+    ``deadline`` around ``shrink`` ends it with the best plan so far.
     """
 
     def __init__(
@@ -140,6 +145,8 @@ class Shrinker:
         is_other_bug: Callable[[Plan, Attempt], bool] | None = None,
         older_findings: Sequence[Signature] = (),
         before_runs: Callable[[Plan, int], None] | None = None,
+        spent_s: float = 0,
+        isolated: bool = False,
     ) -> None:
         self.plan = plan
         self.older_findings = older_findings
@@ -163,17 +170,30 @@ class Shrinker:
         self._measurement: Reproducer | None = None
         self._packs = PackMeasurement(self._tactics, self.runner.backend)
         self._scratch = scratch
-        self._clock = ShrinkClock(seconds)
+        self._clock = ShrinkClock(seconds, spent_s)
+        self._isolated = isolated
+        self._finished_runs = 0
         self._faults_before = count_faults(plan.faults)
         self._tried: set[bytes] = set()
         self._consecutive_errors = 0
 
+    @property
+    def jobs(self) -> int:
+        return self._trials.jobs
+
+    @property
+    def is_slow(self) -> bool:
+        return not self.runner.in_memory and self._clock.is_slow(self._kept.original)
+
     def shrink(self, recorded: Attempt | None = None, *, other_seeds: bool = False) -> ShrinkResult:
         """``recorded``: a failed run of the plan on this backend, so the first run can be skipped. ``other_seeds``: if
-        the plan passes, try it under other seeds. Raises UserError if the plan cannot be run to its end."""
+        the plan passes, try it under other seeds. Raises UserError if the plan cannot be run to its end, and OutOfTime
+        if a deadline passes before it has failed."""
         with (
             nullcontext(self._scratch) if self._scratch else TemporaryDirectory() as scratch,
-            Trials(self.runner, self._tactics, self._jobs, scratch) as self._trials,
+            Trials(
+                self.runner, self._tactics, self._jobs, scratch, isolated=self._isolated, on_wait=self._report
+            ) as self._trials,
         ):
             stopped = ""
             try:
@@ -185,8 +205,16 @@ class Shrinker:
                 return self.result("the failure was recognized")
             except _Stop as stop:
                 stopped = str(stop)
-            if not self.rule:
-                return self.result(stopped)
+            except OutOfTime:
+                if not self.rule:
+                    raise
+                return self.result(self._time_is_up())
+            return self._conclude(stopped) if self.rule else self.result(stopped)
+
+    def _conclude(self, stopped: str) -> ShrinkResult:
+        """Decide which plan to keep, and measure it as far as the time allows."""
+        repeats: list[bool] = []
+        try:
             self._justify()
             if count_faults(self.plan.faults) < count_faults(self._kept.plan.faults):
                 stopped = stopped or "a plan with fewer faults failed too rarely to be kept"
@@ -194,11 +222,17 @@ class Shrinker:
             if self._should_measure:
                 self._drop_unused_faults()
                 self._return_to_kept()
-            shown = self._repeat()
+            repeats = self._repeat()
             if self._should_measure:
                 self._measure()
                 self._measure_packs()
-            return replace(self.result(stopped), shown=shown, share_runs=self._tactics.final_runs)
+        except OutOfTime:
+            if self.plan is not self._kept.plan:
+                stopped = stopped or self._time_is_up()
+        return replace(self.result(stopped), shown=sum(repeats), share_runs=len(repeats))
+
+    def _time_is_up(self) -> str:
+        return f"the time limit of {self._clock.limit_s or 0:g} s was reached (--for)"
 
     def _reproducer(self) -> Reproducer:
         symptoms = tuple(one.symptom for one in self.last.failures[:1])
@@ -241,17 +275,22 @@ class Shrinker:
             evidence=self._kept.evidence if self.rule else (),
         )
 
-    def count_replay(self) -> None:
-        """Charge one run to the budget. Ends the search if the runs or the time are used up."""
+    def count_replay(self, plan: Plan | None = None) -> None:
+        """Charge one run to the budget, by default of the best plan. Ends the search if the runs or the time are used up."""
         if self.replays >= self.budget:
             raise _Stop(f"the budget of {self.budget} runs was used up (--budget)")
-        closing_runs = self._tactics.final_runs + self._tactics.measured_runs + self._packs.usual_runs
-        comparing_runs = (2 * LOOKS[0] + 1) * self._kept.open_questions(self.plan)
-        jobs = self._trials.jobs
-        reserve_s = self._clock.measuring_s(closing_runs / jobs) + self._clock.comparing_s(comparing_runs / jobs)
-        if self.rule and not self._clock.has_time_for_batch(reserve_s):
-            raise _Stop(f"the time limit of {self._clock.limit_s:g} s was reached (--for)")
+        if self.rule and not self._clock.has_time_for(plan or self.plan, self._reserve_s()):
+            raise _Stop(self._time_is_up())
         self.replays += 1
+
+    def _reserve_s(self) -> float:
+        """The time that ``_conclude`` needs. If runs are slow, a plan with many faults is not worth measuring."""
+        comparing_runs = (2 * LOOKS[0] + 1) * self._kept.open_questions(self.plan)
+        comparing_s = self._clock.comparing_s(self.plan, comparing_runs / self.jobs)
+        if self.is_slow and count_faults(self.plan.faults) > SHORT_PLAN:
+            return comparing_s
+        closing_runs = self._tactics.final_runs + self._tactics.measured_runs + self._packs.usual_runs
+        return comparing_s + self._clock.measuring_s(self.plan, closing_runs / self.jobs)
 
     def _batches(self, items: Iterable[T]) -> Iterator[list[T]]:
         """One item for each job at a time. They are taken lazily, because taking one may charge the budget."""
@@ -264,6 +303,8 @@ class Shrinker:
     def _begin(self, recorded: Attempt | None, other_seeds: bool) -> None:
         """Get a failed run to start from. ``rule`` stays empty if the plan passes."""
         if recorded is not None and recorded.rule:
+            if recorded.backend_processor_s:
+                self._clock.note_batch(self.plan, recorded.backend_processor_s)
             self._start_from(self.plan, recorded)
             return
         seeds = range(SEEDS_TO_REPRODUCE if other_seeds else 1)
@@ -300,7 +341,7 @@ class Shrinker:
         """Run the plans for a comparison. Returns None if the time that is left belongs to the measurement."""
         outcomes: list[Outcome] = []
         for batch in self._batches(filter(is_valid, plans)):
-            if not self._clock.has_time_for_batch(self._clock.measuring_s(0)):
+            if not self._clock.has_time_for(batch[0], self._clock.measuring_s(self.plan, 0)):
                 return None
             for plan, attempt in zip(batch, self._run(batch), strict=True):
                 discard_record(attempt.directory)
@@ -325,6 +366,8 @@ class Shrinker:
             return
         plans = [replace(trimmed, seed=trimmed.seed + step) for step in range(SEEDS_WITHOUT_UNUSED)]
         for plan in filter(is_valid, plans):
+            if not self._clock.has_time_for(plan, -OVERTIME_S):
+                return
             self.replays += 1
             (attempt,) = self._run([plan])
             failure = self._failure(plan, attempt)
@@ -340,7 +383,8 @@ class Shrinker:
         for batch in self._batches(self._tactics.variation(self.plan, number) for number in numbers):
             so_far = self._reproducer()
             is_measured = so_far.variations >= least and so_far.failed >= ENOUGH_FAILURES
-            if (is_measured and not self._packs.needs_more_variations(so_far)) or not self._clock.has_time_for_batch():
+            is_enough = is_measured and not self._packs.needs_more_variations(so_far)
+            if is_enough or not self._clock.has_time_for(self.plan):
                 return
             for variation, attempt in zip(batch, self._run(batch), strict=True):
                 discard_record(attempt.directory)
@@ -349,16 +393,18 @@ class Shrinker:
 
     def _measure_packs(self) -> None:
         def run(plans: Sequence[Plan]) -> list[Attempt] | None:
-            return self._run(plans) if self._clock.has_time_for_batch() else None
+            return self._run(plans) if self._clock.has_time_for(_longest(plans)) else None
 
         numbers = self._batches(itertools.count(FIRST_MEASURED))
         packs = self._packs.measure(self.plan, self._reproducer(), numbers, run, self._showing)
         self._measurement = replace(self._reproducer(), packs=packs)
 
-    def _repeat(self) -> int:
-        """How many further runs of the result fail as well. They are not charged to the budget."""
-        shown = 0
+    def _repeat(self) -> list[bool]:
+        """Whether each further run of the result fails as well. They are not charged to the budget."""
+        outcomes = []
         for batch in self._batches([self.plan] * self._tactics.final_runs):
+            if not self._clock.has_time_for(self.plan, -OVERTIME_S):
+                break
             self.replays += len(batch)
             for attempt in self._run(batch):
                 failure = self._showing(attempt)
@@ -367,9 +413,8 @@ class Shrinker:
                     self._kept.keep(self.plan, failure)
                 else:
                     discard_record(attempt.directory)
-                if failure is not None and attempt.digest == self.last.digest:
-                    shown += 1
-        return shown
+                outcomes.append(failure is not None and attempt.digest == self.last.digest)
+        return outcomes
 
     # -- running candidates -------------------------------------------------------------------------------------------
 
@@ -396,8 +441,8 @@ class Shrinker:
     def failing(self, plans: Sequence[Plan]) -> list[tuple[Plan, Attempt]]:
         """Run the plans, and return those that fail in the same way. The best plan stays as it is."""
         valid = list(filter(is_valid, plans))
-        for _ in valid:
-            self.count_replay()
+        for plan in valid:
+            self.count_replay(plan)
         failures = []
         for plan, attempt in zip(valid, self._run(valid), strict=True):
             discard_record(attempt.directory)
@@ -441,21 +486,29 @@ class Shrinker:
                 continue
             self._tried.add(key)
             for _ in range(self._tactics.tries):
-                self.count_replay()
+                self.count_replay(candidate)
                 yield position, candidate
 
     def _run(self, plans: Sequence[Plan]) -> list[Attempt]:
         """Once the plan is known to fail, an error rejects one candidate and shrinking continues."""
-        if self._before_runs is not None:
-            self._before_runs(self._kept.plan, max(0, self.replays - len(plans)))
+        self._finished_runs = max(0, self.replays - len(plans))
+        self._report()
         began_s = time.monotonic()
         attempts = self._trials.run(plans, forgiving=bool(self.rule))
         if plans:
             batches = math.ceil(len(plans) / self._trials.jobs)
-            self._clock.note_batch((time.monotonic() - began_s) / batches)
+            self._clock.note_batch(_longest(plans), (time.monotonic() - began_s) / batches)
         for attempt in attempts:
             self._consecutive_errors = self._consecutive_errors + 1 if attempt.verdict is Verdict.ERROR else 0
         return attempts
+
+    def _report(self) -> None:
+        if self._before_runs is not None:
+            self._before_runs(self._kept.plan, self._finished_runs)
+
+
+def _longest(plans: Sequence[Plan]) -> Plan:
+    return max(plans, key=lambda plan: plan.duration_ns)
 
 
 def _counted(so_far: Reproducer, plan: Plan, attempt: Attempt, failure: Attempt | None) -> Reproducer:

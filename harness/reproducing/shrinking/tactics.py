@@ -1,7 +1,8 @@
 """The steps that shrink the plan of a black-box system.
 
 1. Isolate: run single episodes, and small groups of them, at the start of a short plan, until one fails
-   (``isolation.py``). In a campaign, then test whether it is an older finding again (``recognition.py``).
+   (``isolation.py``). If runs are slow, a binary search comes first (``halving.py``). In a campaign, then test whether
+   it is an older finding again (``recognition.py``).
 2. Remove places from interleavings (``narrowing.py``), and then faults. A candidate that passes is tried again later
    with other timing (``remover.py``).
 3. Raise the failure rate: anchor faults to sites, and adjust their details (``refiner.py``).
@@ -19,6 +20,7 @@ from harness.backends.virtual.code_sites import known_coverage
 from harness.reproducing.runner import Attempt, Best, Runner
 from harness.reproducing.shrinking import isolation, recognition
 from harness.reproducing.shrinking.excerpt import WARM_UP_NS
+from harness.reproducing.shrinking.halving import halve
 from harness.reproducing.shrinking.narrowing import narrow_interleavings
 from harness.reproducing.shrinking.refiner import GOOD_RATE, WORKABLE_RATE, Refiner
 from harness.reproducing.shrinking.remover import Remover
@@ -72,8 +74,11 @@ class BlackBoxTactics:
 def _isolate(state: ShrinkState) -> None:
     run = state.best_run()
     tries = ISOLATION_RUNS if state.deterministic else REAL_TIME_ISOLATION_RUNS
-    if state.best.take_first(itertools.islice(isolation.excerpts(run, state.fresh_seeds()), tries)) is None:
-        state.best.take_first([run.prefix()])
+    is_isolated = state.deterministic and state.best.is_slow and halve(state)
+    if not is_isolated:
+        halved = state.best_run()
+        if state.best.take_first(itertools.islice(isolation.excerpts(halved, state.fresh_seeds()), tries)) is None:
+            state.best.take_first([halved.prefix()])
     _try_older_causes(state)
     _try_original_load(state, run.plan.workload)
 

@@ -14,6 +14,7 @@ import psutil
 import pytest
 from msgspec.structs import replace
 
+import harness
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.campaigns import setbacks
 from harness.campaigns.campaign import run_campaign
@@ -94,6 +95,42 @@ def test_finding_is_followed_from_build_to_build(tmp_path):
     assert (states(broken_again), broken_again.verdict) == (["back again"], Verdict.FAIL)
     assert broken_again.findings[0].first_build == found.build
     assert Path(broken_again.findings[0].plan).is_relative_to(broken_again.directory)
+
+
+class Logged(Built):
+    """Appends the number of faults of each run to a file."""
+
+    def attempt(self, plan, scratch, **options):
+        with self.program.with_name("runs").open("a") as log:
+            log.write(f"{len(plan.faults)}\n")
+        return super().attempt(plan, scratch, **options)
+
+
+def faults_of_runs(folder):
+    log = folder / "runs"
+    counts = list(map(int, log.read_text().split()))
+    log.unlink()
+    return counts
+
+
+def test_finding_is_shrunk_before_its_run_is_repeated(tmp_path):
+    result = night(tmp_path, Logged(tmp_path / "program", "full"), FAILING)
+    whole, *shrinking, repeat = faults_of_runs(tmp_path)
+    assert (repeat, result.reruns) == (whole, 1)
+    assert max(shrinking) < whole
+
+
+@pytest.mark.parametrize("is_rebuilt_again", [False, True])
+def test_passed_retest_is_not_repeated_on_the_same_build(tmp_path, monkeypatch, is_rebuilt_again):
+    program = tmp_path / "program"
+    found = night(tmp_path, Built(program, "full"), FAILING)
+    fixed = Built(program)
+    monkeypatch.setattr("harness.api.retesting.runner_for", lambda _: fixed)
+    assert harness.retest(found.findings[0].plan, store=tmp_path, jobs=1).verdict is Verdict.PASS
+
+    result = night(tmp_path, Logged(program, *["full", "disk"] * is_rebuilt_again), HARMLESS)
+    assert states(result) == ["still failing" if is_rebuilt_again else "fixed"]
+    assert (len(faults_of_runs(tmp_path)) > 1) == is_rebuilt_again
 
 
 def test_failure_of_an_inherited_finding_is_not_new(tmp_path):
