@@ -7,7 +7,7 @@ from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.memory import PLAYED, SURGE, TRANSFER
 from nemesis.storm.scene import Scene
 from nemesis.storm.stimuli import Stimulus
-from nemesis.storm.tuning import CENTRAL, EARLY_EFFECTS, EARLY_SHARE, NORMAL
+from nemesis.storm.tuning import CENTRAL, EARLY_COST, EARLY_EFFECTS, EARLY_SHARE, NORMAL
 
 _LADDERS = {SURGE: PERIODIC_WORK, TRANSFER: STATE_TRANSFER}
 
@@ -42,4 +42,6 @@ def _has_few_transfers(scene: Scene) -> bool:
     attempts = sum(STATE_TRANSFER.tries(knowledge, rung_ns) for rung_ns in STATE_TRANSFER.rungs_ns)
     successes = STATE_TRANSFER.all_successes(knowledge)
     uncounted = knowledge.count(PLAYED + TRANSFER) - attempts
-    return successes > 0 and successes + uncounted < EARLY_EFFECTS
+    is_expensive = knowledge.cost(TRANSFER) * knowledge.count(PLAYED + TRANSFER) > EARLY_COST
+    wanted = EARLY_EFFECTS - 1 if is_expensive else EARLY_EFFECTS
+    return successes > 0 and successes + uncounted < wanted

@@ -12,16 +12,15 @@ from nemesis.plan import SECOND
 from nemesis.storm import sizes, tuning
 from nemesis.storm.episode import Opening
 from nemesis.storm.kinds import CRASHES
+from nemesis.storm.memory import PLAYED
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
 from nemesis.storm.tuning import (
     BRIEF,
     CENTRAL,
-    DOMINANT,
     EVENLY,
     MAJOR,
-    MARGINAL,
     MINOR,
     NORMAL,
     SMALLEST_CLUSTER,
@@ -51,6 +50,11 @@ def tolerated_outages(scene: Scene) -> int:
     return max(0, min([minority_of(len(cluster.members)), *spare]))
 
 
+def _hold_factor(scene: Scene) -> int:
+    """Each episode doubles the length of the one before, until the series begins again."""
+    return 1 << scene.knowledge.count(PLAYED + scene.stimulus) % tuning.HOLD_DOUBLINGS
+
+
 def minority_away(script: Script) -> Opening:
     """A minority stays away for long, under load, and the others must keep serving.
 
@@ -58,7 +62,7 @@ def minority_away(script: Script) -> Opening:
     """
     scene, dice = script.scene, script.dice
     shortest_ns = max(tuning.SHORTEST_HOLD_NS, tuning.HOLD_FAILOVERS * dice.failover_ns)
-    factor = int(scene.choose("hold", {"1": DOMINANT, "2": NORMAL, "4": MINOR, "8": MARGINAL}))
+    factor = _hold_factor(scene)
     hold_ns = min(factor * shortest_ns, max(shortest_ns, scene.offer.outage_limit_ns))
     kind = scene.choose("outage", {kind: weight for kind, weight in _OUTAGE_WEIGHTS.items() if scene.has(kind)})
     absent = script.cluster.minority[: tolerated_outages(scene)]

@@ -22,8 +22,8 @@ class Ladder:
     effect: str
     rungs_ns: tuple[int, ...]
     """Each is about 1.4 times the previous one."""
-    stride: int
-    """How many rungs to climb at a time, until the effect has appeared."""
+    first_stride: int
+    """How many rungs to climb after the first failure. The strides grow until the effect has appeared."""
 
     def tries(self, knowledge: Knowledge, rung_ns: int) -> int:
         return knowledge.count(f"tried for {self.effect}: {rung_ns}")
@@ -75,8 +75,11 @@ class Ladder:
         """Now and then try one rung less, which is cheaper. Each failure there makes that rarer."""
         lower_ns = self.rungs_ns[max(0, self.rungs_ns.index(sufficient_ns) - 1)]
         failures = self.tries(knowledge, lower_ns) - self.successes(knowledge, lower_ns)
+        was_skipped = self.tried(knowledge)[0] < lower_ns and not self.tries(knowledge, lower_ns)
         is_settled = self.all_successes(knowledge) >= tuning.EARLY_EFFECTS
-        return lower_ns if is_settled and dice.chance(tuning.SOMETIMES / (1 + failures)) else sufficient_ns
+        if was_skipped or (is_settled and dice.chance(tuning.SOMETIMES / (1 + failures))):
+            return lower_ns
+        return sufficient_ns
 
     def _higher_ns(self, knowledge: Knowledge) -> int | None:
         """The next rung; None at the top, or while failed attempts have had their share of the campaign."""
@@ -86,7 +89,7 @@ class Ladder:
         higher = self.rungs_ns[self.rungs_ns.index(tried[-1]) + 1 :]
         if not higher:
             return None
-        stride = 1 if self.all_successes(knowledge) else self.stride
+        stride = 1 if self.all_successes(knowledge) else min(self.first_stride + len(tried) - 1, tuning.LONGEST_STRIDE)
         rung_ns = higher[:stride][-1]
         spent = knowledge.known.parts.get(FRESH, Totals()).cost
         budget = tuning.CLIMBING_ALLOWANCE + tuning.CLIMBING_SHARE * spent
@@ -100,6 +103,6 @@ def _rungs_ns(lowest: int, highest: int) -> tuple[int, ...]:
     return tuple(int(round(length_ns, -6)) for length_ns in lengths_ns)
 
 
-PERIODIC_WORK = Ladder("a snapshot or a new file", _rungs_ns(0, 9), stride=3)
-STATE_TRANSFER = Ladder("a state transfer", _rungs_ns(-7, 10), stride=2)
+PERIODIC_WORK = Ladder("a snapshot or a new file", _rungs_ns(0, 9), first_stride=3)
+STATE_TRANSFER = Ladder("a state transfer", _rungs_ns(-7, 10), first_stride=1)
 LADDERS = {ladder.effect: ladder for ladder in (PERIODIC_WORK, STATE_TRANSFER)}

@@ -68,7 +68,8 @@ def record_of(episode: Episode, outcome: Outcome, discoveries: Sequence[Discover
 def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequence[Discovery]) -> None:
     """Credit the episode's parts with its cost and yield."""
     knowledge = scene.knowledge
-    if episode.stimulus and not _has_added_action(episode):
+    # A state transfer costs far more than the changes of membership that come with it.
+    if episode.stimulus and (episode.opening.attempt or not _has_added_action(episode)):
         knowledge.note_cost(episode.stimulus, outcome.cost)
     if outcome.is_routine:
         return

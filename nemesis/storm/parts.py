@@ -27,6 +27,8 @@ class Trait(StrEnum):
     """It is a request by an operator."""
     RETRIED = "retried"
     """The system starts the work again after an interruption."""
+    REBUILDS_STATE = "rebuilds state"
+    """The subject may get its state from a snapshot, instead of from the log."""
     MINORITY_DOWN = "minority down"
     """Nodes are unavailable, so that another lasting outage would lose the quorum."""
     LAGGING = "lagging"

@@ -67,7 +67,7 @@ class Player:
         """The start of the grace period in which triggers may still fire. ``poll_settled`` moves it on."""
 
     def play(self) -> Steps:
-        """Run the three stages: up to the strike, during the recovery, and after it."""
+        """Run the stages: up to the strike, during the recovery, and after it."""
         episode = self._episode
         yield from self._until_armed()
         if Trait.SELF_CONTAINED in episode.traits:
@@ -85,17 +85,18 @@ class Player:
         yield from self.verify()
         self._survey.end(self.roles(self._struck_alias()))
 
-        if episode.after_recovery and not has_missed:
-            self.faults.add_now(self._bound(episode.after_recovery))
-            yield self.poll_settled
-            yield from self.verify()
-            self._survey.end(self.roles(self._struck_alias()))
-        if self._survivors:
-            self._restart_survivors()
-            yield self.poll_settled
-            yield from self.verify()
-            self._survey.end(self.roles(self._struck_alias()))
+        if not has_missed:
+            yield from self._further_stage(self._bound(episode.after_recovery))
+        yield from self._further_stage(self._restarts_of_survivors())
+        yield from self._further_stage(episode.promotion)
         self.finish()
+
+    def _further_stage(self, faults: Sequence[Fault]) -> Steps:
+        if faults:
+            self.faults.add_now(faults)
+            yield self.poll_settled
+            yield from self.verify()
+            self._survey.end(self.roles(self._struck_alias()))
 
     def _hold_minority(self) -> Steps:
         """If the other nodes serve nothing at all, the system needs the absent ones, and waiting would be wasted."""
@@ -114,13 +115,14 @@ class Player:
         """A program that loses a disk error goes on from its memory, and its next snapshot repairs the disk. So a
         survivor often restarts at once. But a restart also cures a hang, so other episodes verify the system first."""
         if self._survivors and self._restarts_at_once and not self._recorded:
-            self._restart_survivors()
+            self.faults.add_now(self._restarts_of_survivors())
 
-    def _restart_survivors(self) -> None:
-        script = Script(self._scene, FOLLOW_UP)
-        script.crash(group([self._live.alias_of(node, self.faults.from_ns) for node in sorted(self._survivors)]), FLASH)
+    def _restarts_of_survivors(self) -> list[Fault]:
+        aliases = [self._live.alias_of(node, self.faults.from_ns) for node in sorted(self._survivors)]
         self._survivors.clear()
-        self.faults.add_now(script.faults)
+        script = Script(self._scene, FOLLOW_UP)
+        script.crash(group(aliases), FLASH)
+        return script.faults
 
     def _until_armed(self) -> Steps:
         """No strike can aim at the sites that are reached before it is armed, so they get no context."""

@@ -236,9 +236,37 @@ def state_transfer(script: Script) -> Opening:
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)
     script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
     script.pile_up(attempt.length_ns)
+    _change_members(script, node)
     _probe_on_return(script, node, away_ns)
     counted = attempt if is_down and scene.has("surge") else None
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script), attempt=counted)
+
+
+def _change_members(script: Script, absent: str) -> None:
+    """Add or remove a member at the start of an outage, so that the absent node learns of that from a snapshot."""
+    scene, cluster, dice = script.scene, script.cluster, script.dice
+    undoes = {name: undone for name, undone in scene.offer.undoes.items() if undone in scene.offer.removals()}
+    if not undoes or not scene.has(ACTION) or Trait.LAGGING in scene.traits:
+        return
+    can_shrink = len(cluster.members) > SMALLEST_CLUSTER
+    changes = {
+        "add": CENTRAL if can_shrink or cluster.removed else NEVER,
+        "remove": NORMAL if can_shrink else NEVER,
+        "none": MAJOR,
+    }
+    change = scene.choose("members", changes)
+    if change == "none":
+        return
+    addition = dice.pick(list(undoes))
+    node = dice.pick([node for node in cluster.followers if node != absent])
+    if change == "remove":
+        script.act(undoes[addition], node, at_ns=dice.time(FLASH))
+        return
+    if cluster.removed:
+        node = dice.pick(cluster.removed)
+    else:
+        script.act(undoes[addition], node, at_ns=-2 * dice.short_ns)
+    script.act(addition, node, at_ns=dice.time(FLASH))
 
 
 def _probe_on_return(script: Script, node: str, away_ns: int) -> None:
@@ -342,7 +370,7 @@ STIMULI: dict[str, Stimulus] = {
         weight=CENTRAL,
         needs=OUTAGES,
         min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.MINORITY_DOWN, Trait.RETRIED),
+        traits=(Trait.MINORITY_DOWN, Trait.RETRIED, Trait.REBUILDS_STATE),
         affinity={Trait.NO_SURGES: LESS},
         after=(SURGE, NODE_RESTART),
     ),
@@ -351,7 +379,7 @@ STIMULI: dict[str, Stimulus] = {
         weight=MINOR,
         needs=("partition", "pause", "kill"),
         min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.SELF_CONTAINED, *_INTRICATE),
+        traits=(Trait.SELF_CONTAINED, Trait.REBUILDS_STATE, *_INTRICATE),
         affinity={Trait.NO_SURGES: NEVER},
         requires=Trait.SPARE_NODES,
         early=2,

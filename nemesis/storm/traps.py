@@ -10,10 +10,11 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from nemesis.disk_risks import risk_of
 from nemesis.draws import weighted
 from nemesis.faults import Fault
 from nemesis.phases import changes_directory, split_anchor
-from nemesis.sites import LOG
+from nemesis.sites import FILE, LOG
 from nemesis.storm import tuning
 from nemesis.storm.episode import TRAP, TRIGGER_NODE, Episode
 from nemesis.storm.parameters import Parameters
@@ -23,6 +24,7 @@ from nemesis.storm.script import ISOLATE, Script
 from nemesis.storm.tuning import BEYOND_FAILOVER, FLASH, MAJOR, MARGINAL, MINOR, NORMAL, RARELY
 
 _KINDS_AT_FILES = {"kill": MAJOR, "io_error": MAJOR, "power": NORMAL, "partition": MARGINAL}
+_KINDS_AT_RISKS = {"power": NORMAL}
 _KINDS_ELSEWHERE = {"kill": NORMAL, "power": NORMAL, "partition": NORMAL, "io_error": MINOR}
 
 
@@ -66,7 +68,7 @@ def _traps(scene: Scene, phases: list[_Phase], at_ns: int) -> list[Fault]:
 
 
 def _phases(scene: Scene, stimulus: str) -> list[_Phase]:
-    """Every file operation with an anchor is in a phase, and so is every log line, if only by itself."""
+    """A file or log site that is in no phase counts as one by itself."""
     knowledge = scene.knowledge
     reached = knowledge.known.reached
     steps: dict[str, list[str]] = defaultdict(list)
@@ -74,7 +76,9 @@ def _phases(scene: Scene, stimulus: str) -> list[_Phase]:
         _, anchor = split_anchor(site)
         if anchor and episodes > tuning.LESS * reached.get(anchor, 0):  # otherwise it has followed by coincidence
             steps[anchor].append(site)
-    anchors = dict.fromkeys([*steps, *(site for site in reached if site.startswith(LOG))])
+    in_phases = {split_anchor(site)[0] for sites in steps.values() for site in sites}
+    alone = (site for site in reached if site.startswith((LOG, FILE)) and not split_anchor(site)[1])
+    anchors = dict.fromkeys([*steps, *(site for site in alone if site not in in_phases)])
     phases = []
     for anchor in anchors:
         share = reached.get(anchor, 1) / (knowledge.known.episodes + tuning.UNSEEN_EPISODES)
@@ -112,7 +116,8 @@ def _arm_one_step(script: Script, phases: list[_Phase], at_ns: int) -> None:
         chance_left -= phase.chance
         if chance_left < 0:
             return
-        _arm(script, _least_fired_kind(scene, phase.sites, _KINDS_ELSEWHERE), script.dice.pick(phase.sites), at_ns)
+        kinds = _KINDS_AT_RISKS if risk_of(anchor) else _KINDS_ELSEWHERE
+        _arm(script, _least_fired_kind(scene, phase.sites, kinds), script.dice.pick(phase.sites), at_ns)
 
 
 def _least_fired_kind(scene: Scene, sites: list[str], weights: dict[str, float]) -> str:

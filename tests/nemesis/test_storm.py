@@ -191,7 +191,7 @@ def storm(
 @pytest.fixture(scope="module")
 def campaign():
     """The models and stored plans of runs that share a memory."""
-    memory, models = Memory(), [Model() for _ in range(15)]
+    memory, models = Memory(), [Model() for _ in range(18)]
     return memory, models, [storm(model, seed, seconds=30, known=memory) for seed, model in enumerate(models)]
 
 
@@ -411,7 +411,7 @@ class SlowRecovery(Model):
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
     monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], weight=100))
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
-    plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)
+    plan = storm(model, 1, ("kill", "power", "surge"), seconds=150, known=memory)
     assert "line:repair.go:1" in memory.all_sites()
     assert memory.strikes["file:open-inherited log"]["power"]
     outcomes = defaultdict(list)
