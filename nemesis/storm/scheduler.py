@@ -10,6 +10,7 @@ predicate whenever it must wait, and ``advance`` resumes it once that holds.
 
 from collections.abc import Callable
 from itertools import count
+from typing import cast
 
 from msgspec.structs import replace
 
@@ -20,7 +21,7 @@ from nemesis.damage import may_reorder, substitute_victim
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
 from nemesis.faults import Fault
-from nemesis.faults.clients import READ_BACK
+from nemesis.faults.clients import READ_BACK, RUNNING, ClientHost, action_key
 from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.plan import Plan, Storm
 from nemesis.port import Evidence, FaultHost
@@ -85,6 +86,8 @@ class StormScheduler(LivePlan):
         # Without healthy peers, a node whose data was destroyed has nobody to get it from.
         fewest = tuning.SMALLEST_CLUSTER if self._kinds.keys() & DESTRUCTIVE else 1
         self._operator = Operator(offer, self.names, self._knowledge, stream(f"{plan.seed}/storm/operator"), fewest)
+        self._slow_actions: list[tuple[int, str]] = []
+        """The fault and the node of each action that has outlasted its fault."""
         self._took_effect: set[str] = set()
         self._player: Player | None = None
         self._numbers = count(1)
@@ -188,7 +191,9 @@ class StormScheduler(LivePlan):
         if READ_BACK in active.evidence:
             note_trial(self._knowledge, int(active.params["value_bytes"]), accepted=active.evidence[READ_BACK])
         if active.fault.kind == ACTION:
-            self._operator.note(str(active.params["name"]), active.evidence.get("outcomes", {}))
+            outcomes = active.evidence.get("outcomes", {})
+            self._operator.note(str(active.params["name"]), outcomes)
+            self._slow_actions += [(index, node) for node, outcome in outcomes.items() if outcome == RUNNING]
 
     def _end_verification(self, evidence: Evidence) -> None:
         super()._end_verification(evidence)
@@ -372,6 +377,27 @@ class StormScheduler(LivePlan):
         yield from self._start(scene, episode, counts=counts).play()
         if not (verified_before or self._verified or self._to_upgrade):
             self._extending = False
+        if self._slow_actions:
+            yield from self._await_slow_actions()
+
+    def _await_slow_actions(self) -> Steps:
+        """The next episode depends on who is a member, so it waits a while for the actions that may change that."""
+        slow = [(index, node) for index, node in self._slow_actions if self._changes_members(index)]
+        self._slow_actions = []
+        backend = cast(ClientHost, self.backend)
+
+        def outcome(index: int, node: str) -> str:
+            outcomes = backend.client_report().get("actions", {})
+            return str(outcomes.get(action_key(index, self.names.index(node)), RUNNING))
+
+        limit_ns = self.now_ns + self._scene().dice.patience_ns
+        yield lambda: self.now_ns >= limit_ns or all(outcome(*action) != RUNNING for action in slow)
+        for index, node in slow:
+            self._operator.note(str(self.plan.faults[index].params["name"]), {node: outcome(index, node)})
+
+    def _changes_members(self, index: int) -> bool:
+        action = str(self.plan.faults[index].params["name"])
+        return self._offer.undoes.get(action, action) in self._offer.removals()
 
 
 def _enabled_kinds(storm: Storm, offer: Offer) -> dict[str, float]:

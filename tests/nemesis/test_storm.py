@@ -14,6 +14,7 @@ from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
 from nemesis.port import AgentView, LinkRule
 from nemesis.sites import SiteWatcher
+from nemesis.storm import agenda
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS
 from nemesis.storm.follow_ups import FOLLOW_UPS
 from nemesis.storm.kinds import ERRORS
@@ -330,10 +331,11 @@ class Timers(Model):
 @pytest.mark.parametrize("nodes", [3, 5])
 def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quorum(nodes, monkeypatch):
     monkeypatch.setitem(STIMULI, "comeback", replace(STIMULI["comeback"], weight=100))
+    monkeypatch.setattr(agenda, "EARLY_SHARE", 0)
     memory = Memory()
-    models = [Timers(nodes) for _ in range(2)]
+    models = [Timers(nodes) for _ in range(4)]
     kinds = ("partition", "pause", "kill", "delay", "surge", "withhold")
-    plans = [storm(model, seed, offered=kinds, seconds=50, known=memory) for seed, model in enumerate(models)]
+    plans = [storm(model, seed, offered=kinds, seconds=30, known=memory) for seed, model in enumerate(models)]
     episodes = list(withheld((memory, models, plans), "comeback"))
     comebacks = 0
     for _, rows, begin, end in episodes:
@@ -410,8 +412,9 @@ class SlowRecovery(Model):
 
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
     monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], weight=100))
+    monkeypatch.setattr(agenda, "EARLY_SHARE", 0)
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
-    plan = storm(model, 1, ("kill", "power", "surge"), seconds=150, known=memory)
+    plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)
     assert "line:repair.go:1" in memory.all_sites()
     assert memory.strikes["file:open-inherited log"]["power"]
     outcomes = defaultdict(list)

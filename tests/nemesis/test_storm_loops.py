@@ -199,3 +199,19 @@ def test_some_runs_go_down_to_a_single_member():
     actions = [fault.params["name"] for fault in plan.faults if fault.kind == "action"]
     assert actions[:2] == ["remove", "remove"]
     assert "add" in actions
+
+
+def test_slow_removal_is_awaited_and_not_repeated_on_another_node():
+    class SlowOperator(Model):
+        def send_to_clients(self, word):
+            super().send_to_clients(word)
+            self.acted_ns = self.now if word.startswith("act") else vars(self).get("acted_ns", 0)
+
+        def client_report(self):
+            is_running = self.now < vars(self).get("acted_ns", 0) + 700 * MILLISECOND
+            return super().client_report() | ({"actions": {}} if is_running else {})
+
+    memory = Memory(tried={"removed nodes: 0": 9, "removed nodes: 2": 9})
+    plan = storm(SlowOperator(5), 1, offered=("action", "kill"), known=memory, seconds=4)
+    first_episodes = list(dict.fromkeys(fault.scenario for fault in plan.faults))[1:3]
+    assert ["action remove" in scenario for scenario in first_episodes] == [True, False]
