@@ -117,7 +117,7 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
             subject = ""
         if subject == previous_subject:
             clause = clause.removeprefix(subject)
-        clauses.append(clause + _places(fault) + _site(event_of(fault.trigger)))
+        clauses.append(clause + place_in_words(fault))
         previous_subject = subject
     return _capitalized(", then ".join(clauses))
 
@@ -125,6 +125,11 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
 def _capitalized(clause: str) -> str:
     """Capitalize the first word, unless it may be a node's name."""
     return clause[0].upper() + clause[1:] if clause.startswith(("a ", "an ", "the ", "some ")) else clause
+
+
+def place_in_words(fault: Fault) -> str:
+    """Where in the program a fault begins, such as " at `txn.go:55`"; "" if the plan names no place."""
+    return _places(fault) + _site(event_of(fault.trigger))
 
 
 def _places(fault: Fault) -> str:

@@ -1,16 +1,18 @@
 """An explanation as text. The terminal, summary.md, bundles and pytest show the same lines."""
 
+from heapq import merge
 from pathlib import PurePosixPath
 
 from msgspec.structs import replace
 
 from harness.record.explanation import Event, Explanation, Frame
-from reports.wording import instant, printed, shown
+from reports.wording import count, instant, printed, shown
 
 MAX_FRAMES = 3
 MAX_TEXT = 320
 MAX_SENTENCE = 600
 NOTE = "note: "
+MORE = "more: "
 INEXACT = "This is not an exact replay of the run."
 
 
@@ -18,7 +20,17 @@ def explanation_lines(explanation: Explanation) -> list[tuple[str, str]]:
     """Each line as a label and a text. A terminal wraps the text."""
     lines = [("", sentence) for sentence in lead_sentences(explanation)]
     lines += event_lines(explanation)
+    if explanation.more_events:
+        lines.append((MORE, f"The report also has {left_out(explanation)}."))
     return lines + [(NOTE, printed(note, MAX_SENTENCE)) for note in explanation.notes]
+
+
+def left_out(explanation: Explanation) -> str:
+    """Such as ``12 other events and 3 other faults``."""
+    faults = sum(event.lane == "fault" for event in explanation.more_events)
+    others = len(explanation.more_events) - faults
+    parts = [count(number, noun) for number, noun in ((others, "other event"), (faults, "other fault")) if number]
+    return " and ".join(parts)
 
 
 def event_lines(explanation: Explanation) -> list[tuple[str, str]]:
@@ -32,7 +44,13 @@ def lead_sentences(explanation: Explanation) -> list[str]:
 
 def abridged(explanation: Explanation) -> Explanation:
     """Only the headline and the summary, and a warning if they are not about the recorded run."""
-    return replace(explanation, events=(), notes=() if explanation.exact else (INEXACT,))
+    return replace(explanation, events=(), more_events=(), notes=() if explanation.exact else (INEXACT,))
+
+
+def unfolded(explanation: Explanation) -> Explanation:
+    """With the further events among the others."""
+    events = merge(explanation.events, explanation.more_events, key=lambda event: event.time_ns)
+    return replace(explanation, events=tuple(events), more_events=())
 
 
 def explanation_text(explanation: Explanation) -> str:

@@ -73,6 +73,8 @@ class Row:
     follows_pause: bool
     lines: list[Line] = field(default_factory=list)
     bands: list[Band] = field(default_factory=list)
+    marks: list[float] = field(default_factory=list)
+    """Its own mark, and those of the other nodes at which the same has happened."""
 
     @property
     def first_source(self) -> Source | None:
@@ -97,7 +99,9 @@ class Drawing:
         self.rows = []
         for before, event in zip((*events[:1], *events), events, strict=False):
             frames = [(frame, sources.get((frame.file, frame.line))) for frame in event.stack]
-            self.rows.append(Row(event, frames, self._mark_x(event), event.time_ns - before.time_ns >= PAUSE_NS))
+            self.rows.append(
+                Row(event, frames, self._mark_x(event, event.node), event.time_ns - before.time_ns >= PAUSE_NS)
+            )
         self._drawn_arrivals: set[int] = set()
         for position in range(len(self.rows)):
             self._draw(position)
@@ -110,8 +114,8 @@ class Drawing:
         kinds.update("key" for row in self.rows if row.event.is_key)
         return kinds
 
-    def _mark_x(self, event: Event) -> float | None:
-        column = self._columns.get(event.node)
+    def _mark_x(self, event: Event, node: str) -> float | None:
+        column = self._columns.get(node)
         if event.lane == "fault":
             return None
         if column is None:
@@ -121,6 +125,7 @@ class Drawing:
     def _draw(self, position: int) -> None:
         row = self.rows[position]
         event = row.event
+        row.marks = [x for node in (event.node, *event.nodes) if (x := self._mark_x(event, node)) is not None]
         if event.lane == "fault":
             self._draw_fault(position)
         elif row.x is None:
@@ -129,6 +134,9 @@ class Drawing:
             self._draw_sync(position, row.x)
         elif event.peer:
             self._draw_message(position, row.x)
+            if event.sent_ns is None:
+                row.lines += [Line("message", row.x, "mark", x, "mark", has_head=True) for x in row.marks[1:]]
+                del row.marks[1:]
         elif event.lane == "client" and event.node in self._columns:
             is_answered = event.text.startswith("answered")
             kind = "message" if is_answered else "call"

@@ -21,6 +21,7 @@ from reports import line_coverage, sites, wording
 from reports.agreement import log_grids, slots
 from reports.baseline import compare_runs
 from reports.caveats import caveats_of
+from reports.explanation import unfolded
 from reports.explanation_drawing import Drawing
 from reports.failure import explain_command, explained, summarize_failure
 from reports.leaders import leaders
@@ -98,6 +99,7 @@ def report_html(
         "caveats": caveats_of(model.results) if model.results else None,
         "cause": cause,
         "trail": try_build("explanation", lambda: Drawing(cause.explanation) if cause else None),
+        "whole_trail": try_build("explanation", lambda: Drawing(unfolded(cause.explanation)) if cause else None),
         "explain_command": explain_command(model.directory) if findings and model.plan else "",
         "findings": findings,
         "shrunk": shrunk,

@@ -19,7 +19,7 @@ from markupsafe import Markup, escape
 
 from harness.files import cache_directory, write_atomically
 from reports import failure, wording
-from reports.explanation import INEXACT, event_lines, lead_sentences, short_stack
+from reports.explanation import INEXACT, event_lines, lead_sentences, left_out, short_stack
 from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.tables import PAGE_STYLE
@@ -93,6 +93,7 @@ def _environment() -> Environment:
         verdict_sentence=failure.verdict_sentence,
         is_in_verdict=failure.is_in_verdict,
         short_stack=short_stack,
+        left_out=left_out,
         event_lines=event_lines,
         lead_sentences=lead_sentences,
     )

@@ -22,9 +22,9 @@ EXAMPLES = {
 @store_option
 @json_option
 def command(path: Path, store: Path, as_json: bool) -> int:
-    """Replay a failure, and print at most 40 lines of evidence for its cause.
+    """Replay a failure, and print the events that it depends on.
 
-    The symptom decides what is shown: a value's trail, the disk at a crash, or what stuck nodes wait for. If the run has
+    It walks back from the violation through messages, files and faults, and usually needs 10 to 20 lines. If the run has
     been shrunk, the shrunk run is explained. Exit code 0: the replay was exact; 3: it was not, and a note says why.
     """
     from harness.api.explaining import explain_target

@@ -13,7 +13,7 @@ from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict
 from reports import failure
 from reports.caveats import Caveats, caveats_of
-from reports.explanation import NOTE, explanation_lines
+from reports.explanation import MORE, NOTE, explanation_lines
 from reports.line_coverage import summary_line
 from reports.log_warnings import terminal_lines
 from reports.sites import reached
@@ -106,7 +106,7 @@ def print_explanation(explanation: Explanation, indent: str = "") -> None:
     (_, headline), *lines = explanation_lines(explanation)
     print_styled(wrapped(indent, headline), bold=not indent)
     for label, text in lines:
-        is_sentence = label in ("", NOTE)
+        is_sentence = label in ("", NOTE, MORE)
         click.echo(wrapped(indent + label if is_sentence else label, text, hang=2))
 
 

@@ -1,23 +1,34 @@
-"""`torture explain`: replays a failure under observation, and selects the evidence for its cause.
+"""`torture explain`: replays a failure under observation, and walks back through what the violation depends on.
 
 A replay is exact, so it can observe anything without changing the failure, and the search pays nothing. No module here
-knows a protocol or a bug, and none guesses: each line states something that the replay has shown.
+knows a protocol or a bug. Which lines are chosen is an estimate, but each states only what the replay has shown.
 
     explain.py    the steps from a run to its explanation
     subject.py    the violation to explain, and what a replay must watch for it
-    replayer.py   runs the observed replays, and compares their digests with the recording's
+    replayer.py   runs the replays, and compares them with the recording
     evidence.py   the observations of a replay, in bounded memory
+
+scene.py indexes the evidence:
+
+    traffic.py       which message a node was handling at any moment
+    file_history.py  each file, through renames and restarts
+    logs.py          the log lines that report a change of state
+    payloads.py      what messages and records say (decoding/)
+
+These find the roots, on which the violation depends directly:
+
+    roots.py        its own events, the messages behind a wrong answer, and the recovery before a crash
+    trail.py        where a value went, and what destroyed its copies
+    differences.py  the keys in which replicas differ
+    links.py        what a node that stays behind is no longer sent
+    stuck.py        what nodes wait for in an outage; waiting.py has their threads
+
+From the roots to the lines:
+
+    clues.py      a candidate line, and its weight
+    walk.py       follows the dependences
+    faults.py     the faults that have acted on those events; trials.py tests them in reruns
+    selection.py  folds repeats, and cuts off the rest
     stacks.py     takes the stacks of the chosen lines; sources.py finds the source lines around them
-    clues.py      a candidate line with its weight, and the choice among the candidates
-
-These propose the candidates:
-
-    trail.py      where a value went, and what destroyed its copies
-    disks.py      the disk at a crash: the last operations, what was undone, and what the restart read
-    contact.py    whom a node had heard from when it answered
-    stuck.py      what nodes wait for in an outage
-    waiting.py    where their threads and goroutines wait
-    context.py    the violation's own events, faults and restarts
-    rare_events.py  the rare log lines and messages near all these
-    quoting.py    payloads and log lines as short text
+    phrasing.py   observations as sentences; quoting.py shortens log lines
 """

@@ -10,24 +10,30 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
+from harness.backends.virtual.kernel.call_log import count_rows
 from harness.checkers.anomalies.causes import without_faults
 from harness.errors import UserError
-from harness.explaining import context, rare_events
-from harness.explaining.clues import Clue, Clues, heaviest
-from harness.explaining.contact import examine_contact
-from harness.explaining.disks import examine_disks
+from harness.explaining.clues import Clue, Clues
+from harness.explaining.differences import describe_differences
 from harness.explaining.evidence import Evidence
+from harness.explaining.faults import FaultLines, suspects, without_harmless_restarts
+from harness.explaining.links import examine_links
 from harness.explaining.replayer import Replayer, is_exact
+from harness.explaining.roots import add_crash, add_proof, add_states, add_triggers
+from harness.explaining.scene import Scene
+from harness.explaining.selection import Selection, select
 from harness.explaining.sources import find_sources
 from harness.explaining.stacks import take_stacks
 from harness.explaining.stuck import examine_outage
-from harness.explaining.subject import Subject, subject_of
+from harness.explaining.subject import STATES_DIFFER, Subject, subject_of
 from harness.explaining.trail import follow_values
+from harness.explaining.trials import tested
 from harness.explaining.waiting import add_waiting
+from harness.explaining.walk import walk
 from harness.masking import Mask
 from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation, write_explanation
-from harness.record.observations import DISK_AT_START
+from harness.record.observations import DISK_AT_START, read_observations
 from harness.record.store import read_environment
 from harness.reproducing.backend_choice import deterministic_backend
 from harness.reproducing.recorded_runner import RecordedRunner
@@ -37,7 +43,9 @@ from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
 
+USUAL_LINES = 20
 MAX_LINES = 40
+"""An explanation is longer than usual only if the failure depends on each of its lines directly."""
 MAX_SUMMARY = 4
 MAX_NOTES = 4
 Progress = Callable[[str], None]
@@ -65,7 +73,10 @@ def explain_black_box(plan: Plan, run: Path, symptom: Symptom | None, scratch: P
     with TemporaryDirectory(scratch, ".explain-") as directory:
         replayer = Replayer(plan, deterministic_backend(plan), directory, progress)
         try:
-            replay = replayer.observe(recorded.watch(), "observing messages and disks")
+            is_repeatable = recorded_backend(plan, read_environment(run)).deterministic
+            if is_repeatable and (part := replayer.observe_failure(recorded, "observing messages and disks")):
+                return _observed(recorded, part, run, replayer, [])
+            replay = replayer.observe(recorded.watch(), "running the whole plan")
         except UserError as error:
             return _unobserved(recorded, replayer, f"It could not be replayed in virtual time: {error}")
         if is_exact(replay, recorded):
@@ -79,8 +90,8 @@ def _explain_other_failure(recorded: Subject, run: Path, replay: Path, replayer:
     own = subject_of(replay, recorded.symptom)
     if own is None:
         return _unobserved(recorded, replayer, f"{why}, and the replay in virtual time did not fail in this way.")
-    again = replayer.observe(own.watch(), "observing the replay's own failure")
-    if not is_exact(again, own):
+    again = replayer.observe_failure(own, "observing the replay's own failure")
+    if again is None:
         return _unobserved(recorded, replayer, f"{why}, and two replays differ from each other.")
     note = f"{why}. This explains a replay in virtual time that fails in the same way, not the recorded run."
     return _observed(own, again, run, replayer, [note])
@@ -98,42 +109,65 @@ def _why_different(plan: Plan, run: Path, replay: Path) -> str:
 
 def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
     """What the record alone shows."""
-    clues = Clues(notes=[f"{why} These events come from the record alone."])
-    context.add_proof(subject, clues)
-    context.add_faults(subject, clues)
-    rare_events.add_log_lines(subject, clues)
-    return _assemble(subject, clues, _select(clues), replayer, exact=False)
+    scene = Scene(subject, Evidence(()))
+    roots = Clues(notes=[f"{why} These events come from the record alone."])
+    add_proof(subject, roots)
+    add_states(subject, roots)
+    clues = walk(scene, roots)
+    clues += FaultLines(subject).clues(suspects(subject, clues, roots.states))
+    return _assemble(subject, roots, _select(clues, roots), replayer, exact=False)
 
 
 def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, notes: list[str]) -> Explanation:
-    evidence = Evidence(replay, subject.zero_ns, subject.until_ns)
+    evidence = read_evidence(replay, subject)
     if not subject.values and (endangered := evidence.endangered_words(subject.since_ns)):
         following = subject.following(endangered)
         if following.values:
-            again = replayer.observe(following.watch(), "following the value that a disk error has hit")
-            if is_exact(again, subject):
+            again = replayer.observe_failure(following, "following the value that a disk error has hit")
+            if again is not None:
                 subject = following
                 replay = again
-                evidence = Evidence(again, subject.zero_ns, subject.until_ns)
-    clues = Clues(notes=list(notes))
-    context.add_proof(subject, clues)
-    context.add_faults(subject, clues)
-    context.add_restarts(subject, evidence, clues)
-    follow_values(subject, evidence, clues)
-    examine_disks(subject, evidence, clues)
-    examine_contact(subject, evidence, clues)
-    examine_outage(subject, evidence, clues)
-    rare_events.add_log_lines(subject, clues)
-    rare_events.add_messages(subject, evidence, clues)
+                evidence = read_evidence(again, subject)
+    scene = Scene(subject, evidence)
+    roots = _roots(scene, notes)
+    clues = walk(scene, roots)
+    weighted = tested(
+        subject, suspects(subject, clues, [*roots.states, *roots.absences]), replayer, count_rows(subject.run.directory)
+    )
+    clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
-        _keep_disk(subject.nodes[0], replay, run, clues)
-    taken = take_stacks(subject, evidence, _select(clues), replay, replayer)
-    add_waiting(subject, evidence, taken.stacks, clues)
-    chosen = [taken.attach(clue) for clue in _select(clues)]
-    clues.notes += dict.fromkeys(taken.problems)
-    events = [clue.event for clue in chosen]
-    sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), clues.notes)
-    return replace(_assemble(subject, clues, chosen, replayer, exact=not notes), sources=sources)
+        _keep_disk(subject.nodes[0], replay, run, roots)
+    taken = take_stacks(subject, evidence, _select(clues, roots).shown, replay, replayer)
+    roots.notes += dict.fromkeys(taken.problems)
+    waiting = Clues()
+    add_waiting(subject, evidence, taken.stacks, waiting)
+    selection = _select([*clues, *waiting.lines], roots)
+    selection = Selection([taken.attach(clue) for clue in selection.shown], selection.more)
+    events = [clue.event for clue in (*selection.shown, *selection.more)]
+    sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), roots.notes)
+    return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)
+
+
+def read_evidence(replay: Path, subject: Subject) -> Evidence:
+    return Evidence(read_observations(replay), subject.zero_ns, subject.until_ns)
+
+
+def _roots(scene: Scene, notes: list[str]) -> Clues:
+    subject = scene.subject
+    roots = Clues(notes=list(notes))
+    add_proof(subject, roots)
+    if subject.differences or subject.violation.rule == STATES_DIFFER:
+        roots.summary += describe_differences(subject.differences)
+        examine_links(scene, subject.until_ns, roots)
+    is_lost = follow_values(scene, roots)
+    if not is_lost:  # otherwise it does not matter how the answer came about
+        add_states(subject, roots)
+        add_triggers(scene, roots)
+    add_crash(scene, roots)
+    if subject.is_outage:
+        examine_outage(scene, roots)
+        examine_links(scene, subject.stuck_ns, roots)
+    return roots
 
 
 def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:
@@ -148,23 +182,24 @@ def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:
         clues.notes.append(f"{name}/ in the run's directory has the disk that {node} found at its last start.")
 
 
-def _select(clues: Clues) -> list[Clue]:
-    headline_lines = 1
-    other_lines = headline_lines + len(clues.summary[:MAX_SUMMARY]) + MAX_NOTES
-    return heaviest(clues.lines, MAX_LINES - other_lines)
+def _select(clues: list[Clue], roots: Clues) -> Selection:
+    headline_and_ending = 2
+    other_lines = headline_and_ending + len(roots.summary[:MAX_SUMMARY]) + len(roots.notes[:MAX_NOTES])
+    return select(clues, USUAL_LINES - other_lines, MAX_LINES - other_lines - MAX_NOTES)
 
 
-def _assemble(subject: Subject, clues: Clues, chosen: list[Clue], replayer: Replayer, *, exact: bool) -> Explanation:
+def _assemble(subject: Subject, roots: Clues, selection: Selection, replayer: Replayer, *, exact: bool) -> Explanation:
     headline = without_faults(subject.violation.sentence)
     if subject.is_crash and subject.symptom.message and subject.symptom.place:
         headline += f" Its stack trace points to {subject.symptom.place}."
     return Explanation(
         headline=headline,
         rule=subject.violation.rule,
-        summary=tuple(clues.summary[:MAX_SUMMARY]),
-        events=tuple(clue.event for clue in chosen),
-        notes=tuple(clues.notes[:MAX_NOTES]),
+        summary=tuple(roots.summary[:MAX_SUMMARY]),
+        events=tuple(clue.event for clue in selection.shown),
+        notes=tuple(roots.notes[:MAX_NOTES]),
         exact=exact,
-        replays=replayer.count,
+        replays=replayer.count + replayer.trials,
         nodes=subject.run.nodes,
+        more_events=tuple(clue.event for clue in selection.more),
     )

@@ -1,5 +1,6 @@
 """Runs the observed replays of a plan."""
 
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -8,16 +9,21 @@ from pathlib import Path
 from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.backends.virtual.kernel.call_log import are_equal_until, count_equal_calls
 from harness.backends.virtual.stacks.stack import Stacks
-from harness.errors import HarnessFault
+from harness.errors import HarnessFault, UserError
 from harness.explaining.subject import Subject
 from harness.record.observations import Watch
 from harness.record.results import Verdict
 from harness.record.store import read_environment
 from harness.reproducing.recorded_runner import RecordedRunner
 from harness.runs.execute import execute
-from nemesis.plan import Plan
+from harness.workers.deadline import seconds_left
+from nemesis.plan import SECOND, Plan, PlanError, validate
 
 MAX_REPLAYS = 5
+AFTER_NS = SECOND // 2
+"""A replay goes on for so long after the failure, to see messages arrive and syncs end."""
+RESERVED_REPLAYS = 4
+"""Under a deadline, a trial starts only if there is time for so many replays."""
 
 
 @dataclass
@@ -29,6 +35,9 @@ class Replayer:
     scratch: Path
     progress: Callable[[str], None]
     count: int = 0
+    trials: int = 0
+    """The runs of other plans. They are not among the ``count``."""
+    _longest_s: float = 0
 
     def observe(self, watch: Watch, purpose: str) -> Path:
         """Returns the replay's directory. Raises HarnessFault or UserError."""
@@ -40,21 +49,50 @@ class Replayer:
             raise HarnessFault(attempt.sentence)
         return Path(attempt.directory)
 
+    def observe_failure(self, subject: Subject, purpose: str) -> Path | None:
+        """Replay only until shortly after the failure. Returns the directory, or None if the replay was not exact."""
+        until_ns = subject.zero_ns + subject.until_ns
+        began_s = time.monotonic()
+        directory = self._replay_part(Inspection(watch=subject.watch()._replace(until_ns=until_ns + AFTER_NS)), purpose)
+        self._longest_s = max(self._longest_s, time.monotonic() - began_s)
+        return directory if are_equal_until(subject.run.directory, directory, until_ns) else None
+
+    def fails_again(self, plan: Plan, subject: Subject, slack_ns: int) -> bool | None:
+        """Whether another plan has the subject's failure, and not much later. None if that could not be found out."""
+        if seconds_left() < RESERVED_REPLAYS * self._longest_s:
+            return None
+        self.trials += 1
+        self.progress(f"trial {self.trials}: leaving out faults")
+        try:
+            validate(plan)
+            attempt = RecordedRunner(self.backend).attempt(plan, None)
+        except (PlanError, UserError, HarnessFault):
+            return None
+        if same := attempt.showing(subject.symptom):
+            return same.time_ns <= subject.until_ns + slack_ns or None
+        return False if attempt.verdict is Verdict.PASS else None
+
     def read_stacks(self, watch: Watch, observed: Path) -> tuple[list[Stacks], int]:
         """Replay up to the last of ``watch.stacks``. Also returns how many calls it has in common with ``observed``."""
+        read: list[Stacks] = []
+        directory = self._replay_part(
+            Inspection(watch=watch._replace(disk=None), on_stacks=read.append), "taking stacks"
+        )
+        return read, count_equal_calls(observed, directory)
+
+    def _replay_part(self, inspection: Inspection, purpose: str) -> Path:
         self.count += 1
-        self.progress(f"replay {self.count}: taking stacks")
-        directory = self.scratch / f"stacks-{self.count}"
+        self.progress(f"replay {self.count}: {purpose}")
+        directory = self.scratch / f"replay-{self.count}"
         directory.mkdir()
         directory.chmod(0o755)  # nodes may run as another user
-        read: list[Stacks] = []
-        with inspecting(Inspection(watch=watch._replace(disk=None), on_stacks=read.append)), suppress(Frozen):
+        with inspecting(inspection), suppress(Frozen):
             done = execute(self.plan, self.scratch, backend=self.backend, directory=directory, report=False)
             if done.results.interrupted:
                 raise KeyboardInterrupt
             if done.results.verdict is Verdict.ERROR:
                 raise HarnessFault(done.results.sentence)
-        return read, count_equal_calls(observed, directory)
+        return directory
 
 
 def is_exact(replay: Path, subject: Subject) -> bool:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from harness.backends.virtual.runtimes.record import JVM
 from harness.backends.virtual.stacks.stack import Stack
+from harness.checkers.recording import listed
 from harness.errors import HarnessFault, UserError
 from harness.explaining.clues import Clue
 from harness.explaining.evidence import Evidence
@@ -24,6 +25,8 @@ class Taken:
     stacks: dict[int, tuple[Stack, ...]] = field(default_factory=dict)
     """By the number of the observation."""
     problems: list[str] = field(default_factory=list)
+    unread: list[str] = field(default_factory=list)
+    """The programs that have no stacks."""
 
     def attach(self, clue: Clue) -> Clue:
         stacks = self.stacks.get(clue.stack_at or 0)
@@ -33,7 +36,7 @@ class Taken:
 def take_stacks(subject: Subject, evidence: Evidence, chosen: list[Clue], observed: Path, replayer: Replayer) -> Taken:
     """``observed``: the exact replay that ``evidence`` comes from."""
     taken = Taken()
-    has_jvm = any(one["runtime"] == JVM for one in read_environment(observed).get("runtimes", {}).values())
+    has_jvm = any(one["runtime"] == JVM for one in read_environment(subject.run.directory).get("runtimes", {}).values())
     batches = list(_batches(subject, evidence, chosen))
     if batches and not has_jvm:  # only a JVM's thread dump changes the run
         batches = [[number for batch in batches for number in batch]]
@@ -47,8 +50,12 @@ def take_stacks(subject: Subject, evidence: Evidence, chosen: list[Clue], observ
         for one in exact:
             taken.stacks[one.number] = taken.stacks.get(one.number, ()) + one.stacks
             taken.problems += one.problems
+            taken.unread += one.unread
         if set(batch) - {one.number for one in exact}:
             taken.problems.append("Some stacks are left out, because their replay differed from the run before them.")
+    if taken.unread and not any(taken.stacks.values()):
+        programs = listed([f"`{name}`" for name in dict.fromkeys(taken.unread)])
+        taken.problems.append(f"There are no stacks for {programs}; only Go, C, C++, Rust, Python and JVMs have them.")
     return taken
 
 

@@ -3,12 +3,15 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from harness.checkers.recording import listed, seconds
-from harness.explaining.clues import DECISIVE, IMPORTANT, USEFUL, Clues
-from harness.explaining.evidence import Evidence
-from harness.explaining.quoting import log_text, shape
+from harness.checkers.recording import Op, listed, seconds
+from harness.explaining.clues import DIRECT, LIKELY, STRONG, Clues, State
+from harness.explaining.decoding.kinds import shape
+from harness.explaining.logs import kind_of_line
+from harness.explaining.quoting import log_text
+from harness.explaining.scene import Scene
 from harness.explaining.subject import Subject
 from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
 from harness.record.observations import Connection, PendingCall, Waits
 from nemesis.plan import SECOND
 from reports.wording import count, span
@@ -16,6 +19,10 @@ from reports.wording import count, span
 LONG_NS = SECOND
 LAST_PERIOD_NS = 5 * SECOND
 MAX_PER_NODE = 3
+LATER_FACTOR = 0.8
+"""Each further line of one sort about a node weighs this much less."""
+ONSET_NS = SECOND // 2
+"""What stopped the system has usually happened by this time after its last success."""
 _TROUBLES = {
     "connecting": "has been connecting to {peer} for {age}",
     "retransmitting": "has been retransmitting to {peer} for {age}",
@@ -25,18 +32,28 @@ _TROUBLES = {
 }
 
 
-def examine_outage(subject: Subject, evidence: Evidence, clues: Clues) -> None:
-    if not subject.is_outage:
-        return
-    for waits in evidence.waits:
+def examine_outage(scene: Scene, clues: Clues) -> None:
+    subject = scene.subject
+    for node in subject.run.nodes:
+        clues.states.append(State(weight_at(node, subject), node, subject.stuck_ns))
+        clues.states.append(State(weight_at(node, subject), node, subject.began_ns + ONSET_NS))
+        starts_ns = [
+            fault.start_ns for fault in subject.run.faults if 0 <= fault.start_ns - subject.began_ns <= ONSET_NS
+        ]
+        clues.absences += [State(weight_at(node, subject), node, time_ns) for time_ns in (subject.began_ns, *starts_ns)]
+    for waits in scene.evidence.waits:
         if waits.time_ns < subject.stuck_ns:
             continue
         texts = list(_troubled_connections(waits)) if waits.is_running else ["is not running"]
         for position, text in enumerate(texts[:MAX_PER_NODE]):
-            clues.add(DECISIVE - 5 - 8 * position, Event(subject.stuck_ns, waits.node, text))
-    _add_quiet_links(subject, evidence, clues)
+            clues.add(STRONG * LATER_FACTOR**position, Event(subject.stuck_ns, waits.node, text))
     _add_answers(subject, clues)
     _add_repeated_lines(subject, clues)
+
+
+def weight_at(node: str, subject: Subject) -> float:
+    """The violation may name the nodes that are stuck."""
+    return DIRECT if node in subject.nodes or not subject.nodes else LIKELY
 
 
 def _troubled_connections(waits: Waits) -> Iterator[str]:
@@ -54,7 +71,7 @@ def _troubled_connections(waits: Waits) -> Iterator[str]:
 def add_long_calls(subject: Subject, waits: Waits, healthy: Waits | None, clues: Clues) -> None:
     """For a node without stacks."""
     for position, text in enumerate(list(_long_calls(waits, healthy))[:MAX_PER_NODE]):
-        clues.add(DECISIVE - 9 - 8 * position, Event(subject.stuck_ns, waits.node, text))
+        clues.add(STRONG * LATER_FACTOR**position, Event(subject.stuck_ns, waits.node, text))
 
 
 def _long_calls(waits: Waits, healthy: Waits | None) -> Iterator[str]:
@@ -75,54 +92,46 @@ def _kind(call: PendingCall) -> tuple[str, str]:
     return call.call, call.target
 
 
-def _add_quiet_links(subject: Subject, evidence: Evidence, clues: Clues) -> None:
-    nodes = subject.run.nodes
-    last_sent_ns = {(one.node, one.peer): one.time_ns for one in evidence.messages if one.peer in nodes}
-    for node in nodes:
-        own = {peer: last_sent_ns[node, peer] for peer in nodes if peer != node and (node, peer) in last_sent_ns}
-        quiet = [
-            f"to {peer} since {seconds(time_ns)}"
-            for peer, time_ns in own.items()
-            if subject.healthy_ns - LONG_NS <= time_ns < subject.stuck_ns - LAST_PERIOD_NS
-        ]
-        if quiet:
-            active = [peer for peer, time_ns in own.items() if time_ns >= subject.stuck_ns - LONG_NS]
-            still = f"; it still sends to {listed(active)}" if active else ""
-            clues.add(IMPORTANT - 5, Event(subject.stuck_ns, node, f"has sent nothing {listed(quiet)}{still}"))
-
-
 def _add_answers(subject: Subject, clues: Clues) -> None:
-    """How the operations of the last seconds have ended."""
+    """How the operations of the last seconds have ended, and since when they end so."""
+    history = [op for op in subject.run.history if subject.since_ns <= op.start_ns <= subject.stuck_ns]
+    by_outcome: dict[str, list[Op]] = {}
+    for op in history:
+        by_outcome.setdefault("" if op.type == "ok" else shape(op.error or "no answer"), []).append(op)
     since_ns = subject.stuck_ns - LAST_PERIOD_NS
-    recent = [op for op in subject.run.history if since_ns <= op.start_ns <= subject.stuck_ns]
-    outcomes = Counter(
-        (op.node or "", op.f, "success" if op.type == "ok" else op.error or "no answer") for op in recent
-    )
-    by_outcome: dict[tuple[str, str], list[str]] = {}
-    for (node, function, outcome), number in outcomes.most_common():
-        by_outcome.setdefault((node, outcome), []).append(f"{number:,} × {function}")
-    for position, ((node, outcome), amounts) in enumerate(by_outcome.items()):
-        ending = "succeeded" if outcome == "success" else f"ended in `{log_text(outcome)}`"
-        text = f"in the last {span(LAST_PERIOD_NS)}, {listed(amounts)} {ending}"
-        clues.add(IMPORTANT + 5 - 5 * position, Event(subject.stuck_ns, node, text, "client"))
+    recent = {outcome: [op for op in ops if op.start_ns >= since_ns] for outcome, ops in by_outcome.items()}
+    commonest = sorted((outcome for outcome in recent if recent[outcome]), key=lambda outcome: -len(recent[outcome]))
+    for position, outcome in enumerate(commonest[:MAX_PER_NODE]):
+        ops = recent[outcome]
+        amounts = [f"{number:,} × {function}" for function, number in Counter(op.f for op in ops).most_common()]
+        nodes = sorted({op.node for op in ops if op.node})
+        where = f" at {listed(nodes)}" if nodes else ""
+        ending = "succeeded"
+        if outcome:
+            first_ns = by_outcome[outcome][0].time_ns
+            ending = f"ended in `{log_text(ops[-1].error or 'no answer')}`, as they have since {seconds(first_ns)}"
+        text = f"in the last {span(LAST_PERIOD_NS)}, {listed(amounts)}{where} {ending}"
+        clues.add(STRONG * LATER_FACTOR**position, Event(subject.stuck_ns, "", text, "client"))
 
 
 def _add_repeated_lines(subject: Subject, clues: Clues) -> None:
     """A node that goes round in circles usually says so."""
     logs = subject.run.logs
-    usual = {shape(log_text(line.text)) for line in logs if 0 <= line.time_ns <= subject.healthy_ns}
+    usual = {kind_of_line(line) for line in logs if 0 <= line.time_ns <= subject.healthy_ns}
+    working = [node for node in subject.run.nodes if subject.nodes and node not in subject.nodes]
+    recent = [line for line in logs if subject.stuck_ns - LAST_PERIOD_NS <= line.time_ns <= subject.stuck_ns]
+    if len(working) > 1:
+        usual |= set.intersection(*({kind_of_line(line) for line in recent if line.node == node} for node in working))
     for node in subject.run.nodes:
-        own = (line for line in logs if line.node == node and subject.since_ns <= line.time_ns <= subject.stuck_ns)
-        by_shape: dict[str, list[tuple[int, str]]] = {}
-        for line in own:
-            text = log_text(line.text)
-            if not line.text[:1].isspace() and text and shape(text) not in usual:
-                by_shape.setdefault(shape(text), []).append((line.time_ns, text))
-        ongoing = [
-            same for same in by_shape.values() if len(same) > 2 and same[-1][0] >= subject.stuck_ns - LAST_PERIOD_NS
-        ]
+        by_kind: dict[str, list[LogLine]] = {}
+        for line in logs:
+            if line.node == node and subject.since_ns <= line.time_ns <= subject.stuck_ns and line.text[:1].strip():
+                by_kind.setdefault(kind_of_line(line), []).append(line)
+        unusual = [same for kind, same in by_kind.items() if kind not in usual and len(same) > 2]
+        ongoing = [same for same in unusual if same[-1].time_ns >= subject.stuck_ns - LAST_PERIOD_NS]
         ongoing.sort(key=len, reverse=True)
         for position, same in enumerate(ongoing[:MAX_PER_NODE]):
-            time_ns, text = same[-1]
-            sentence = f"logged this kind of line {len(same):,} times since {seconds(same[0][0])}: `{text}`"
-            clues.add(USEFUL + 12 - 8 * position, Event(time_ns, node, sentence))
+            last = same[-1]
+            text = f"logged this kind of line {len(same):,} times since {seconds(same[0].time_ns)}: `{log_text(last.text)}`"
+            weight = weight_at(node, subject) * STRONG * LATER_FACTOR**position
+            clues.add(weight, Event(last.time_ns, node, text), last)

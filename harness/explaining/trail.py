@@ -3,23 +3,19 @@
 import math
 import re
 from collections.abc import Iterator
+from itertools import pairwise
 
-from harness.checkers.recording import Op, event_of, listed, seconds
-from harness.explaining.clues import DECISIVE, IMPORTANT, PROOF, USEFUL, Clues
-from harness.explaining.evidence import Evidence
-from harness.explaining.quoting import escaped, quoted
-from harness.explaining.rare_events import log_event
-from harness.explaining.subject import Subject
+from harness.checkers.recording import Op, listed, seconds
+from harness.explaining.clues import DIRECT, LIKELY, POSSIBLE, STRONG, WEAK, Clue, Clues, State
+from harness.explaining.differences import has_taken_effect
+from harness.explaining.evidence import CLIENTS
+from harness.explaining.phrasing import is_late, operation_event
+from harness.explaining.scene import Scene
+from harness.explaining.traffic import arrival_ns
 from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
 from harness.record.observations import Copy, CopyChange, FileCall, Message
-from nemesis.plan import MILLISECOND
-from reports.wording import span
 
-CLIENTS = "clients"
-SLOW_MESSAGE_NS = 20 * MILLISECOND
-FIRST_CHANGES = 3
-LAST_CHANGES = 2
-SECOND_VALUE_DISCOUNT = 14
 DISTINCTIVE_LENGTH = 5
 _STATES = {
     Copy.SYNCED: "synced",
@@ -31,117 +27,168 @@ _STATES = {
 _DESTROYED_BY = {
     "power": "lost {value} from {path} in the power cut",
     "wipe": "lost {value} with its whole disk",
-    "corruption": "had a bit of {value} flipped in {path}",
+    "corruption": "had {value} damaged in {path}",
     "eviction": "lost {value} from {path}: its page had failed to sync, and has left the cache",
 }
 
 Change = tuple[CopyChange, FileCall | None]
 
 
-def follow_values(subject: Subject, evidence: Evidence, clues: Clues) -> None:
-    for position, (value, write) in enumerate(subject.values.items()):
-        Trail(value, write, subject, evidence, clues, position * SECOND_VALUE_DISCOUNT).follow()
+def follow_values(scene: Scene, clues: Clues) -> bool:
+    """Returns whether the value that a client has missed was lost on every disk, so that no node could return it."""
+    subject = scene.subject
+    is_lost = False
+    for value, write in subject.values.items():
+        trail = Trail(value, write, scene, clues)
+        if not trail.can_be_followed():
+            continue
+        if value == subject.older_value:
+            trail.follow_return(next(iter(subject.values)))
+        else:
+            trail.follow()
+            is_lost |= subject.answer is not None and trail.is_lost_everywhere()
     if not subject.values and subject.operations and not (subject.is_crash or subject.is_outage):
         clues.notes.append("No value was followed, because the violation does not single one out.")
+    return is_lost
 
 
 class Trail:
-    def __init__(
-        self, value: str, write: Op, subject: Subject, evidence: Evidence, clues: Clues, discount: int
-    ) -> None:
+    def __init__(self, value: str, write: Op, scene: Scene, clues: Clues) -> None:
         self._value = value
         self._write = write
-        self._subject = subject
-        self._evidence = evidence
+        self._scene = scene
+        self._subject = scene.subject
         self._clues = clues
-        self._discount = discount
-        self._messages = [message for message in evidence.carrying if value in message.values]
-        self._changes = [change for change in evidence.copy_changes if change[0].value == value]
-        swaps = (op for op in subject.run.history if op.f == "cas" and isinstance(op.value, list | tuple))
-        expecting = (op for op in swaps if value in op.value[:1])
-        self._quoted_ns = min((op.start_ns for op in expecting), default=math.inf)
+        self._messages = [message for message in scene.evidence.carrying if value in message.values]
+        self._changes = [change for change in scene.evidence.copy_changes if change[0].value == value]
+        history = scene.subject.run.history
+        swaps = (op for op in history if op.f == "cas" and isinstance(op.value, list | tuple))
+        self._quoted_ns = min((op.start_ns for op in swaps if value in op.value[:1]), default=math.inf)
         """From this time on, another request contains the value too."""
+        later = (op for op in scene.subject.writes.values() if op.key == write.key and op.time_ns > write.start_ns)
+        replacing = [op for op in later if op is not write and op.f in ("write", "cas")]
+        self._successors = [op for op in replacing if op.type == "info" or has_taken_effect(op)]
+        """The writes that may rightly have replaced the value."""
 
-    def follow(self) -> None:
+    def can_be_followed(self) -> bool:
         sightings = [*self._messages, *(change for change, _ in self._changes)]
         if any(one.time_ns < self._write.start_ns for one in sightings):
             self._note("is too short to follow: its bytes also occur before it was written")
-            return
+            return False
         if not sightings:
             self._note("could not be followed: its bytes occur in no message or file, so it may be encoded otherwise")
-            return
-        if len(self._value) < DISTINCTIVE_LENGTH:
+            return False
+        return True
+
+    def follow(self) -> None:
+        if len(self._value) < DISTINCTIVE_LENGTH and not self._clues.notes:
             self._note("is short, so binary data may contain its bytes by chance")
         if not self._changes:
             self._note("was found in no file on a node's disk; it would be missed if it is compressed or encrypted")
         for node in self._subject.run.nodes:
             self._follow_messages(node)
-            self._follow_disk(node)
-        self._follow_logs()
-        self._follow_clients()
+            self._clues.lines += self._disk_clues(node)
+        wrong_nodes = self._wrong_nodes()
+        for node in wrong_nodes:
+            self._follow_restarts(node)
+        for line in self._first_log_lines():
+            self._clues.lines.append(self._scene.clue(STRONG if line.node in wrong_nodes else POSSIBLE, line))
+        self._follow_acknowledgement()
+        if self._changes and not self._subject.is_outage:
+            self._clues.summary.append(self._summary())
+
+    def is_lost_everywhere(self) -> bool:
+        holders = self._holders()
+        is_gone = all(self._state_at(node, self._subject.until_ns) is Copy.ABSENT for node in holders)
+        by_fault = [change for change, call in self._changes if change.state is Copy.ABSENT and call is None]
+        return bool(holders) and is_gone and {change.node for change in by_fault} == set(holders)
+
+    def follow_return(self, newer: str) -> None:
+        """For a value that ``newer`` should have replaced: who wrote it, and how it has reached the node again."""
+        self._clues.add(LIKELY, operation_event(self._write))
+        scene = self._scene
+        until_ns = self._subject.until_ns
+        for node in self._wrong_nodes():
+            having_newer = (one for one in scene.evidence.carrying if one.peer == node and newer in one.values)
+            since_ns = min((one.arrived_ns for one in having_newer if one.arrived_ns is not None), default=until_ns)
+            arrived = scene.traffic.arrived_at(node, since_ns, until_ns)
+            messages = [one for one in arrived if one.values == (self._value,) and one.node != CLIENTS]
+            lines = [line for line in self._log_lines() if line.node == node and line.time_ns >= since_ns]
+            lines = [line for line in lines if newer not in line.text]
+            clues = [scene.clue(DIRECT, message) for message in messages[-1:]]
+            clues += [scene.clue(STRONG, line) for line in lines[-1:]]
+            self._clues.lines += clues
+            reads = [call for call in scene.files(node).calls(since_ns, until_ns) if call.operation == "read"]
+            reads = [one for one in reads if self._value.encode() in one.content and newer.encode() not in one.content]
+            for read in reads[-1:]:
+                text = f"read {self._name_at(read.time_ns)} from {read.path}"
+                self._clues.add(POSSIBLE, Event(read.time_ns, node, text, "disk"), read)
+
+    def _wrong_nodes(self) -> list[str]:
+        """The nodes that should have had the newer value."""
+        subject = self._subject
+        for difference in subject.differences[:1]:
+            return [read.node for read in difference.reads if read.node and read.result == difference.older_result]
+        return [subject.answer.node] if subject.answer and subject.answer.node else subject.nodes
+
+    def _follow_restarts(self, node: str) -> None:
+        """A node that had stored the value has had to recover it at each start since."""
+        stored_ns = min((change.time_ns for change, _ in self._changes if change.node == node), default=math.inf)
+        if self._was_destroyed(node):
+            return
+        starts = [start for start in self._scene.evidence.starts(node) if start.time_ns > stored_ns]
+        self._clues.lines += [self._scene.clue(STRONG, start) for start in (*starts[:1], *starts[-1:])]
 
     def _note(self, text: str) -> None:
-        self._clues.notes.append(f"{self._value} {text}.")
-
-    def _add(self, weight: float, event: Event, about: Message | FileCall | None = None) -> None:
-        self._clues.add(weight - self._discount, event, about)
+        if not self._subject.endangered:  # then the reader does not expect a trail
+            self._clues.notes.append(f"{self._value} {text}.")
 
     def _name_at(self, time_ns: int) -> str:
         return self._value if time_ns < self._quoted_ns else f"{self._value} (or a cas that expects it)"
 
     # -- messages
 
+    def _first_arrival(self, node: str) -> Message | None:
+        """From another node if there is one, since a request that a node has only passed on says little."""
+        until_ns = self._subject.until_ns
+        sent_to = (message for message in self._messages if message.peer == node and message.node != node)
+        arrived = [one for one in sent_to if one.arrived_ns is not None and one.arrived_ns <= until_ns]
+        stored_ns = min((change.time_ns for change, _ in self._changes if change.node == node), default=None)
+        before_storing = [one for one in arrived if stored_ns is not None and arrival_ns(one) <= stored_ns]
+        if before_storing:
+            return max(before_storing, key=lambda one: (one.node != CLIENTS, -arrival_ns(one)))
+        return min(arrived, key=lambda one: (one.node == CLIENTS, arrival_ns(one)), default=None)
+
     def _follow_messages(self, node: str) -> None:
-        sent_to = [message for message in self._messages if message.peer == node and message.node != node]
-        arrived = [one for one in sent_to if one.arrived_ns is not None and one.arrived_ns <= self._subject.until_ns]
-        if arrived:
-            first = min(arrived, key=lambda message: message.arrived_ns or 0)
-            self._add_arrival(first)
-            self._add_next_message(first)
-        elif sent_to and sent_to[0].node != CLIENTS:
-            first = sent_to[0]
-            text = f"sent {self._name_at(first.time_ns)} to {node}; that message did not arrive in time for the failure"
-            self._add(IMPORTANT, Event(first.time_ns, first.node, text, peer=node, data=escaped(first.preview)), first)
-
-    def _add_arrival(self, message: Message) -> None:
-        assert message.arrived_ns is not None
-        text = (
-            f"received {self._name_at(message.time_ns)} from {'a client' if message.node == CLIENTS else message.node}"
-        )
-        if (took_ns := message.arrived_ns - message.time_ns) >= SLOW_MESSAGE_NS:
-            text += f", {span(took_ns)} after it was sent"
-        if message.node != CLIENTS:
-            text += quoted(message.preview, message.size)
-        data = escaped(message.preview)
-        event = Event(message.arrived_ns, message.peer, text, peer=message.node, sent_ns=message.time_ns, data=data)
-        self._add(IMPORTANT + 2, event, message)
-
-    def _add_next_message(self, request: Message) -> None:
-        """Show the first message back to the sender, preferably on the same connection. It is usually the reply."""
-        if request.node == CLIENTS:
+        scene = self._scene
+        first = self._first_arrival(node)
+        if first is None:
+            lost = [message for message in self._messages if message.peer == node and message.node != CLIENTS]
+            self._clues.lines += [
+                scene.clue(LIKELY if node in self._wrong_nodes() else POSSIBLE, one) for one in lost[:1]
+            ]
+            self._clues.absences.append(State(STRONG, node, self._write.time_ns))
             return
-        assert request.arrived_ns is not None
-        node = request.peer
-        ends_ns = [end.time_ns for end in self._evidence.ends(node) if end.time_ns >= request.arrived_ns]
-        until_ns = min(ends_ns, default=self._subject.until_ns)
-        back = [
-            message
-            for message in self._evidence.messages
-            if (message.node, message.peer) == (node, request.node) and request.arrived_ns < message.time_ns <= until_ns
-        ]
-        same_connection = [message for message in back if message.connection == request.connection]
-        if not back:
+        if first.node == CLIENTS:
+            text = f"received {self._name_at(first.time_ns)} from a client"
+            self._clues.add(WEAK, Event(arrival_ns(first), node, text, peer=CLIENTS, sent_ns=first.time_ns))
             return
-        reply = (same_connection or back)[0]
-        text = f"sent its next message to {request.node}"
+        # A node that passes a request on does so before anybody has stored it.
+        holders = self._holders()
+        is_replication = not holders or holders[0] != node
+        is_telling = is_late(first) or self._was_destroyed(node) or holders[1:2] in ([node], [])
+        self._clues.lines.append(scene.clue(STRONG if is_replication and is_telling else WEAK, first))
+        reply = scene.traffic.next_message(first, scene.next_end_ns(node, arrival_ns(first)))
+        if reply is None or not is_replication:
+            return
         state = self._state_at(node, reply.time_ns)
         if self._changes and state is not Copy.SYNCED:
-            text += f", with {self._value} {_STATES[state]}"
-        text += quoted(reply.preview, reply.size)
-        event = Event(
-            reply.time_ns, node, text, peer=request.node, until_ns=reply.arrived_ns, data=escaped(reply.preview)
-        )
-        self._add(IMPORTANT + 1 if state is not Copy.SYNCED else USEFUL, event, reply)
+            weight = DIRECT if self._was_destroyed(node) else POSSIBLE
+            remark = f", with {self._value} {_STATES[state]}"
+            clue = scene.clue(weight, reply, remark)
+            self._clues.lines.append(clue._replace(likeness=clue.event.text))
+        else:
+            self._clues.lines.append(scene.clue(WEAK, reply))
 
     # -- disks
 
@@ -149,81 +196,114 @@ class Trail:
         states = [change.state for change, _ in self._changes if change.node == node and change.time_ns <= time_ns]
         return states[-1] if states else Copy.ABSENT
 
-    def _follow_disk(self, node: str) -> None:
+    def _holders(self) -> list[str]:
+        """The nodes that have stored the value, in that order."""
+        return list(dict.fromkeys(change.node for change, _ in self._changes))
+
+    def _successor_at(self, time_ns: int) -> Op | None:
+        return next((op for op in self._successors if op.start_ns <= time_ns), None)
+
+    def _is_loss(self, change: CopyChange, call: FileCall | None) -> bool:
+        """A program may drop a value that a later write has replaced."""
+        is_rightful = call is not None and call.operation != "sync" and self._successor_at(change.time_ns) is not None
+        return change.state in (Copy.ABSENT, Copy.FAILED) and not is_rightful
+
+    def _was_destroyed(self, node: str) -> bool:
+        return any(change.node == node and self._is_loss(change, call) for change, call in self._changes)
+
+    def _disk_clues(self, node: str) -> Iterator[Clue]:
+        """The first write and each loss. A write that was never lost matters little."""
         changes = [change for change in self._changes if change[0].node == node]
-        described = list(self._describe_changes(changes))
-        if len(described) > FIRST_CHANGES + LAST_CHANGES:
-            described = described[:FIRST_CHANGES] + described[-LAST_CHANGES:]
-        for event, call in described:
-            self._add(DECISIVE if event.is_key else IMPORTANT + 3, event, call)
+        if changes:
+            is_only_copy = len(self._holders()) == 1
+            yield self._write_clue(changes, STRONG if self._was_destroyed(node) or is_only_copy else POSSIBLE)
+        losses = [(change, call) for change, call in changes if self._is_loss(change, call)]
+        for change, call in (*losses[:1], *losses[1:][-1:]):
+            text = _destruction(change, call)
+            event = Event(change.time_ns, node, text, "disk", is_key=True)
+            yield Clue(DIRECT, event, call or change)
+            if call is not None:  # the program has decided on this
+                self._clues.states.append(State(STRONG, node, change.time_ns))
+        for before, (change, call) in pairwise(changes):
+            if before[0].state is Copy.SYNCED and change.state in (Copy.UNSYNCED, Copy.UNNAMED) and call and losses:
+                text = f"after a {call.operation} of {call.path or 'the disk'}, had {self._value} only {_STATES[change.state]}"
+                if change.time_ns <= losses[0][0].time_ns:
+                    yield Clue(STRONG, Event(change.time_ns, node, text, "disk", is_key=True), call)
 
-    def _describe_changes(self, changes: list[Change]) -> Iterator[tuple[Event, FileCall | None]]:
+    def _write_clue(self, changes: list[Change], weight: float) -> Clue:
         """A write and the sync that follows it make one line."""
-        before = Copy.ABSENT
-        for (change, call), following in zip(changes, [*changes[1:], None], strict=False):
-            is_write = before is Copy.ABSENT and change.state is Copy.UNSYNCED
-            was_merged = before is Copy.UNSYNCED and change.state is Copy.SYNCED and call is not None
-            before = change.state
-            if was_merged:
-                continue
-            text = self._describe(change, call)
-            until_ns = None
-            if is_write and following and following[0].state is Copy.SYNCED and following[1] is not None:
-                until_ns = following[0].time_ns
-                text += f"; it was synced at {seconds(until_ns)}"
-            elif is_write:
-                text += ", not yet synced"
-            is_key = change.state in (Copy.ABSENT, Copy.FAILED)
-            data = escaped(call.preview) if call else ""
-            yield Event(change.time_ns, change.node, text, "disk", until_ns, data=data, is_key=is_key), call
-
-    def _describe(self, change: CopyChange, call: FileCall | None) -> str:
+        (change, call), *later = changes
         value = self._name_at(change.time_ns)
-        if change.state is Copy.ABSENT:
-            states = {other.node: other.state for other, _ in self._changes if other.number <= change.number}
-            is_last = set(states.values()) == {Copy.ABSENT}
-            return _destruction(change, call) + (": the last copy found on any disk" if is_last else "")
-        if change.state is Copy.FAILED:
-            return f"failed to sync {change.path}, which held {value}; later syncs skip that page"
-        if call is None:
-            return f"had {value} in {change.path} after the {'power cut' if change.cause == 'power' else change.cause}"
-        if call.operation == "write" and value in call.values:
-            how = " through a mapping, by this time" if call.is_mapped else ""
-            return f"wrote {value} to {call.path} at offset {call.offset:,}{how}"
-        return f"after a {call.operation} of {call.path or 'the disk'}, had {value} {_STATES[change.state]} ({change.path})"
+        how = " through a mapping, by this time" if call and call.is_mapped else ""
+        following = later[0][0] if later else None
+        until_ns = None
+        if change.state is not Copy.UNSYNCED:
+            fate = f"so that it was {_STATES[change.state]}"
+        elif following is None or following.state in (Copy.ABSENT, Copy.FAILED):
+            fate = "where it stayed unsynced"
+        else:
+            until_ns = following.time_ns
+            fate = f"where it was {_STATES[following.state]} at {seconds(until_ns)}"
+            if following.state is Copy.SYNCED and until_ns <= self._write.time_ns:
+                fate = "and then synced it"
+        text = f"wrote {value} to {change.path}{how}, {fate}"
+        data = self._scene.payloads.unfolded(call) if call else ""
+        return Clue(weight, Event(change.time_ns, change.node, text, "disk", until_ns, data=data), call)
 
     # -- logs and clients
 
-    def _follow_logs(self) -> None:
-        seen: set[tuple[str, int]] = set()
-        for line, _ in self._subject.run.grep(rf"\b{re.escape(self._value)}\b"):
-            if line.time_ns <= self._subject.until_ns and (line.node, line.incarnation) not in seen:
-                seen.add((line.node, line.incarnation))
-                self._add(USEFUL + 8 - len(seen), log_event(line))
+    def _log_lines(self) -> list[LogLine]:
+        found = self._subject.run.grep(rf"\b{re.escape(self._value)}\b")
+        return [line for line, _ in found if line.time_ns <= self._subject.until_ns]
 
-    def _follow_clients(self) -> None:
+    def _first_log_lines(self) -> list[LogLine]:
+        """One for each incarnation."""
+        return list({(line.node, line.incarnation): line for line in reversed(self._log_lines())}.values())
+
+    def _follow_acknowledgement(self) -> None:
         write = self._write
         subject = self._subject
-        if write.time_ns <= subject.until_ns:
-            self._add(PROOF if write in subject.operations else IMPORTANT, operation_event(write))
-        reads = (op for op in subject.run.history if op.type == "ok" and op.f == "read" and op.result == self._value)
-        if earlier := [op for op in reads if op.time_ns < subject.until_ns]:
-            self._add(USEFUL, operation_event(earlier[-1]))
-        if not self._changes or subject.is_outage:
+        if write.time_ns > subject.until_ns:
             return
-        if write.type == "ok" and write.time_ns <= subject.until_ns:
-            self._clues.summary.append(f"When {self._value} was acknowledged, it was {self._census(write.time_ns)}.")
-        until_ns = subject.until_ns
-        self._clues.summary.append(f"At {seconds(until_ns)}, the bytes of {self._value} were {self._census(until_ns)}.")
-        if any(change.time_ns >= self._quoted_ns and change.state for change, _ in self._changes):
-            self._note("also occurs in a later cas that expects it, so a copy of its bytes may be that request")
+        if write not in subject.operations:
+            self._clues.add(STRONG if write.type == "ok" else POSSIBLE, operation_event(write))
+        if holders := self._holders():  # the first to store it has usually decided on it
+            self._clues.states.append(State(LIKELY, holders[0], write.time_ns))
+
+    def _summary(self) -> str:
+        write = self._write
+        until_ns = self._subject.until_ns
+        finally_ = self._census(until_ns)
+        is_acknowledged = write.type == "ok" and write.time_ns <= until_ns
+        opening = ""
+        if is_acknowledged:
+            opening = f"When {self._value} was acknowledged, it was {self._census(write.time_ns)}."
+        successor = self._successor_at(until_ns)
+        was_dropped = any(
+            change.state is Copy.ABSENT and not self._is_loss(change, call) for change, call in self._changes
+        )
+        if successor is not None and was_dropped:
+            later = f"A later request, `{successor}` at {seconds(successor.start_ns)}, may rightly have replaced it."
+            return f"{opening} {later}".lstrip()
+        if is_acknowledged and finally_ == self._census(write.time_ns):
+            return f"{opening[:-1]}. That was still so at {seconds(until_ns)}."
+        is_ambiguous = any(change.time_ns >= self._quoted_ns and change.state for change, _ in self._changes)
+        name = self._name_at(until_ns) if is_ambiguous else self._value
+        return f"{opening} At {seconds(until_ns)}, {name} was {finally_}.".lstrip()
 
     def _census(self, time_ns: int) -> str:
         """For example, ``synced on 1 of 3 nodes (n1); written but not synced on n2 and n3``."""
         nodes = self._subject.run.nodes
+        if len(nodes) == 1:
+            return _STATES[self._state_at(nodes[0], time_ns)]
         by_state: dict[Copy, list[str]] = {state: [] for state in _STATES}
         for node in nodes:
             by_state[self._state_at(node, time_ns)].append(node)
+        for state, names in by_state.items():
+            if len(names) == len(nodes):
+                return (
+                    "not found on any disk" if state is Copy.ABSENT else f"{_STATES[state]} on all {len(nodes)} nodes"
+                )
         synced = by_state.pop(Copy.SYNCED)
         parts = [f"synced on {len(synced)} of {len(nodes)} nodes" + (f" ({', '.join(synced)})" if synced else "")]
         for state, names in by_state.items():
@@ -234,10 +314,11 @@ class Trail:
 
 def _destruction(change: CopyChange, call: FileCall | None) -> str:
     value = change.value
+    if change.state is Copy.FAILED:
+        return f"failed to sync {change.path}, which held {value}; later syncs skip that page"
     if call is None:
-        return _DESTROYED_BY.get(str(change.cause), "no longer had {value} in {path}").format(
-            value=value, path=change.path
-        )
+        template = _DESTROYED_BY.get(str(change.cause), "no longer had {value} in {path}")
+        return template.format(value=value, path=change.path)
     match call.operation:
         case "truncate":
             return f"truncated {call.path} from {call.file_size:,} to {call.size:,} bytes, which removed {value}"
@@ -248,8 +329,3 @@ def _destruction(change: CopyChange, call: FileCall | None) -> str:
         case "write":
             return f"overwrote {value} in {call.path}"
     return f"no longer had {value} in {change.path}"
-
-
-def operation_event(op: Op) -> Event:
-    answered = "answered " if op.type == "ok" else ""
-    return Event(op.time_ns, op.node or "", answered + event_of(op)["text"], "client", sent_ns=op.start_ns)

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from harness.backends.virtual.stacks.jvm import MONITOR_ENTER
 from harness.backends.virtual.stacks.stack import Origin, Stack, own_frames
-from harness.explaining.clues import DECISIVE, Clues
+from harness.explaining.clues import DIRECT, LIKELY, Clues
 from harness.explaining.evidence import Evidence
-from harness.explaining.stuck import LONG_NS, add_long_calls
+from harness.explaining.stuck import LATER_FACTOR, LONG_NS, add_long_calls
 from harness.explaining.subject import Subject
 from harness.record.explanation import Event, Frame
 from harness.record.observations import PendingCall, Waits
@@ -77,7 +77,7 @@ def add_waiting(subject: Subject, evidence: Evidence, stacks: Mapping[int, Seque
         for position, same in enumerate(unusual[:MAX_GROUPS]):
             is_blocking = same[0].activity.is_blocking
             event = Event(subject.stuck_ns, waits.node, _sentence(same), stack=_common_frames(same), is_key=is_blocking)
-            clues.add((DECISIVE + 4 if is_blocking else DECISIVE - 12) - 4 * position, event)
+            clues.add(DIRECT if is_blocking else LIKELY * LATER_FACTOR**position, event)
 
 
 def _is_about(number: int, usual: int) -> bool:

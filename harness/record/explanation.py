@@ -37,9 +37,9 @@ class Event(msgspec.Struct, frozen=True, omit_defaults=True):
     sent_ns: int | None = None
     """When a message that has arrived was sent."""
     nodes: tuple[str, ...] = ()
-    """The targets of a fault."""
+    """The targets of a fault, the other receivers of a message, or the other nodes at which the same has happened."""
     data: str = ""
-    """A part of the bytes, with escapes for those that are not printable."""
+    """The decoded message or record, or else a part of its bytes, with escapes for those that are not printable."""
     stack: tuple[Frame, ...] = ()
     """The innermost frame comes first."""
     is_key: bool = False
@@ -78,6 +78,8 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     """The source lines around the stacks' frames, as far as the files were found."""
     version: int = FORMAT_VERSION
     """The version of this format."""
+    more_events: tuple[Event, ...] = ()
+    """Further events, on which the failure depends less or not at all. Only the report shows them."""
 
 
 def write_explanation(directory: Path, explanation: Explanation) -> None:

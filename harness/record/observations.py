@@ -1,7 +1,8 @@
 """What an observed replay records: messages, file operations, the copies of some values, and what nodes wait for.
 
 Times are on the record's clock. ``number`` counts the observations, so it names the same one in every exact replay.
-The file is temporary; only the explanation that is made from it is kept.
+The file is temporary; only the explanation that is made from it is kept. Previews are masked. Contents are not, because
+they could not be decoded then, so whoever shows one must mask it with the secrets that are recorded here.
 """
 
 import struct
@@ -14,6 +15,7 @@ import msgspec
 
 FILE = Path("trace", "observations.bin")
 DISK_AT_START = Path("trace", "disk-at-start")
+MAX_CONTENT_BYTES = 1 << 16
 _LENGTH = struct.Struct("<I")
 
 
@@ -33,6 +35,8 @@ class Watch(NamedTuple):
     """Keep that node's disk as it was at its last start before that time."""
     stacks: tuple[int, ...] = ()
     """The numbers of the observations at which to take stacks. The replay ends after the last."""
+    until_ns: int | None = None
+    """When the replay may end, without a verdict."""
 
 
 class Observation(msgspec.Struct, kw_only=True, tag=True, omit_defaults=True):
@@ -59,6 +63,8 @@ class Message(Observation):
     preview: bytes
     values: tuple[str, ...] = ()
     """The followed values that it contains."""
+    content: bytes = b""
+    """All of its bytes, unless there are too many."""
     arrived_ns: int | None = None
     """When its last byte reached a socket of the peer. The reader fills this in."""
 
@@ -84,6 +90,8 @@ class FileCall(Observation):
     """The size of the file before the call."""
     preview: bytes = b""
     values: tuple[str, ...] = ()
+    content: bytes = b""
+    """All of its bytes, unless there are too many, or they are whole blocks or a part of a secret file."""
     is_mapped: bool = False
     """It was written through a mapping, at some time before this observation."""
     ended_ns: int | None = None
@@ -104,6 +112,9 @@ class FailedCall(Observation):
     call: str
     path: str
     error: str
+    offset: int = 0
+    size: int = 0
+    """For a write: how many bytes it should have written at ``offset``."""
     words: tuple[str, ...] = ()
     """As for ``SyncEnd``."""
 
@@ -119,6 +130,21 @@ class FileUndone(Observation):
     undone: tuple[tuple[int, int], ...] = ()
     """The offset and length of each unsynced write whose bytes differ now."""
     kept: tuple[tuple[int, int], ...] = ()
+
+
+class FileCorrupted(Observation):
+    """A fault has changed synced bytes."""
+
+    path: str
+    damage: Literal["bit", "truncated", "misdirected"]
+    offset: int
+    size: int
+
+
+class Secrets(Observation):
+    """Secrets that the replay has found in files and messages: value -> name."""
+
+    names: dict[bytes, bytes]
 
 
 class Copy(IntEnum):
@@ -165,13 +191,15 @@ class Waits(Observation):
 
 
 Observed = (
-    Lifecycle | Message | Arrival | FileCall | SyncEnd | FailedCall | FileUndone | CopyChange | Waits
+    Lifecycle | Message | Arrival | FileCall | SyncEnd | FailedCall | FileUndone | FileCorrupted | CopyChange | Waits
+    | Secrets
 )  # fmt: skip
 
 
 class ObservationWriter:
     def __init__(self, directory: Path) -> None:
         self._file = (directory / FILE).open("wb", buffering=0)  # a forked process must not flush a buffer again
+        (directory / FILE).chmod(0o600)
         self._encoder = msgspec.msgpack.Encoder()
 
     def write(self, observation: Observation) -> None:

@@ -27,7 +27,11 @@ def run(tmp_path, flaw, *faults, backend="virtual"):
 
 
 def texts(explanation, node):
-    return [event.text for event in explanation.events if event.node == node]
+    return [
+        event.text
+        for event in explanation.events
+        if event.node == node or (event.lane == "disk" and node in event.nodes)
+    ]
 
 
 def in_order(lines, *beginnings):
@@ -48,15 +52,14 @@ def test_lost_write_is_followed_from_the_client_to_the_power_cut(tmp_path):
     assert explanation.exact
     assert f"= {value}`" in explanation.headline
     assert "acknowledged, it was synced on 0 of 2 nodes; written but not synced on n1 and n2" in explanation.summary[0]
-    assert in_order(texts(explanation, "n1"), f"received {value} from a client", f"wrote {value} to log", "answered")
+    assert in_order(texts(explanation, "n1"), f"wrote {value} to log", "sent to n2", "answered")
     assert in_order(
         texts(explanation, "n2"),
-        f"received {value} from n1",
         f"wrote {value} to log",
-        f"sent its next message to n1, with {value} written but not synced",
+        f"sent to n1, with {value} written but not synced",
         f"lost {value} from log in the power cut",
     )
-    assert len(explanation_text(explanation).splitlines()) <= 40
+    assert len(explanation_text(explanation).splitlines()) <= 14
     assert read_explanation(failed.directory) == explanation
 
 
@@ -67,9 +70,8 @@ def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(tmp_path):
     assert in_order(
         texts(explanation, "n1"),
         "wrote 32 bytes to log at offset 0",
-        "began a sync of log that never finished",
-        "started again",
-        "read log at offset",
+        "began a sync of log that did not finish",
+        "read 0 of 32 bytes of log at offset",
     )
     log = (failed.directory / "data/n1.at-failing-start/log").read_bytes()
     assert int(log[:32]) == len(log) // 32  # it counts one record more than it has

@@ -83,7 +83,7 @@ def check_places(explanation, source):
     assert places(waiting)[0] == ("handle", name, line_of(source, "locks"))
     assert not [event for event in explanation.events if re.search("accept|for a connection|futex", event.text)]
     assert explanation.exact
-    assert explanation.replays <= 5
+    assert explanation.replays <= 6
     assert len(explanation_text(explanation).splitlines()) <= 40
 
 

@@ -193,7 +193,7 @@ class Disk:
 
     def _report_eviction(self) -> None:
         if self.observer is not None:
-            self.observer.damaged("eviction")
+            self.observer.evicted()
 
     # -- sizes
 
@@ -235,7 +235,7 @@ class Disk:
             self.mappings.clear()  # or the damage would count as an unsynced write through a mapping
         evidence = self.volume.corrupt(stream(seed), newest, damage)
         if self.observer is not None:
-            self.observer.damaged("corruption")
+            self.observer.corrupted(evidence)
         return evidence
 
     def count(self) -> dict[str, int]:

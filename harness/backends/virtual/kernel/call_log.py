@@ -86,6 +86,10 @@ def _rows(directory: Path) -> Iterator[Row]:
             yield from map(Row._make, ROW.iter_unpack(whole_rows))
 
 
+def count_rows(directory: Path) -> int:
+    return (directory / FILE).stat().st_size // ROW.size
+
+
 def count_calls(directory: Path, from_ns: int, until_ns: int) -> Counter[str]:
     """How often the nodes made each system call in that interval of the record's clock."""
     rows = (row for row in _rows(directory) if from_ns <= row.time_ns < until_ns)

@@ -1,18 +1,28 @@
 """Observes a node's disk: its file operations, and what faults undo."""
 
+import os
 from collections.abc import Callable
 from functools import partial
 from typing import Literal, NamedTuple
 from zlib import crc32
 
 from harness.backends.disk_model.inodes import Inode
+from harness.backends.disk_model.unsynced import SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.observing.copies import Copies, read_file
-from harness.backends.virtual.observing.log import PREVIEW_BYTES, ObservationLog, values_of
+from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.values import Hit, value_words
 from harness.masking import CONTEXT_BYTES
-from harness.record.observations import CopyChange, FileCall, FileUndone, Operation, SyncEnd
+from harness.record.observations import (
+    MAX_CONTENT_BYTES,
+    CopyChange,
+    FileCall,
+    FileCorrupted,
+    FileUndone,
+    Operation,
+    SyncEnd,
+)
 from harness.secret_files import SECRET_BYTES_MAX
 from nemesis.port import Evidence
 
@@ -30,6 +40,15 @@ class _File(NamedTuple):
 def _unsynced_writes(inode: Inode) -> list[tuple[int, int]]:
     """The offset and length of the last ones."""
     return [(change.offset, change.length) for change in inode.unsynced[-MAX_COMPARED_WRITES:] if change.length]
+
+
+def _corruption(path: str, evidence: Evidence) -> FileCorrupted:
+    if "truncated_to" in evidence:
+        size = evidence["truncated_to"]
+        return FileCorrupted(path, "truncated", size, evidence["truncated_from"] - size)
+    if "bytes" in evidence:
+        return FileCorrupted(path, "misdirected", evidence["byte"], evidence["bytes"])
+    return FileCorrupted(path, "bit", evidence["byte"], 1)
 
 
 class FileObserver:
@@ -51,29 +70,34 @@ class FileObserver:
             size=len(data),
             asked=asked,
             file_size=file_size,
-            preview=self._preview(inode, offset, data, hits),
             values=values_of(hits),
             is_mapped=thread is None,
         )
+        self._quote(call, inode, data, hits)
         self._add(call, thread)
 
     def reads(self, thread: Thread, inode: Inode, offset: int, asked: int) -> None:
         size = max(0, min(asked, inode.size - offset))
-        data = read_file(self._volume, inode, offset, min(size, 100 * PREVIEW_BYTES))
+        data = read_file(self._volume, inode, offset, min(size, MAX_CONTENT_BYTES))
         call = FileCall("read", inode.relative_path(), offset=offset, size=size, asked=asked, file_size=inode.size)
-        call.preview = self._preview(inode, offset, data, [])
+        self._quote(call, inode, data, [])
         self._log.add(self._node, call, thread)
 
-    def _preview(self, inode: Inode, offset: int, data: bytes, hits: list[Hit]) -> bytes:
+    def _quote(self, call: FileCall, inode: Inode, data: bytes, hits: list[Hit]) -> None:
+        """Fill in the call's preview and content."""
+        offset = call.offset
         content = partial(read_file, self._volume, inode, 0, SECRET_BYTES_MAX)
         stand_in = self._log.previews.stand_in_for(f"{self._node}/{inode.relative_path()}", content)
         if stand_in and data:
-            return stand_in
+            call.preview = stand_in
+            return
         before = after = b""
         if self._log.previews.mask:
             before = read_file(self._volume, inode, max(0, offset - CONTEXT_BYTES), min(offset, CONTEXT_BYTES))
             after = read_file(self._volume, inode, offset + len(data), CONTEXT_BYTES)
-        return self._log.preview(data, hits, before, after)
+        call.preview = self._log.preview(data, hits, before, after)
+        if call.size <= MAX_CONTENT_BYTES and call.size % SECTOR_BYTES:  # the pages of a database cannot be decoded
+            call.content = data
 
     def resized(self, thread: Thread | None, inode: Inode, file_size: int) -> None:
         if inode.size != file_size:
@@ -96,8 +120,14 @@ class FileObserver:
         self._log.add(self._node, SyncEnd(number, has_failed, value_words(data)))
         self._note_copies(number)
 
-    def damaged(self, cause: Literal["corruption", "eviction"]) -> None:
-        self._note_copies(cause)
+    def evicted(self) -> None:
+        self._note_copies("eviction")
+
+    def corrupted(self, evidence: Evidence) -> None:
+        named = [inode for inode in self._volume.files() if os.fsdecode(inode.name) == evidence.get("file")]
+        if len(named) == 1:  # the evidence does not name the folder
+            self._log.add(self._node, _corruption(named[0].relative_path(), evidence))
+        self._note_copies("corruption")
 
     def rebuilding(self, change: Callable[[Volume], Evidence], cause: Literal["power", "wipe"]) -> Evidence:
         """Apply a power cut or a wipe, and record how each file has changed."""

@@ -1,5 +1,7 @@
 """The observations of all machines, in the order in which they are made."""
 
+import os
+from collections.abc import Mapping
 from pathlib import Path
 
 from harness.backends.virtual.kernel.scheduler import Scheduler
@@ -7,7 +9,7 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
 from harness.backends.virtual.observing.values import Hit, ValueFinder
-from harness.record.observations import Observation, ObservationWriter, Watch
+from harness.record.observations import Observation, ObservationWriter, Secrets, Watch
 
 PREVIEW_BYTES = 256
 BEFORE_VALUE_BYTES = 160
@@ -23,6 +25,12 @@ class ObservationLog:
         self.previews = previews
         self._writer = ObservationWriter(directory)
         self._count = 0
+        previews.on_secrets = self.add_secrets
+        if watch.until_ns is not None:
+            scheduler.at(watch.until_ns, stops.end_replay)
+
+    def add_secrets(self, secrets: Mapping[str, str]) -> None:
+        self._writer.write(Secrets({os.fsencode(value): os.fsencode(name) for value, name in secrets.items()}))
 
     def add(self, node: str, observation: Observation, thread: Thread | None = None) -> int:
         """``thread``: the one that is inside the observed call. Returns the observation's number."""

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from weakref import WeakKeyDictionary
 
+from harness.backends.disk_model.inodes import Inode
 from harness.backends.virtual.disk.node_disk import DiskFile
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Thread, signed
@@ -19,7 +20,7 @@ from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.pending import waits_of
 from harness.backends.virtual.observing.values import value_words
 from harness.masking import CONTEXT_BYTES
-from harness.record.observations import DISK_AT_START, Arrival, FailedCall, Lifecycle, Message
+from harness.record.observations import DISK_AT_START, MAX_CONTENT_BYTES, Arrival, FailedCall, Lifecycle, Message
 
 _DISK_ERRORS = (-errno.EIO, -errno.ENOSPC)
 _WRITES = frozenset({"write", "writev", "pwrite64", "pwritev", "pwritev2"})
@@ -87,7 +88,9 @@ class Observer:
         found = self._log.finder.hits(tail + data)
         hits = [hit._replace(start=max(0, hit.start - len(tail)), end=hit.end - len(tail)) for hit in found]
         hits = [hit for hit in hits if hit.end > 0]
-        return Message(target.name, connection, len(data), self._log.preview(data, hits, tail), values_of(hits))
+        content = data if len(data) <= MAX_CONTENT_BYTES else b""
+        preview = self._log.preview(data, hits, tail)
+        return Message(target.name, connection, len(data), preview, values_of(hits), content)
 
     # -- processes
 
@@ -130,9 +133,41 @@ class Observer:
             path = inode.relative_path()
         else:
             return
-        call = "write" if name in _WRITES else name
-        words = value_words(thread.read(arguments[1], arguments[2])) if name in ("write", "pwrite64") else ()
-        self._log.add(self._machine.name, FailedCall(call, path, os.strerror(-result), words), thread)
+        failed = FailedCall("write" if name in _WRITES else name, path, os.strerror(-result))
+        if name in _WRITES and isinstance(file, DiskFile) and inode is not None:
+            data = _data_to_write(thread, name, arguments)
+            failed.offset = _write_offset(thread, name, arguments, file, inode)
+            failed.size = len(data)
+            failed.words = value_words(data)
+        self._log.add(self._machine.name, failed, thread)
+
+    def reads_at(self, thread: Thread, fd: int, offset: int, asked: int) -> None:
+        """A read at an explicit offset, which only an observed replay intercepts.
+
+        It must leave no trace in the tracer, so the descriptor is not looked up in the usual way.
+        """
+        disk = self._machine.disk
+        if self.files is None or disk is None or offset < 0:
+            return
+        with thread.process.borrowed(fd) as own_fd:
+            status = os.fstat(own_fd)
+        inode = disk.mirror.inodes.get(status.st_ino) if status.st_dev == disk.device else None
+        if inode is not None and not inode.is_folder:
+            self.files.reads(thread, inode, offset, asked)
+
+
+def _data_to_write(thread: Thread, name: str, arguments: Sequence[int]) -> bytes:
+    if name in ("write", "pwrite64"):
+        return thread.read(arguments[1], arguments[2])
+    return thread.gather(thread.read_spans(arguments[1], signed(arguments[2])))
+
+
+def _write_offset(thread: Thread, name: str, arguments: Sequence[int], file: DiskFile, inode: Inode) -> int:
+    if file.flags(thread, signed(arguments[0])) & os.O_APPEND:
+        return inode.size
+    if name.startswith("pwrite") and arguments[3] >= 0:
+        return arguments[3]
+    return os.lseek(file.own_fd, 0, os.SEEK_CUR)
 
 
 def _stream_of(sock: TcpSocket) -> _Stream:

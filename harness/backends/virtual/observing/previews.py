@@ -1,7 +1,7 @@
 """Keeps secrets out of what an explanation or a trace quotes of a node's files and messages."""
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from harness.credentials import PRIVATE_KEY, private_keys_in
 from harness.masking import Mask, placeholder_for
@@ -19,12 +19,15 @@ class Previews:
 
     def __init__(self, mask: Mask) -> None:
         self.mask = mask
+        self.on_secrets: Callable[[Mapping[str, str]], None] = lambda secrets: None
+        """Hears of each secret that it learns, as value -> name."""
+        self._learned: set[str] = set()
         self._secret_files: set[str] = set()
         self._searches: Counter[str] = Counter()
 
     def of_data(self, data: bytes, start: int, end: int) -> bytes:
         """``data[start:end]``, masked."""
-        self.mask.add(dict.fromkeys(private_keys_in(data), PRIVATE_KEY))
+        self.learn(dict.fromkeys(private_keys_in(data), PRIVATE_KEY))
         return self.mask.excerpt(data, start, end)
 
     def stand_in_for(self, path: str, content: Callable[[], bytes]) -> bytes | None:
@@ -36,9 +39,15 @@ class Previews:
             self._search(path, content())
         return placeholder_for(label_of(path)) if path in self._secret_files else None
 
+    def learn(self, secrets: Mapping[str, str]) -> None:
+        if not self._learned.issuperset(secrets):
+            self._learned.update(secrets)
+            self.mask.add(secrets)
+            self.on_secrets(secrets)
+
     def _search(self, path: str, data: bytes) -> None:
         self._searches[path] += 1
         secrets = secrets_in(path, data)
-        self.mask.add(secrets)
+        self.learn(secrets)
         if has_private_key(data) or (has_secret_name(path) and secrets):
             self._secret_files.add(path)

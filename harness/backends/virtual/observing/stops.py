@@ -57,7 +57,7 @@ class Stops:
         if not jvms:
             self.ask_harness(stop._replace(processes=states_of(threads)))
         if number == max(self._wanted) and not self._dumps:
-            self._end_replay()
+            self.end_replay()
 
     def _begin_dump(self, dump: _Dump) -> None:
         thread = dump.threads[0]
@@ -94,8 +94,8 @@ class Stops:
             threads = tuple(ThreadState(thread.tid, ()) for thread in unmoved)
             text = dump.text.decode(errors="replace") if dump.is_complete else ""
             self.ask_harness(dump.stop._replace(processes=(ProcessState(dump.process.pid, threads, text),)))
-        self._end_replay()
+        self.end_replay()
 
-    def _end_replay(self) -> None:
+    def end_replay(self) -> None:
         self._calls.flush()
         self.ask_harness(Stop(0, 0, (), ends_replay=True))

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import closing
+from posixpath import basename
 
 from harness.backends.virtual.messages import ProcessState, Stop
 from harness.backends.virtual.stacks.go import GoProgram
@@ -18,6 +19,10 @@ from harness.lines.own_code import OwnCode
 _Method = Callable[[StoppedProcess, OwnCode], list[Stack]]
 
 
+class _Interpreter(Exception):
+    """The stack of a shell or another interpreter says nothing. The message is the program's name."""
+
+
 class StackReader:
     """For one run. ``tracer``: its id on the host."""
 
@@ -32,14 +37,18 @@ class StackReader:
     def read(self, stop: Stop) -> Stacks:
         stacks = []
         problems = []
+        unread = []
         for process in stop.processes:
             try:
                 stacks += self._stacks_of(process, stop.is_whole_node)
+            except _Interpreter as interpreter:
+                unread.append(str(interpreter))
             except NoStacks as problem:
                 problems.append(str(problem))
             except (OSError, *MALFORMED) as error:
                 problems.append(f"Stacks are missing, because a process could not be read: {error}")
-        return Stacks(stop.number, stop.calls, tuple(stack for stack in stacks if stack.calls), tuple(problems))
+        read = tuple(stack for stack in stacks if stack.calls)
+        return Stacks(stop.number, stop.calls, read, tuple(problems), tuple(unread))
 
     def _stacks_of(self, state: ProcessState, is_whole_node: bool) -> list[Stack]:
         if state.thread_dump is not None:
@@ -53,9 +62,9 @@ class StackReader:
                 return []
             if is_python(process):
                 return self._with_tool(python_stacks, process)
-            if self._own.has_program(process.program):  # the stack of a shell or another interpreter says nothing
+            if self._own.has_program(process.program):
                 return self._with_tool(self._native.read, process)
-            return []
+            raise _Interpreter(basename(process.program))
 
     def _with_tool(self, method: _Method, process: StoppedProcess) -> list[Stack]:
         if method in self._unusable:

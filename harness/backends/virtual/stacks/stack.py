@@ -56,6 +56,8 @@ class Stacks(NamedTuple):
     stacks: tuple[Stack, ...]
     problems: tuple[str, ...]
     """Why stacks are missing, each as a sentence."""
+    unread: tuple[str, ...] = ()
+    """The names of the programs whose stacks say nothing, such as shells and interpreters other than Python."""
 
 
 def origin_of(is_own: bool, library: str) -> Origin:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from harness.backends.isolation.namespaces import adopt_orphans, become_user, drop_host_capabilities
-from harness.backends.virtual.calls import FILTER, user_calls
+from harness.backends.virtual.calls import FILTER, observed_reads, user_calls
 from harness.backends.virtual.kernel.identity import Identity
 from harness.backends.virtual.kernel.tracee import Process
 from harness.backends.virtual.messages import Program
@@ -15,7 +15,7 @@ from harness.backends.virtual.tracer.tracee_setup import become_tracee
 from harness.ipc.syscalls import close_range
 
 
-def fork_program(box: Box, program: Program, fds: Sequence[int]) -> int:
+def fork_program(box: Box, program: Program, fds: Sequence[int], *, is_observed: bool = False) -> int:
     """Return the new process's id. ``fds`` are passed to ``become_tracee``."""
 
     def prepare() -> None:
@@ -29,11 +29,18 @@ def fork_program(box: Box, program: Program, fds: Sequence[int]) -> int:
         if program.user:
             become_user(program.user, program.group)
 
+    call_filter = _filter(may_switch_users=_may_switch_users(box, program), is_observed=is_observed)
     pid = os.fork()
     if pid == 0:
         run = partial(os.execvpe, program.command[0], program.command, program.environment)
-        become_tracee(fds, prepare, run, user_calls.FILTER if _may_switch_users(box, program) else FILTER)
+        become_tracee(fds, prepare, run, call_filter)
     return pid
+
+
+def _filter(*, may_switch_users: bool, is_observed: bool) -> bytes:
+    if is_observed:
+        return observed_reads.filter_for(user_calls.HANDLERS if may_switch_users else ())
+    return user_calls.FILTER if may_switch_users else FILTER
 
 
 def give_identity(process: Process, box: Box, program: Program) -> None:

@@ -152,6 +152,7 @@ class Simulation:
         return machine
 
     def _observe(self, log: ObservationLog) -> None:
+        log.add_secrets(self.setup.secrets)
         for machine in (self.clients, *self.nodes):
             observer = Observer(machine, log)
             machine.observer = observer
@@ -236,7 +237,7 @@ class Simulation:
 
     def _add_secrets(self, secrets: Mapping[str, str]) -> None:
         self.network.mask.add(secrets)
-        self._previews.mask.add(secrets)
+        self._previews.learn(secrets)
 
     def start(self, node: int, program: Program) -> int:
         """Start the program on the node and return its process id."""
@@ -248,7 +249,7 @@ class Simulation:
         if machine.observer is not None and not machine.processes:
             machine.observer.starts()
         self._execs.node_started(machine, box, program)
-        fork = partial(fork_program, box, program)
+        fork = partial(fork_program, box, program, is_observed=machine.observer is not None)
         process = self._spawn(machine, program.name, program.log, fork, program.terminal)
         give_identity(process, box, program)
         return process.pid

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from types import GeneratorType
 from typing import Any
 
-from harness.backends.virtual.calls import HANDLERS, refuse, user_calls
+from harness.backends.virtual.calls import HANDLERS, observed_reads, refuse, user_calls
 from harness.backends.virtual.kernel import outside_signals, x86_64
 from harness.backends.virtual.kernel.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.kernel.clock import ClockPages
@@ -67,7 +67,7 @@ time.
 EXAMINED_PER_S = 4000
 """The longest spin loop to look for, in instructions per second that the thread has been computing."""
 _MPROTECT = x86_64.NUMBERS["mprotect"]
-_OUTSIDE_SCHEDULE = {_MPROTECT: HANDLERS[_MPROTECT], **user_calls.HANDLERS}
+_OUTSIDE_SCHEDULE = {_MPROTECT: HANDLERS[_MPROTECT], **user_calls.HANDLERS, **observed_reads.HANDLERS}
 """Calls that must not affect the schedule. Allocators call mprotect at moments that may differ in a replay."""
 
 
