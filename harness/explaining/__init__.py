@@ -3,7 +3,8 @@
 A replay is exact, so it can observe anything without changing the failure, and the search pays nothing. No module here
 knows a protocol or a bug. Which lines are chosen is an estimate, but each states only what the replay has shown.
 
-    explain.py    the steps from a run to its explanation
+    explain.py    the entry point for any system
+    black_box.py  the steps from a run to its explanation
     subject.py    the violation to explain, and what a replay must watch for it
     replayer.py   runs the replays, and compares them with the recording
     evidence.py   the observations of a replay, in bounded memory
