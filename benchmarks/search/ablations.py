@@ -11,6 +11,7 @@ SOURCE = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tests/bl
 ABLATIONS = {
     "file-sweep": {"storm/sweeps.py": "def file_sweep(scene, stimuli): return None"},
     "line-sweep": {"storm/sweeps.py": "def line_sweep(scene): return None"},
+    "race-sweep": {"storm/sweeps.py": "def race_sweep(scene, stimuli): return None"},
     "barrier-sweep": {"storm/sweeps.py": "def barrier_sweep(scene, stimuli): return None"},
     "pairs": {"storm/stimuli.py": "del STIMULI['eventful absence'], STIMULI['needed disk fails']"},
     "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},

@@ -109,6 +109,8 @@ class Coordinator:
         """Lost calls. They come first."""
         self._repeats: deque[_Runs] = deque()
         """They come before new tasks."""
+        self._closing_repeat: _Runs | None = None
+        """The repeat of the first run, in case the campaign ends before it has repeated any."""
         self._lost_shrinks: Counter[Group[FailedTask]] = Counter()
         self._pool: Pool[_Call] = Pool(self._make_executor)
 
@@ -166,6 +168,9 @@ class Coordinator:
                 self._submit(_Runs(batch))
         if not len(self._pool):
             self._start_shrinks(is_over=True)
+        if self._exhausted and self._closing_repeat is not None:
+            self._queue_repeat(self._closing_repeat)
+            self._start_repeats()
         return len(self._pool) > 0
 
     def _has_room(self) -> bool:
@@ -337,22 +342,27 @@ class Coordinator:
                 self._setbacks.note_error(row.sentence)
             else:
                 self._setbacks.note_result()
-            if self._should_repeat(row, is_new):
-                # Repeat the stored plan, as a replay would.
-                stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
-                self._repeats.append(_Runs([stored], row.digest))
-                self._state.repeating += 1
+            if not row.digest or row.undecided == Verdict.ERROR:
+                continue
+            # Repeat the stored plan, as a replay would.
+            stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
+            repeat = _Runs([stored], row.digest)
+            if self._should_repeat(is_new):
+                self._queue_repeat(repeat)
+            elif self._state.runs == 1 and self._clock.limit_s is None:
+                self._closing_repeat = repeat
 
-    def _should_repeat(self, row: RunRow, is_new_finding: bool) -> bool:
-        if not row.digest or row.undecided == Verdict.ERROR:
-            return False
+    def _queue_repeat(self, repeat: _Runs) -> None:
+        self._closing_repeat = None
+        self._repeats.append(repeat)
+        self._state.repeating += 1
+
+    def _should_repeat(self, is_new_finding: bool) -> bool:
         if self._repeat_all:
             return True
         if self._runner.in_memory:
             return self._state.runs % RERUN_ONE_IN == 1
-        # The sample is runs 1, 26, … Under a time limit it is 25, 50, …, so that a short campaign repeats none.
-        remainder = 1 if self._clock.limit_s is None else 0
-        return is_new_finding or self._state.runs % RERUN_PROGRAMS_ONE_IN == remainder
+        return is_new_finding or self._state.runs % RERUN_PROGRAMS_ONE_IN == 0
 
     def _compare(self, call: _Runs, row: RunRow) -> None:
         (task,) = call.tasks

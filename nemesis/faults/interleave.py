@@ -12,6 +12,8 @@ from nemesis.faults.kind import Kind
 from nemesis.port import Parameter
 
 CALL = "call:"
+WATCHING = 2
+"""The fault holds nothing for so many times ``longest_ns``. A place that waits this long for a visit is rare."""
 HOLDS = "holds"
 PLACES = "places"
 """In a node's evidence: how often a thread was held, and where."""

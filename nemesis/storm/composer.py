@@ -26,7 +26,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
-from nemesis.storm.sweeps import Sweep, barrier_sweep, file_sweep, line_sweep
+from nemesis.storm.sweeps import Sweep, barrier_sweep, file_sweep, line_sweep, race_sweep
 from nemesis.storm.tuning import (
     BRIEF,
     FAR_MORE,
@@ -121,7 +121,12 @@ class Outline:
 
 def _due_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     predictable = {name: stimulus for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits}
-    return barrier_sweep(scene, predictable) or line_sweep(scene) or file_sweep(scene, predictable)
+    return (
+        barrier_sweep(scene, predictable)
+        or race_sweep(scene, predictable)
+        or line_sweep(scene)
+        or file_sweep(scene, predictable)
+    )
 
 
 def _system_traits(scene: Scene) -> list[Trait]:

@@ -17,6 +17,8 @@ class Knowledge:
     def __init__(self, known: Memory | None = None) -> None:
         self.known = known or Memory()
         self.learned = Memory()
+        self.meetings: frozenset[str] = frozenset()
+        """The lines of this build at which threads meet."""
 
     def add(self, news: Memory) -> None:
         self.known.add(news)

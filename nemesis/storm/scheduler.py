@@ -23,6 +23,7 @@ from nemesis.evidence import took_effect
 from nemesis.faults import Fault
 from nemesis.faults.clients import READ_BACK, RUNNING, ClientHost, action_key
 from nemesis.faults.disks import AFFECTED_CALLS
+from nemesis.faults.interleave import places_held
 from nemesis.plan import Plan, Storm
 from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import Record
@@ -41,6 +42,7 @@ from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.player import OUTAGE_NS, Player
+from nemesis.storm.races import note_held
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduled_faults import Steps
 from nemesis.storm.script import ISOLATE, Script
@@ -185,6 +187,8 @@ class StormScheduler(LivePlan):
             self._took_effect.add(active.fault.kind)
             if active.fault.name == STRIKE or active.fault.kind == INTERLEAVE:
                 self._knowledge.note(EFFECTIVE + active.fault.kind)
+            if active.fault.kind == INTERLEAVE:
+                note_held(self._knowledge, places_held(active.names, active.evidence))
         if active.fault.kind in ERRORS and self._player:
             affected = active.evidence.get(AFFECTED_CALLS, {})
             self._player.on_error_ended(active.fault, [node for node in running if affected.get(self.names[node])])

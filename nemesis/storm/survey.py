@@ -30,10 +30,16 @@ class CodeHost(Protocol):
         """The time, node and site of those visits since the last call."""
 
 
+@runtime_checkable
+class MeetingHost(Protocol):
+    def meeting_lines(self) -> frozenset[str]: ...
+
+
 class Survey:
     def __init__(self, backend: FaultHost, knowledge: Knowledge) -> None:
         self._site_host = backend if isinstance(backend, SiteHost) else None
         self._code_host = backend if isinstance(backend, CodeHost) else None
+        self._meeting_host = backend if isinstance(backend, MeetingHost) else None
         self._knowledge = knowledge
         self._context = NO_CONTEXT
         self._records_rare_lines = False
@@ -51,6 +57,8 @@ class Survey:
     def start(self) -> None:
         """Call this when the load begins."""
         self._sightings()  # discards those of the start-up
+        if self._meeting_host:
+            self._knowledge.meetings = self._meeting_host.meeting_lines()
         self.begin(BASELINE, all_lines=True)
 
     def begin(self, context: str, *, all_lines: bool = False) -> None:

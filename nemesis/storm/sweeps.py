@@ -15,10 +15,11 @@ from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
 from nemesis.storm.barriers import cut_repeatedly
 from nemesis.storm.dice import clamp
-from nemesis.storm.kinds import CRASHES, STALL
+from nemesis.storm.kinds import CRASHES, INTERLEAVE, STALL
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import BASELINE, STALL_AND_CRASH, SUBJECT
 from nemesis.storm.parts import Part, Trait
+from nemesis.storm.races import LINES_PER_RACE, RACE_SWEEP_SHARE, race, untried_meetings
 from nemesis.storm.scene import Scene
 from nemesis.storm.stimuli import Stimulus
 from nemesis.storm.strikes import Strike, at_any_site, at_given_site
@@ -46,6 +47,21 @@ def line_sweep(scene: Scene) -> Sweep | None:
     if not untried or not scene.dice.chance(tuning.LINE_SWEEP_SHARE * untried / len(lines)):
         return None
     return Sweep("line sweep", BASELINE, Part(at_any_site, needs=(STALL,)), Trait.RESTARTS)
+
+
+def race_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
+    """Sometimes hold threads where they meet in the code that only a stimulus runs. The chance falls as that is done."""
+    if not (scene.can_stall_lines and scene.has(INTERLEAVE)):
+        return None
+    knowledge = scene.knowledge
+    lines = {name: untried_meetings(knowledge, name) for name in stimuli}
+    weights = {name: (len(lines[name]) / knowledge.cost(name)) ** 2 for name in stimuli if lines[name]}
+    fullest = max(map(len, lines.values()), default=0) / LINES_PER_RACE
+    if not weights or not scene.dice.chance(RACE_SWEEP_SHARE * fullest):
+        return None
+    stimulus = weighted(scene.dice.draw, weights)
+    strike: Strike = Part(partial(race, lines=lines[stimulus]), traits=(Trait.UNSTRUCK, Trait.RACES, Trait.PRECISE))
+    return Sweep("race sweep", stimulus, strike)
 
 
 def barrier_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:

@@ -365,6 +365,10 @@ class VirtualBackend:
         """
         return [(time_ns - self.started_ns, node, site) for time_ns, node, site in self._code.hits()]
 
+    def meeting_lines(self) -> frozenset[str]:
+        """The sites around which the threads of the running programs synchronize."""
+        return self._code.meetings()
+
     def fault_begins(self) -> None:
         self._code.fault_begins()
 

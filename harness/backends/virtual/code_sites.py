@@ -199,6 +199,9 @@ class CodeSites:
             return []
         return _offsets_except(table, {line for line, site in enumerate(table.sites) if site in self._skip})
 
+    def meetings(self) -> frozenset[str]:
+        return frozenset(table.sites[line] for table in self._tables.values() for line in table.meetings)
+
     def hits(self) -> list[tuple[int, int, str]]:
         """The time, node and site of each hit of the survey since the last call."""
         skipped = self._skip or ()

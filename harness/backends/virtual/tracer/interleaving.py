@@ -1,11 +1,12 @@
 """The fault ``interleave``: holds the threads of a node briefly at many *places*, so that they overtake each other.
 
 A place is a source line that the harness has chosen (``code_sites.py``), or one side of a system call by one thread.
-Two rules share the time between places that run a thousand times a second, and places that run once:
+Three rules share the time between places that run a thousand times a second, and places that run once:
 
-* Each hold puts the node in *debt* for a multiple of its length. A visit is held only if the debt is shorter than the
-  time for which the place has waited for that visit, so rare places come first. A busy place that has been passed over
-  may add more debt the next time, so that it gets its turn too.
+* At first the fault only watches which places are *busy*.
+* Each hold puts the node in *debt* for a multiple of its length. A *rare* place, which has waited long for its visit,
+  may run up much debt, so that a whole stretch of rare code is held. A busy place may not, but a little more each time
+  that it was passed over.
 * After a visit a busy place *rests*, the longer the more places there are. A resting line has no breakpoint.
 """
 
@@ -18,18 +19,22 @@ from harness.backends.virtual.kernel.tracee import Thread, Waiting
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.tracer.breakpoints import Breakpoints, Sites
 from harness.backends.virtual.tracer.faults import Injection
-from nemesis.faults.interleave import CALL, HOLDS, PLACES, named_places
+from nemesis.faults.interleave import CALL, HOLDS, PLACES, WATCHING, named_places
 from nemesis.port import Evidence, Parameter
 
 SHORTEST_SHARE = 1 / 30
 """Of ``longest_ns``. The lengths of the holds are log-uniform."""
 DEBT_PER_HOLD = 3
 """So threads are held for about a third of the time."""
-MOST_DEBT = 4
+RARE_SHORTEST_SHARE = 1 / 4
+"""A rare place may get only one chance, so the hold must last until a request comes."""
+
+# Multiples of ``longest_ns``.
+RARE_DEBT = 20
+BUSY_DEBT = 4
 DEBT_PER_TURN = 0.5
-"""For each visit that was passed over, up to half of ``MOST_DEBT``."""
 LONGEST_REST = 16
-"""These three are multiples of ``longest_ns``."""
+
 VISITS_PER_HOLD = 4
 """How many visits the rests allow in ``longest_ns``. Each costs a trap."""
 PLACES_REPORTED = 64
@@ -45,10 +50,13 @@ _CALLS = {NUMBERS[name]: name for name in ("futex", *_ON_DESCRIPTORS, *_ON_PATHS
 @dataclass
 class _Place:
     name: str
-    awake_ns: int
+    is_new: bool = True
+    awake_ns: int = 0
     """When its last rest ended, or will end."""
     passed_over: int = 0
     """The visits since it last held a thread."""
+    held_before_ns: int = 0
+    """The length of all the node's holds up to its last visit."""
 
 
 def interleave(
@@ -78,22 +86,26 @@ class Interleaving:
         """Lines show more locks than futexes do, and the futexes of Go and the JVM are mostly their runtime's."""
         self._random = Random(f"{seed}/{machine.name}")
         self._began_ns = self._scheduler.now
+        self._watching_ns = 0 if self._only else WATCHING * self._longest_ns
         self._debt_ends_ns = self._began_ns
         self._places: dict[Hashable, _Place] = {}
         self._ignored_calls: set[Hashable] = set()
-        self._held: list[Thread] = []
+        self._calls_seen: set[int] = set()
+        self._held: dict[int, Thread] = {}
+        """By the number of the hold."""
         self._holds = 0
+        self._held_ns = 0
         self._longest_wait_ns: dict[str, int] = {}
         """For each place that has held a thread, by its name."""
         self._is_over = False
 
     def at_line(self, thread: Thread, site: str, key: Hashable, rearm: Callable[[], None]) -> Waiting:
         """The thread has hit a breakpoint, which stays away until ``rearm`` is called."""
-        place = self._places.setdefault(key, _Place(site, self._began_ns))
-        # A Go thread keeps its processor at a line. Without a free one, no other goroutine could run.
+        place = self._places.setdefault(key, _Place(site))
+        # A Go thread keeps its processor at a line, and the other goroutines need one.
         is_go = thread.process.monitor is not None
-        others_can_run = not is_go or len(self._held) + 1 < self._machine.virtual.processors
-        length_ns = self._visit(place, others_can_run)
+        workers = self._machine.virtual.processors if is_go else len(self._machine.threads())
+        length_ns = self._visit(place, most_held=workers - 1)
         self._scheduler.at(place.awake_ns, self._unless_over, rearm)
         if length_ns:
             yield from self._hold(thread, length_ns)
@@ -111,55 +123,81 @@ class Interleaving:
             if not is_chosen:
                 self._ignored_calls.add(key)
                 return
-            self._places[key] = _Place(CALL + name, self._began_ns)
+            # Each new thread or connection would otherwise seem to run rare code.
+            is_new = number not in self._calls_seen
+            self._places[key] = _Place(CALL + name, is_new, self._scheduler.now, held_before_ns=self._held_ns)
+            self._calls_seen.add(number)
         place = self._places[key]
-        if self._scheduler.now >= place.awake_ns and (length_ns := self._visit(place, others_can_run=True)):
+        if self._scheduler.now < place.awake_ns:
+            return
+        if length_ns := self._visit(place, most_held=len(self._machine.threads()) - 1):
             yield from self._hold(thread, length_ns)
 
     def end(self) -> Evidence:
         """Release all threads. The evidence names the rarest places first."""
         self._is_over = True
-        for thread in list(self._held):
-            self._release(thread)
+        for hold in list(self._held):
+            self._release(hold)
         rarest_first = sorted(self._longest_wait_ns, key=lambda name: -self._longest_wait_ns[name])
         return {HOLDS: self._holds, PLACES: rarest_first[:PLACES_REPORTED]}
 
-    def _visit(self, place: _Place, others_can_run: bool) -> int:
+    def _visit(self, place: _Place, most_held: int) -> int:
         """Begin the place's rest. Returns for how long to hold the thread, which may be 0."""
         now_ns = self._scheduler.now
-        waited_ns = now_ns - place.awake_ns
-        debt_ns = self._debt_ends_ns - now_ns
+        is_watching = now_ns < self._began_ns + self._watching_ns
+        if place.is_new:
+            waited_ns = now_ns - self._began_ns
+        else:  # holds delay every place, and must not make a busy one seem rare
+            waited_ns = now_ns - place.awake_ns - (self._held_ns - place.held_before_ns)
+        is_rare = waited_ns >= WATCHING * self._longest_ns
         length_ns = 0
-        bonus_ns = self._longest_ns * min(DEBT_PER_TURN * place.passed_over, MOST_DEBT / 2)
-        is_affordable = debt_ns <= min(waited_ns + bonus_ns, MOST_DEBT * self._longest_ns)
-        place.passed_over += 1
-        if is_affordable and others_can_run and len(self._machine.threads()) > len(self._held) + 1:
-            length_ns = int(self._longest_ns * SHORTEST_SHARE ** self._random.random())
-            self._debt_ends_ns = max(self._debt_ends_ns, now_ns) + DEBT_PER_HOLD * length_ns
-            self._holds += 1
-            place.passed_over = 0
-            self._longest_wait_ns[place.name] = max(waited_ns, self._longest_wait_ns.get(place.name, 0))
+        if not is_watching and self._may_hold(place, most_held, is_rare=is_rare):
+            shortest_share = RARE_SHORTEST_SHARE if is_rare else SHORTEST_SHARE
+            length_ns = int(self._longest_ns * shortest_share ** self._random.random())
+            self._count_hold(place, length_ns, waited_ns)
+            if len(self._held) >= most_held:
+                self._release(next(iter(self._held)))
+        else:
+            place.passed_over += 1
         period_ns = self._longest_ns * min(len(self._places) / VISITS_PER_HOLD, LONGEST_REST)
-        rest_ns = int(2 * self._random.random() * max(0, period_ns - waited_ns))
+        rest_ns = 0 if is_rare else int(2 * self._random.random() * period_ns)
+        place.is_new = False
         place.awake_ns = now_ns + length_ns + rest_ns
+        place.held_before_ns = self._held_ns
         return length_ns
+
+    def _may_hold(self, place: _Place, most_held: int, *, is_rare: bool) -> bool:
+        """A rare place may take the turn of the thread that has been held longest."""
+        has_room = most_held > (0 if is_rare else len(self._held))
+        most_debt = RARE_DEBT if is_rare else min(DEBT_PER_TURN * place.passed_over, BUSY_DEBT)
+        if is_rare and not self._only:  # so that the first places of a long stretch do not take all the time
+            most_debt *= self._random.random()
+        return has_room and self._debt_ends_ns - self._scheduler.now <= most_debt * self._longest_ns
+
+    def _count_hold(self, place: _Place, length_ns: int, waited_ns: int) -> None:
+        self._debt_ends_ns = max(self._debt_ends_ns, self._scheduler.now) + DEBT_PER_HOLD * length_ns
+        self._holds += 1
+        self._held_ns += length_ns
+        self._longest_wait_ns[place.name] = max(waited_ns, self._longest_wait_ns.get(place.name, 0))
+        place.passed_over = 0
 
     def _hold(self, thread: Thread, length_ns: int) -> Waiting:
         scheduler = self._scheduler
-        self._held.append(thread)
+        self._held[self._holds] = thread
         thread.held += 1
         self._machine.holds_changed()
-        scheduler.at(scheduler.now + length_ns, self._unless_over, lambda: self._release(thread))
+        scheduler.at(scheduler.now + length_ns, self._release, self._holds)
         if thread.process.monitor is not None:  # it hands the held thread's work, and its timers, to another one
             scheduler.wake_monitor(thread.process)
             scheduler.at(scheduler.now + GO_MONITOR_NS, scheduler.wake_monitor, thread.process)
         scheduler.runnable.append(thread)
         yield
 
-    def _release(self, thread: Thread) -> None:
-        self._held.remove(thread)
-        thread.held -= 1
-        self._machine.holds_changed()
+    def _release(self, hold: int) -> None:
+        thread = self._held.pop(hold, None)
+        if thread is not None:
+            thread.held -= 1
+            self._machine.holds_changed()
 
     def _unless_over(self, action: Callable[[], None]) -> None:
         if not self._is_over:
