@@ -267,6 +267,8 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Kinds to leave out if `kinds` is empty."""
     fits_rate: bool = False
     """A campaign lowers the workload's rate if the system has not kept up with it."""
+    spares_slow_starts: bool = False
+    """If the nodes are slow to start, play one episode, and restart no node. A campaign sets it for its first run."""
 
 
 class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

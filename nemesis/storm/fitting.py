@@ -2,10 +2,12 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
 from nemesis.plan import SECOND, Plan
+from nemesis.port import FaultHost
 from nemesis.storm import tuning
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import Memory
@@ -26,8 +28,20 @@ def fitted(plan: Plan, memory: Memory, *, starts_short: bool) -> Plan:
     episodes = max(tuning.FIRST_RUN_EPISODES, memory.episodes)
     if starts_short and episodes < storm.scenarios:
         duration_ns = plan.duration_ns * episodes // storm.scenarios
-        plan = replace(plan, storm=replace(storm, scenarios=episodes), duration_ns=duration_ns)
+        storm = replace(storm, scenarios=episodes, spares_slow_starts=not memory.episodes and not storm.kinds)
+        plan = replace(plan, storm=storm, duration_ns=duration_ns)
     return plan
+
+
+@runtime_checkable
+class CallHost(Protocol):
+    def node_calls(self) -> int:
+        """How many system calls the nodes have made."""
+
+
+def starts_slowly(backend: FaultHost) -> bool:
+    """Call this when the load begins. Unlike processor time, the number of calls is the same in every campaign."""
+    return isinstance(backend, CallHost) and backend.node_calls() > tuning.SLOW_START_CALLS * len(backend.agents())
 
 
 @dataclass(frozen=True)

@@ -34,7 +34,7 @@ from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
 from nemesis.storm.effects import NEW_LEADER, note_effect
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
-from nemesis.storm.fitting import Throughput, note_swamped
+from nemesis.storm.fitting import Throughput, note_swamped, starts_slowly
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
@@ -208,6 +208,8 @@ class StormScheduler(LivePlan):
     # The sequence of episodes in a run.
 
     def _generate(self) -> Steps:
+        if self._storm.spares_slow_starts and starts_slowly(self.backend):
+            self._keep_run_brief()
         yield from self._warm_up()
         yield from self._use_requested_kinds()
         while self._to_upgrade:
@@ -216,6 +218,14 @@ class StormScheduler(LivePlan):
                 yield from self._search(self._scene())
         yield from self._search_until_the_end()
         self._extending = False
+
+    def _keep_run_brief(self) -> None:
+        """One episode, and no restart. A node may also exit after a disk error."""
+        gentle = {kind: weight for kind, weight in self._kinds.items() if kind not in (*CRASHES, *ERRORS)}
+        if gentle.keys() & OUTAGES:
+            self._kinds = gentle
+            self._storm = replace(self._storm, scenarios=1)
+            self.plan = replace(self.plan, final_power_cut=False)
 
     def _use_requested_kinds(self) -> Steps:
         """Inject each kind that the user has named by itself, and retry those that had no effect."""

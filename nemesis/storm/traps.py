@@ -54,7 +54,7 @@ def with_traps(episode: Episode, scene: Scene) -> Episode:
 
 def _may_interrupt(episode: Episode, phase: _Phase) -> bool:
     """A scenario with exactly timed faults gives way only to rare work on files. Other traps wait until it is over."""
-    if Trait.SELF_CONTAINED in episode.traits:
+    if Trait.SELF_CONTAINED in episode.traits or Trait.RACES in episode.traits:
         return False
     is_delicate = Trait.PRECISE in episode.traits or Trait.INTRICATE in episode.traits
     return not is_delicate or (phase.changes_directory and phase.share < tuning.RARE_SHARE)

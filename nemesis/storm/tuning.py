@@ -184,6 +184,7 @@ MEASUREMENTS = 2  # runs of a campaign that measure the failover time
 NODES_MEASURED = 3  # if the system does not name its leader
 EXTRA_EPISODES = 8  # while no operation has succeeded during a fault
 FIRST_RUN_EPISODES = 3  # each later run has as many as all before it, up to the usual number
+SLOW_START_CALLS = 3000  # of one node; etcd makes 1,200 and ZooKeeper 4,300, which take 3 s of processor time
 EPISODES_IN_SHORT_RUNS = 36  # later runs are twice as long, so that starting and ending them costs less
 PAIR = 2  # the smallest cluster that has links
 SMALLEST_CLUSTER = 3  # that tolerates a failure

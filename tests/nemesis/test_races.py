@@ -6,7 +6,7 @@ from nemesis.draws import stream
 from nemesis.faults.interleave import named_places
 from nemesis.plan import SECOND
 from nemesis.storm.dice import Dice
-from nemesis.storm.kinds import CRASHES, INTERLEAVE
+from nemesis.storm.kinds import INTERLEAVE
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import EFFECTIVE, LEADING, LINES_KNOWN, STEADY, Hits, Memory
 from nemesis.storm.offer import Offer
@@ -38,9 +38,9 @@ def test_each_rare_meeting_line_is_swept_under_load_and_then_the_sweep_ends():
     for episode in (next_episode(scene) for _ in range(150)):
         if "race sweep" in episode.parts:
             (lines,) = [named_places(fault.params) for fault in episode.faults if fault.kind == INTERLEAVE]
-            kinds = {fault.kind for fault in episode.all_faults}
+            kinds = {fault.kind for fault in episode.faults}
             assert episode.stimulus == ACTION
-            assert "surge" in kinds and kinds.isdisjoint(CRASHES)
+            assert "surge" in kinds and not episode.has_strike
             note_held(scene.knowledge, lines)
             swept.update(lines)
     assert swept == Counter(RARE[::5])

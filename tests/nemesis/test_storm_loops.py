@@ -72,6 +72,21 @@ def test_follower_stays_away_about_as_long_as_a_state_transfer_needs(needed_ms, 
     assert not any("transfer" in effect for effect in never_seen(memory))
 
 
+@pytest.mark.parametrize("calls", [100, 100_000])
+def test_first_run_restarts_no_node_that_is_slow_to_start(calls):
+    class Starting(Model):
+        def node_calls(self):
+            return calls
+
+    usual = replace(plan_of(seconds=40, seed=1, storm=Storm(scenarios=12)), final_power_cut=True)
+    first = fitted(usual, Memory(), starts_short=True)
+    model = Starting()
+    stored = model.run(StormScheduler(first, model, model.record, Offer(("kill", "power", "pause"), names_leader=True)))
+    restarts = any(fault.kind in ("kill", "power") for fault in stored.faults)
+    assert stored.final_power_cut == restarts == (calls == 100)
+    assert not fitted(usual, Memory(episodes=1), starts_short=True).storm.spares_slow_starts
+
+
 def test_missing_state_transfer_is_reported():
     memory = Memory()
     storm(Model(), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)

@@ -137,6 +137,7 @@ class VirtualBackend:
         self.links_so_far = simulation.network.links.so_far
         self.network = simulation.traffic
         self.sites_seen = simulation.sites_seen
+        self.node_calls = simulation.node_calls
         self.sync_disks = simulation.sync_disks
 
     @staticmethod

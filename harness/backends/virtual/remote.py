@@ -98,6 +98,7 @@ class RemoteSimulation(Remote[Simulation]):
     listening = forwarded(Simulation.listening)
     sites_seen = forwarded(Simulation.sites_seen)
     traffic = forwarded(Simulation.traffic)
+    node_calls = forwarded(Simulation.node_calls)
     usage = forwarded(Simulation.usage)
 
 

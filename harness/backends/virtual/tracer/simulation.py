@@ -486,6 +486,10 @@ class Simulation:
     def traffic(self) -> Evidence:
         return {"messages": self.network.messages, "bytes": self.network.bytes}
 
+    def node_calls(self) -> int:
+        """How many system calls the living threads of the nodes have made."""
+        return sum(thread.calls for node in self.nodes for thread in node.threads())
+
     def usage(self) -> dict[str, int]:
         """What the nodes have written so far, and the memory that they hold now."""
         return {
