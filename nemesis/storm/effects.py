@@ -107,5 +107,7 @@ def settings_found(memory: Memory) -> list[str]:
     if refused := smallest_refused_value(knowledge):
         found.append(f"values of {refused:,} bytes are not read back")
     if knowledge.capacity is not None:
-        found.append(f"the load is limited to {knowledge.capacity:,} operations a second, because more timed out")
+        found.append(
+            f"the load is limited to {knowledge.capacity:,} operations a second, because the system did not keep up"
+        )
     return found

@@ -67,20 +67,24 @@ class Throughput:
 
     def lags_behind(self, rate: float) -> bool:
         """Whether far fewer operations were answered than were due at this rate."""
-        is_measurable = rate * self.length_ns / SECOND >= tuning.MEASURABLE_OPERATIONS
-        return is_measurable and self.per_second < tuning.EVENLY * rate
+        due = max(self.invoked, rate * self.length_ns / SECOND)
+        return due >= tuning.MEASURABLE_OPERATIONS and self.answered < tuning.KEEPING_UP * due
+
+    @property
+    def times_out(self) -> bool:
+        return self.unknown > tuning.SWAMPED_SHARE * (self.answered + self.unknown)
 
 
-def note_surge(knowledge: Knowledge, throughput: Throughput) -> None:
-    """Lower the capacity if the surge has swamped the system, and otherwise raise it, as TCP does with its window."""
-    offered = knowledge.surge_rate
-    if throughput.unknown > tuning.SWAMPED_SHARE * throughput.invoked and throughput.lags_behind(offered):
-        note_swamped(knowledge, throughput, offered)
-    elif knowledge.capacity is not None:
+def note_load(knowledge: Knowledge, throughput: Throughput, offered: float, *, has_faults: bool = False) -> None:
+    """Lower the capacity if this rate has swamped the system, and otherwise raise it, as TCP does with its window.
+
+    A system that is merely slow is not swamped, because its clients wait for it.
+    """
+    if throughput.times_out and throughput.lags_behind(offered) and not has_faults:
+        note_saturation(knowledge, throughput)
+    elif knowledge.capacity is not None and not throughput.unknown:
         knowledge.add(Memory(capacities=[1 + int(knowledge.capacity * tuning.CAPACITY_GROWTH)]))
 
 
-def note_swamped(knowledge: Knowledge, throughput: Throughput, offered: float) -> None:
-    """A swamped system wastes its time on requests that have timed out, so it can serve more than it has just done."""
-    capacity = max(throughput.per_second, offered * tuning.FAR_LESS, tuning.LOWEST_CAPACITY)
-    knowledge.add(Memory(capacities=[int(capacity)]))
+def note_saturation(knowledge: Knowledge, throughput: Throughput) -> None:
+    knowledge.add(Memory(capacities=[max(int(throughput.per_second), tuning.LOWEST_CAPACITY)]))

@@ -25,7 +25,7 @@ from nemesis.storm.episode import (
     is_strike,
     peer_aliases,
 )
-from nemesis.storm.fitting import Throughput, note_surge
+from nemesis.storm.fitting import Throughput, note_load
 from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
 from nemesis.storm.ladders import LADDERS
 from nemesis.storm.live_plan import LivePlan
@@ -187,8 +187,8 @@ class Player:
         worked = effects.had_effect(self._knowledge, attempt, visitors, subject, struck=struck)
         if worked is not None:
             LADDERS[attempt.effect].note(self._knowledge, attempt.length_ns, self._outcome.cost, worked=worked)
-        if Trait.FAULTLESS in episode.traits and not struck:
-            note_surge(self._knowledge, self._throughput())
+        has_faults = struck or Trait.FAULTLESS not in episode.traits
+        note_load(self._knowledge, self._throughput(), self._knowledge.surge_rate, has_faults=has_faults)
 
     # Scheduling.
 

@@ -34,7 +34,7 @@ from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
 from nemesis.storm.effects import NEW_LEADER, note_effect
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
-from nemesis.storm.fitting import Throughput, note_swamped, starts_slowly
+from nemesis.storm.fitting import Throughput, note_load, note_saturation, starts_slowly
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
@@ -263,10 +263,13 @@ class StormScheduler(LivePlan):
         def so_far() -> Throughput:
             return Throughput.between({}, self.totals(), self.now_ns)
 
-        if self._storm.fits_rate and "invoke" in self.totals():
-            yield lambda: not so_far().lags_behind(rate) or self.now_ns >= tuning.PATIENT_WARM_UP_NS
-            if so_far().lags_behind(rate):
-                note_swamped(self._knowledge, so_far(), rate)
+        if not self._storm.fits_rate or "invoke" not in self.totals():
+            return
+        yield lambda: not so_far().lags_behind(rate) or self.now_ns >= tuning.PATIENT_WARM_UP_NS
+        if "surge" not in self._kinds:  # such clients may block on purpose, as for a lock
+            note_load(self._knowledge, so_far(), rate)
+        elif so_far().lags_behind(rate):
+            note_saturation(self._knowledge, so_far())
 
     def _least_episodes(self) -> int:
         episodes = self._storm.scenarios

@@ -360,7 +360,7 @@ STIMULI: dict[str, Stimulus] = {
     ),
     "congestion": Part(congestion, weight=NORMAL, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE),
     "split": Part(split, weight=MINOR, needs=("partition",), min_nodes=PAIR, traits=_INTRICATE),
-    NODE_RESTART: Part(restart, weight=MINOR, needs=CRASHES),
+    NODE_RESTART: Part(restart, weight=MINOR, needs=CRASHES, early=1),
     "blackout": Part(blackout, weight=MINOR, needs=CRASHES, min_nodes=PAIR),
     "catch-up": Part(
         catch_up, weight=NORMAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.MINORITY_DOWN, Trait.RETRIED)

@@ -17,6 +17,8 @@ from nemesis.phases import changes_directory, split_anchor
 from nemesis.sites import FILE, LOG
 from nemesis.storm import tuning
 from nemesis.storm.episode import TRAP, TRIGGER_NODE, Episode
+from nemesis.storm.kinds import CRASHES
+from nemesis.storm.memory import NODE_RESTART
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
@@ -43,7 +45,9 @@ class _Phase:
 
 
 def with_traps(episode: Episode, scene: Scene) -> Episode:
-    if Trait.UNDISTURBED in episode.traits:
+    # Until a restart has been observed, the steps of an ordinary start would pass for rare ones.
+    awaits_restart = scene.has(*CRASHES) and NODE_RESTART not in scene.knowledge.known.observed
+    if Trait.UNDISTURBED in episode.traits or awaits_restart:
         return episode
     phases = _phases(scene, episode.stimulus)
     at_once = [phase for phase in phases if _may_interrupt(episode, phase)]
@@ -82,6 +86,8 @@ def _phases(scene: Scene, stimulus: str) -> list[_Phase]:
     phases = []
     for anchor in anchors:
         share = reached.get(anchor, 1) / (knowledge.known.episodes + tuning.UNSEEN_EPISODES)
+        if knowledge.is_reached_at_start(anchor):
+            share = 1  # every trap that fires leads there
         reach = knowledge.reach(stimulus, anchor) if anchor in knowledge.sites_in(stimulus) else 0
         phases.append(_Phase([anchor, *steps.get(anchor, ())], share, max(share, reach)))
     return phases

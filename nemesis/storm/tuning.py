@@ -119,10 +119,11 @@ LONGEST_STRIDE = 3  # in rungs
 CLIMBING_ALLOWANCE = 4000  # what attempts without effect may cost, plus this share of the other episodes' cost
 CLIMBING_SHARE = 0.3
 SWAMPED_SHARE = 0.2  # of a surge's operations that time out
-MEASURABLE_OPERATIONS = 10
+MEASURABLE_OPERATIONS = 4
+KEEPING_UP = 0.6  # the share of the due operations that are answered
 PATIENT_WARM_UP_NS = 3 * SECOND  # if the system seems not to keep up
-LOWEST_CAPACITY = 2
-CAPACITY_GROWTH = 1.25
+LOWEST_CAPACITY = 4
+CAPACITY_GROWTH = 1.5
 STEADY_SHARE = 0.4  # of the capacity, for the load outside surges
 
 # Sizes and long faults.

@@ -8,7 +8,7 @@ from nemesis.faults.clients import READ_BACK
 from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
 from nemesis.sites import SiteWatcher
 from nemesis.storm.effects import never_seen
-from nemesis.storm.fitting import Throughput, fitted, note_surge
+from nemesis.storm.fitting import Throughput, fitted, note_load
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import Memory
@@ -190,14 +190,15 @@ def test_system_that_needs_every_node_is_not_asked_to_serve_without_one(declared
 def test_load_falls_after_a_surge_has_swamped_the_system_and_rises_again():
     knowledge = Knowledge()
     plan = plan_of(storm=Storm(fits_rate=True), workload=Workload(rate=80))
-    note_surge(knowledge, Throughput(invoked=600, answered=600, unknown=0, length_ns=3 * SECOND))
+    note_load(knowledge, Throughput(invoked=600, answered=600, unknown=0, length_ns=3 * SECOND), knowledge.surge_rate)
+    note_load(knowledge, Throughput(invoked=60, answered=60, unknown=0, length_ns=3 * SECOND), 250)  # merely slow
     assert fitted(plan, knowledge.known, starts_short=False) == plan
-    note_surge(knowledge, Throughput(invoked=150, answered=90, unknown=60, length_ns=3 * SECOND))
+    note_load(knowledge, Throughput(invoked=150, answered=90, unknown=60, length_ns=3 * SECOND), knowledge.surge_rate)
     assert fitted(plan, knowledge.known, starts_short=False).workload.rate < 30
 
     faults = storm(Model(), 1, offered=("surge",), known=Memory(capacities=[30]), seconds=1).faults
     assert {fault.params["per_second"] <= 30 for fault in faults if fault.kind == "surge"} == {True}
-    note_surge(knowledge, Throughput(invoked=90, answered=90, unknown=0, length_ns=3 * SECOND))
+    note_load(knowledge, Throughput(invoked=90, answered=90, unknown=0, length_ns=3 * SECOND), knowledge.surge_rate)
     assert knowledge.capacity > 30
 
 

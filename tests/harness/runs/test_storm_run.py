@@ -5,13 +5,16 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
 from harness.examples import my_store
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
-from nemesis.plan import SECOND
+from nemesis.faults.clients import READ_BACK
+from nemesis.plan import SECOND, Fault
 
 WITH_ACTIONS = """
     actions = ("touch",)
@@ -58,3 +61,19 @@ def test_first_failover_exposes_a_leader_that_reads_without_a_quorum(tmp_path: P
     checks = {check.name: check for check in results.checks}
     assert checks["linearizability"].verdict == "FAIL"
     assert checks["failover"].stats["failovers"] >= 1
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+def test_size_trial_notices_a_client_that_cuts_values_short_and_does_not_fail_the_run(tmp_path: Path) -> None:
+    file = tmp_path / "store.py"
+    text = Path(my_store.__file__).read_text()
+    file.write_text(text.replace('self.ask("write", key, value)', 'self.ask("write", key, value[:500])'))
+    sizes = [{"value_bytes": 400, "trial": 1}, {"value_bytes": 600, "trial": 1}, {"value_bytes": 400, "per_second": 50}]
+    faults = tuple(Fault("surge", "all", at_ns=0, duration_ns=SECOND // 2, params=params) for params in sizes)
+    plan = plan_for(PlanOptions(str(file), seed=1, nodes=1, rate=20, duration_ns=SECOND, kinds=()))
+    done = execute(replace(plan, faults=faults), tmp_path, backend="virtual", report=False)
+    assert done.results.verdict == "PASS", done.results.sentence
+    assert [fault.evidence.get(READ_BACK) for fault in done.results.faults[:3]] == [True, False, None]
+    values = [row.value for row in RecordedRun(done.directory).history() if row.f == "write" and row.type == "ok"]
+    assert sum(len(value) == 400 for value in values) > 5
