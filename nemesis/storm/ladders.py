@@ -72,14 +72,16 @@ class Ladder:
         return Attempt(self.effect, int(knowledge.choose(f"length without {self.effect}", weights, dice.draw)))
 
     def _near(self, knowledge: Knowledge, dice: Dice, sufficient_ns: int) -> int:
-        """Now and then try one rung less, which is cheaper. Each failure there makes that rarer."""
+        """Try one rung less, which is cheaper: at once if the climb has skipped it, and rarely once it has failed."""
         lower_ns = self.rungs_ns[max(0, self.rungs_ns.index(sufficient_ns) - 1)]
-        failures = self.tries(knowledge, lower_ns) - self.successes(knowledge, lower_ns)
-        was_skipped = self.tried(knowledge)[0] < lower_ns and not self.tries(knowledge, lower_ns)
-        is_settled = self.all_successes(knowledge) >= tuning.EARLY_EFFECTS
-        if was_skipped or (is_settled and dice.chance(tuning.SOMETIMES / (1 + failures))):
-            return lower_ns
-        return sufficient_ns
+        tries = self.tries(knowledge, lower_ns)
+        if tries:
+            chance = tuning.SOMETIMES / (1 + tries - self.successes(knowledge, lower_ns))
+        elif self.tried(knowledge)[0] < lower_ns:
+            chance = 1
+        else:
+            chance = tuning.USUALLY if self.all_successes(knowledge) > 1 else tuning.SOMETIMES
+        return lower_ns if dice.chance(chance) else sufficient_ns
 
     def _higher_ns(self, knowledge: Knowledge) -> int | None:
         """The next rung; None at the top, or while failed attempts have had their share of the campaign."""

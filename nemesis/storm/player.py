@@ -177,17 +177,21 @@ class Player:
         return Throughput.between(self._totals_before, self._live.totals(), self._outcome.duration_ns)
 
     def _check_effect(self, visitors: effects.Visitors) -> None:
-        """An attempt counts only if no background has interfered with it."""
         episode = self._episode
         attempt = episode.opening.attempt
-        if attempt is None or any(fault.name == BACKGROUND for fault in episode.faults):
+        if attempt is None:
             return
         subject = self._live.node_of(episode.opening.subject or LEADER, self.faults.from_ns)
         struck = self._was_struck or self._outcome.traps_fired > 0
         worked = effects.had_effect(self._knowledge, attempt, visitors, subject, struck=struck)
+        ladder = LADDERS[attempt.effect]
+        # A background may hold up the writes, so such an attempt can only show that a new rung is enough.
+        has_background = any(fault.name == BACKGROUND for fault in episode.faults)
+        if has_background and (not worked or ladder.tries(self._knowledge, attempt.length_ns)):
+            return
         if worked is not None:
-            LADDERS[attempt.effect].note(self._knowledge, attempt.length_ns, self._outcome.cost, worked=worked)
-        has_faults = struck or Trait.FAULTLESS not in episode.traits
+            ladder.note(self._knowledge, attempt.length_ns, self._outcome.cost, worked=worked)
+        has_faults = struck or has_background or Trait.FAULTLESS not in episode.traits
         note_load(self._knowledge, self._throughput(), self._knowledge.surge_rate, has_faults=has_faults)
 
     # Scheduling.

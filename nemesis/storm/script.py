@@ -199,7 +199,7 @@ class Script:
             return max(tuning.USUAL_BACKLOG_NS, full_ns // 2)
         _, period_ns = work
         needed_ns = max(tuning.SHORTEST_BACKLOG_NS, int(tuning.PERIODS_IN_BACKLOG * period_ns))
-        return min(needed_ns, 2 * full_ns)
+        return min(needed_ns, full_ns)
 
     def light_writes(self, target: str, length_ns: int, **when: Any) -> None:
         """Add a light write load, so that even a short interval contains several writes."""
