@@ -7,7 +7,16 @@ from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.memory import PLAYED, SURGE, TRANSFER
 from nemesis.storm.scene import Scene
 from nemesis.storm.stimuli import Stimulus
-from nemesis.storm.tuning import CENTRAL, EARLY_COST, EARLY_EFFECTS, EARLY_SHARE, NORMAL
+from nemesis.storm.tuning import (
+    CENTRAL,
+    EARLY_ALLOWANCE,
+    EARLY_CHANCE,
+    EARLY_COST,
+    EARLY_EFFECTS,
+    EARLY_SHARE,
+    NORMAL,
+    SHARPNESS,
+)
 
 _LADDERS = {SURGE: PERIODIC_WORK, TRANSFER: STATE_TRANSFER}
 
@@ -19,15 +28,24 @@ def is_climbing(scene: Scene, stimulus: str) -> bool:
 
 
 def early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
-    """Sometimes one that is due, and otherwise ""."""
+    """Sometimes one that is due, and otherwise "". Cheap episodes find most bugs, so they keep most of the time."""
     knowledge = scene.knowledge
-    due = {name: NORMAL for name, part in stimuli.items() if knowledge.count(PLAYED + name) < part.early}
+    plays = {name: knowledge.count(PLAYED + name) for name in stimuli}
+    due = {name: 1 / (1 + plays[name]) ** SHARPNESS for name, part in stimuli.items() if plays[name] < part.early}
     # A ladder's attempts depend on each other, so they begin first.
     if SURGE in stimuli and is_climbing(scene, SURGE):
         due[SURGE] = CENTRAL
     elif TRANSFER in stimuli and (is_climbing(scene, TRANSFER) or _has_few_transfers(scene)):
-        due[TRANSFER] = CENTRAL
-    return weighted(scene.dice.draw, due) if due and scene.dice.chance(EARLY_SHARE) else ""
+        due[TRANSFER] = NORMAL if plays[TRANSFER] else CENTRAL
+    if not due or not _is_affordable(scene, stimuli) or not scene.dice.chance(EARLY_CHANCE):
+        return ""
+    return weighted(scene.dice.draw, due)
+
+
+def _is_affordable(scene: Scene, stimuli: Mapping[str, Stimulus]) -> bool:
+    costs = {name: scene.knowledge.total_cost(name) for name in stimuli}
+    spent = sum(cost for name, cost in costs.items() if stimuli[name].early or name == TRANSFER)
+    return spent <= EARLY_ALLOWANCE + EARLY_SHARE * sum(costs.values())
 
 
 def prerequisite(scene: Scene, name: str, stimuli: Mapping[str, Stimulus]) -> str:
@@ -42,6 +60,6 @@ def _has_few_transfers(scene: Scene) -> bool:
     attempts = sum(STATE_TRANSFER.tries(knowledge, rung_ns) for rung_ns in STATE_TRANSFER.rungs_ns)
     successes = STATE_TRANSFER.all_successes(knowledge)
     uncounted = knowledge.count(PLAYED + TRANSFER) - attempts
-    is_expensive = knowledge.cost(TRANSFER) * knowledge.count(PLAYED + TRANSFER) > EARLY_COST
+    is_expensive = knowledge.total_cost(TRANSFER) > EARLY_COST
     wanted = EARLY_EFFECTS - 1 if is_expensive else EARLY_EFFECTS
     return successes > 0 and successes + uncounted < wanted

@@ -17,7 +17,7 @@ from nemesis.aliases import LEADER
 from nemesis.storm import aiming
 from nemesis.storm.episode import FOLLOW_UP, LATE_STRIKE, STRUCK_NODE, TRIGGER_NODE, Episode, Hit, peer_aliases
 from nemesis.storm.kinds import CRASHES, ERRORS, OUTAGES, STALL, WITHHOLD
-from nemesis.storm.memory import SUBJECT, aftermath
+from nemesis.storm.memory import PLAYED, SUBJECT, aftermath
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
@@ -39,6 +39,7 @@ from nemesis.storm.tuning import (
     SHORT,
     SMALLEST_CLUSTER,
     SOMETIMES,
+    TRIES,
     USUALLY,
 )
 
@@ -154,6 +155,9 @@ def with_promotion(episode: Episode, scene: Scene) -> Episode:
     """
     subject, election = episode.opening.subject, scene.election()
     if Trait.REBUILDS_STATE not in episode.traits or election is None or subject == LEADER:
+        return episode
+    is_routine = scene.knowledge.count(PLAYED + episode.stimulus) >= TRIES
+    if is_routine and not scene.dice.chance(SOMETIMES):
         return episode
     script = Script(scene, FOLLOW_UP)
     peers = [*scene.cluster.peers_of(subject), *scene.cluster.removed]  # the episode may add a removed node

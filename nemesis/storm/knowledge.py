@@ -49,9 +49,12 @@ class Knowledge:
         self.note(PLAYED + stimulus)
         self.note(f"cost: {stimulus}", cost)
 
+    def total_cost(self, stimulus: str) -> int:
+        return self.count(f"cost: {stimulus}")
+
     def cost(self, stimulus: str) -> float:
         """The average cost of its episodes."""
-        return (self.count(f"cost: {stimulus}") + tuning.USUAL_COST) / (self.count(PLAYED + stimulus) + 1)
+        return (self.total_cost(stimulus) + tuning.USUAL_COST) / (self.count(PLAYED + stimulus) + 1)
 
     # Sites.
 

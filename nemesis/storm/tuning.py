@@ -112,9 +112,11 @@ BURST_RATE = 25  # per client
 
 # Closed loops.
 RELIABLE = 0.6  # the share of its attempts in which a sufficient rung has the effect
-EARLY_SHARE = 0.4  # of the episodes, until the stimuli that must come early have come
+EARLY_CHANCE = 0.4  # per episode, until the stimuli that must come early have come
+EARLY_SHARE = 0.33  # of the campaign's cost that they may take, plus this allowance
+EARLY_ALLOWANCE = 500
 EARLY_EFFECTS = 3  # state transfers that a campaign causes soon: one to learn the steps, and two to strike them
-EARLY_COST = 3000  # after which two of them suffice
+EARLY_COST = 2000  # after which two of them suffice
 LONGEST_STRIDE = 3  # in rungs
 CLIMBING_ALLOWANCE = 4000  # what attempts without effect may cost, plus this share of the other episodes' cost
 CLIMBING_SHARE = 0.3

@@ -331,7 +331,7 @@ class Timers(Model):
 @pytest.mark.parametrize("nodes", [3, 5])
 def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quorum(nodes, monkeypatch):
     monkeypatch.setitem(STIMULI, "comeback", replace(STIMULI["comeback"], weight=100))
-    monkeypatch.setattr(agenda, "EARLY_SHARE", 0)
+    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)
     memory = Memory()
     models = [Timers(nodes) for _ in range(4)]
     kinds = ("partition", "pause", "kill", "delay", "surge", "withhold")
@@ -350,7 +350,7 @@ def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quor
 
 
 def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaign):
-    assert any(fault.until == "log:won at" for fault in campaign[2][-1].faults)
+    assert any(fault.until == "log:won at" for plan in campaign[2][-4:] for fault in plan.faults)
 
 
 def test_only_the_first_runs_of_a_campaign_measure_the_failover(campaign):
@@ -412,7 +412,7 @@ class SlowRecovery(Model):
 
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
     monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], weight=100))
-    monkeypatch.setattr(agenda, "EARLY_SHARE", 0)
+    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
     plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)
     assert "line:repair.go:1" in memory.all_sites()

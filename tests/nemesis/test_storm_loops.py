@@ -1,5 +1,7 @@
 """The search adapts to a system's thresholds, limits and rare steps. The model is that of ``test_storm.py``."""
 
+import dataclasses
+
 import pytest
 from msgspec.structs import replace
 
@@ -7,6 +9,7 @@ from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults.clients import READ_BACK
 from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
 from nemesis.sites import SiteWatcher
+from nemesis.storm import agenda
 from nemesis.storm.effects import never_seen
 from nemesis.storm.fitting import Throughput, fitted, note_load
 from nemesis.storm.knowledge import Knowledge
@@ -15,6 +18,7 @@ from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.storm.sizes import largest_value
+from nemesis.storm.stimuli import STIMULI
 from tests.nemesis.test_storm import Model, plan_of, storm
 
 INSTALLATION = (("create", "snap.tmp"), ("write", "snap.tmp"), ("rename", "snap.tmp", "snap"))
@@ -153,9 +157,15 @@ def test_values_grow_to_the_limit_of_the_system_and_not_beyond():
     assert 4000 <= max(written) <= largest_value(Knowledge(memory)) <= 9000
 
 
+@pytest.fixture
+def minority_first(monkeypatch):
+    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)
+    monkeypatch.setitem(STIMULI, "minority away", dataclasses.replace(STIMULI["minority away"], weight=1000))
+
+
 def minority_outages(model, **offered):
     offer = Offer(("partition", "surge"), names_leader=True, failover_ns=45 * SECOND, outage_limit_ns=45 * SECOND)
-    plan = plan_of(model.nodes, seconds=80, seed=1, storm=Storm())
+    plan = plan_of(model.nodes, seconds=1, seed=1, storm=Storm(scenarios=4))
     plan = model.run(StormScheduler(plan, model, model.record, replace(offer, **offered)))
     times_ns = {(edge, index): time_ns for time_ns, edge, index, *_ in model.rows}
     demanding = [index for index, fault in enumerate(plan.faults) if fault.must_serve]
@@ -176,14 +186,14 @@ class Blocking(Model):
             super()._tick(scheduler)
 
 
-def test_outage_of_a_minority_lasts_until_the_limit_only_if_the_others_stop_serving():
+def test_outage_of_a_minority_lasts_until_the_limit_only_if_the_others_stop_serving(minority_first):
     assert minority_outages(Model())[0] < 10
     assert minority_outages(Blocking(2 * SECOND), failover_ns=SECOND)[0] > 45
     assert minority_outages(Blocking(0), failover_ns=SECOND)[0] < 10
 
 
 @pytest.mark.parametrize("declared", [{"failover_ns": 0}, {"quorums": ((3, 3),)}])
-def test_system_that_needs_every_node_is_not_asked_to_serve_without_one(declared):
+def test_system_that_needs_every_node_is_not_asked_to_serve_without_one(declared, minority_first):
     assert minority_outages(Model(), **declared) == []
 
 
