@@ -23,7 +23,8 @@ from harness.record.results import CheckResult, Verdict, Violation
 _WAYS_TO_COMMUNICATE = {
     "multicast": r"multicast",
     "broadcast": r"broadcast",
-    "sockets other than TCP and UDP": r"^socket \(family (2|10|17|30),",  # IPv4, IPv6, AF_PACKET, AF_TIPC
+    # The families are IPv4, IPv6, AF_PACKET and AF_TIPC. Go probes for Multipath TCP, 262, and falls back to TCP.
+    "sockets other than TCP and UDP": r"^socket \(family (2|10|17|30), (?!.*protocol 262\))",
 }
 _NEED_COMMUNICATION = (
     "recovery/no-progress",

@@ -291,6 +291,11 @@ def refused_probe_for_a_feature_explains_nothing(run, refused):
     gossip(run, refused)
 
 
+@edge("outage/refused-call", "durability/lost-write", 132, 262)
+def refused_multipath_tcp_explains_nothing_unlike_sctp(run, protocol):
+    gossip(run, f"socket (family 2, type 1, protocol {protocol})")
+
+
 @edge("outage/refused-call", "durability/lost-write", True, False)
 def refused_call_does_not_excuse_wrong_reads_of_a_linearizable_system(run, must_converge):
     gossip(run, must_converge=must_converge)
