@@ -53,6 +53,16 @@ def _swapping(self, commands, at_once=64, call_many=Client.call_many):
 
 Client.call_many = _swapping
 """
+NEVER_DIALS_AGAIN = """
+
+def _close_for_good(self, connection, close=NodeNetwork._close):
+    close(self, connection)
+    if connection.sender != NO_NODE and connection.dialed != NO_NODE:
+        self._dialers[connection.dialed].is_connected = True
+
+
+NodeNetwork._close = _close_for_good
+"""
 SENDS_BEFORE_THE_SYNC = """
 
 def _send_at_once(self, target, message, send=Gate.send):
@@ -147,6 +157,15 @@ def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
     assert "the base breaks" not in broken.what
     kept = {file.name for file in (project.top / broken.run_directory).iterdir()}
     assert {"plan.json", "report.html", "explanation.json"} <= kept
+
+
+@pytest.mark.nightly
+def test_bug_that_only_the_tcp_server_has_fails_the_gate(project):
+    append(project, "paxos_impl/process/tcp/node_network.py", NEVER_DIALS_AGAIN)
+    result = judged(project, 1)
+    (broken,) = result.broken
+    assert (result.exit_code, broken.what) == (1, "the TCP server")
+    assert {"plan.json", "report.html"} <= {file.name for file in (project.top / broken.run_directory).iterdir()}
 
 
 @pytest.mark.slow
