@@ -63,11 +63,8 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     scene = replace(scene, stimulus=name).having(*stimulus.traits)
     if Trait.SELF_CONTAINED in stimulus.traits:
         return _stimulus_alone(scene, stimulus)
-    seeks_effect = not sweep and is_climbing(scene, name)
-    if name not in knowledge.known.observed or (seeks_effect and Trait.PERIODIC in stimulus.traits):
+    if name not in knowledge.known.observed or (not sweep and is_climbing(scene, name)):
         return _stimulus_alone(scene.having(Trait.UNDISTURBED), stimulus)
-    if seeks_effect:
-        return _stimulus_alone(scene, stimulus)
     return _full_episode(Outline(scene), stimulus, sweep)
 
 

@@ -12,7 +12,7 @@ from nemesis.sites import LOG
 from nemesis.storm import tuning
 from nemesis.storm.episode import Attempt
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.ladders import LADDERS, PERIODIC_WORK
+from nemesis.storm.ladders import LADDERS, PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.memory import NODE_RESTART, STEADY, Memory, aftermath
 from nemesis.storm.sizes import largest_value, smallest_refused_value
 from nemesis.triggers import SAID
@@ -84,7 +84,8 @@ def never_seen(memory: Memory) -> list[str]:
     missing = []
     for ladder in LADDERS.values():
         tried = ladder.tried(knowledge)
-        if tried and not ladder.all_successes(knowledge):
+        by_accident = ladder is STATE_TRANSFER and any(_announces_transfer(knowledge, site) for site in memory.reached)
+        if tried and not ladder.all_successes(knowledge) and not by_accident:
             missing.append(f"{ladder.effect} (after up to {human_ns(tried[-1])} of writes)")
     for effect in (NEW_LEADER, SERVICE):
         tries = failed_tries(knowledge, effect)

@@ -254,7 +254,9 @@ def _change_members(script: Script, absent: str) -> None:
         "remove": NORMAL if can_shrink else NEVER,
         "none": MAJOR,
     }
-    change = scene.choose("members", changes)
+    # A restart reads the members from the disk again, so the episodes without further faults suit this best.
+    is_best_chance = Trait.UNDISTURBED in scene.traits and changes["add"]
+    change = "add" if is_best_chance else scene.choose("members", changes)
     if change == "none":
         return
     addition = dice.pick(list(undoes))

@@ -138,6 +138,7 @@ def test_node_that_survives_a_disk_error_restarts_in_the_same_episode():
         assert set(nodes) <= {node for row in restarts for node in row[2]}
 
 
+@pytest.mark.slow
 def test_values_grow_to_the_limit_of_the_system_and_not_beyond():
     class Limited(Model):
         passed = ()
@@ -186,6 +187,7 @@ class Blocking(Model):
             super()._tick(scheduler)
 
 
+@pytest.mark.slow
 def test_outage_of_a_minority_lasts_until_the_limit_only_if_the_others_stop_serving(minority_first):
     assert minority_outages(Model())[0] < 10
     assert minority_outages(Blocking(2 * SECOND), failover_ns=SECOND)[0] > 45
