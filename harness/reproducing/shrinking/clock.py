@@ -1,11 +1,13 @@
 """Divides the time limit of a shrink between searching and measuring the result.
 
-Plans run in *batches*, one plan for each job. Recent batches predict the next, in proportion to the plans' lengths.
+Plans run in *batches*, one plan for each job. Recent batches predict the next. For a longer plan than theirs, so does
+the first batch, which shows how much of a run's time depends on its length.
 """
 
 import statistics
 import time
 from collections import deque
+from typing import NamedTuple
 
 from nemesis.plan import SECOND, Plan
 
@@ -21,20 +23,29 @@ FEW_RUNS = 12
 """A plan is slow if it takes ``SLOW_S``, or if the time limit has room for only so few runs of it."""
 
 
+class _Batch(NamedTuple):
+    length_ns: float
+    took_s: float
+
+
 class ShrinkClock:
     """``spent_s``: how much of the limit has been used already."""
 
     def __init__(self, limit_s: float | None, spent_s: float = 0) -> None:
         self.limit_s = limit_s
         self._began_s = time.monotonic() - spent_s
-        self._recent_rates: deque[float] = deque(maxlen=RECENT_BATCHES)
-        """Seconds of real time for each nanosecond of a plan."""
+        self._first: _Batch | None = None
+        self._recent: deque[_Batch] = deque(maxlen=RECENT_BATCHES)
 
     def elapsed_s(self) -> float:
         return time.monotonic() - self._began_s
 
     def note_batch(self, longest: Plan, took_s: float) -> None:
-        self._recent_rates.append(took_s / _length_ns(longest))
+        batch = _Batch(_length_ns(longest), took_s)
+        if self._first is None:
+            self._first = batch
+        else:
+            self._recent.append(batch)
 
     def is_slow(self, plan: Plan) -> bool:
         slow_s = SLOW_S if self.limit_s is None else min(SLOW_S, self.limit_s / FEW_RUNS)
@@ -54,7 +65,15 @@ class ShrinkClock:
         return min(self._batch_s(plan) * batches, COMPARING_SHARE * (self.limit_s or 0))
 
     def _batch_s(self, plan: Plan) -> float:
-        return statistics.median(self._recent_rates or [0]) * _length_ns(plan)
+        first = self._first
+        if first is None:
+            return 0
+        recent = _Batch(*map(statistics.median, zip(*(self._recent or [first]), strict=True)))
+        length_ns = _length_ns(plan)
+        if recent.length_ns < length_ns <= first.length_ns:
+            share = (length_ns - recent.length_ns) / (first.length_ns - recent.length_ns)
+            return recent.took_s + share * max(0, first.took_s - recent.took_s)
+        return recent.took_s * length_ns / recent.length_ns
 
 
 def _length_ns(plan: Plan) -> int:

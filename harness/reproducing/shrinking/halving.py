@@ -4,13 +4,13 @@ It runs the likeliest episodes alone, and then halves of the rest. If one half p
 is halved without a run. So the whole search costs little more than one run of the original plan.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from msgspec.structs import replace
 
 from harness.reproducing.causes import SHORT_PLAN
-from harness.reproducing.shrinking.excerpt import WARM_UP_NS, FailedRun
+from harness.reproducing.shrinking.excerpt import GAP_NS, WARM_UP_NS, FailedRun
 from harness.reproducing.shrinking.isolation import needs_final_cut
 from harness.reproducing.shrinking.state import ShrinkState
 from nemesis.plan import Plan
@@ -28,14 +28,29 @@ def halve(state: ShrinkState) -> bool:
     episodes = _episodes(run)
     if _is_small(episodes):
         return False
-    suspect = run.episodes()[run.first_suspect_episode()][0]
-    likeliest = [*(episode for episode in episodes if suspect in episode), episodes[-1]]
-    if state.best.take_first(_alone(run, [episode]) for episode in likeliest) is not None:
+    if state.best.take_first(_alone(run, part) for part in _likeliest(run, episodes)) is not None:
         return True
     while _find_failing_part(state):
         if _is_small(_episodes(state.best_run())):
             return True
     return False
+
+
+def _likeliest(run: FailedRun, episodes: list[Episode]) -> Iterator[list[Episode]]:
+    """Yield the episodes of the earliest evidence and of the violation, unless those came long after them."""
+    suspect = run.episodes()[run.first_suspect_episode()][0]
+    first = next(position for position, episode in enumerate(episodes) if suspect in episode)
+    positions = []
+    if run.attempt.cause_ns <= max(map(run.end_ns, episodes[first])) + GAP_NS:
+        positions.append(first)
+    if not run.needs_final_cut:
+        positions.append(len(episodes) - 1)
+    for position in positions:
+        start = position
+        is_written = run.plan.faults[episodes[position][0]].from_ns is None
+        while is_written and start and _is_small(episodes[start - 1 : position + 1]):
+            start -= 1
+        yield episodes[start : position + 1]
 
 
 def _find_failing_part(state: ShrinkState) -> bool:

@@ -79,6 +79,16 @@ def test_the_guilty_episode_is_found_in_the_time_of_three_runs(monkeypatch, tmp_
     assert runner.now_s <= 150 + 15
 
 
+def test_a_costly_start_does_not_make_half_of_the_plan_seem_too_long():
+    whole = plan_with_cause_in(0)
+    timer = clock.ShrinkClock(limit_s=60)
+    timer.note_batch(whole, took_s=50)
+    timer.note_batch(replace(whole, duration_ns=4 * SECOND), took_s=20)
+    half = replace(whole, duration_ns=whole.duration_ns // 2)
+    assert timer.has_time_for(half)
+    assert not timer.has_time_for(half, reserve_s=30)
+
+
 class HangsFrom(BugModel):
     """A run of a plan with at most that many faults says that it has begun, and never ends."""
 
