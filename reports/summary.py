@@ -14,7 +14,7 @@ from harness.record.results import CheckResult, FaultResult, Results, Verdict, V
 from reports import failure
 from reports.caveats import Caveats, caveats_of
 from reports.evidence import evidence_text
-from reports.explanation import event_lines, lead_sentences
+from reports.explanation import event_lines, lead_sentences, left_out
 from reports.log_warnings import frequency
 from reports.model import RunModel, run_time
 from reports.page import headline, reproduce
@@ -136,6 +136,8 @@ def explanation_blocks(explanation: Explanation) -> Iterator[str]:
     yield from (prose(sentence, 700) for sentence in lead_sentences(explanation))
     if explanation.events:
         yield "\n".join(("```text", *(label + line for label, line in event_lines(explanation)), "```"))
+    if explanation.more_events:
+        yield f"The report also has {left_out(explanation)}."
     yield from (f"Note: {prose(note, 600)}" for note in explanation.notes)
 
 

@@ -18,7 +18,9 @@ scene.py indexes the evidence:
 
 These find the roots, on which the violation depends directly:
 
-    roots.py        its own events, the messages behind a wrong answer, and the recovery before a crash
+    proof.py        its own events
+    answers.py      the messages behind a wrong answer
+    crashes.py      the recovery before a crash, and the work that a kill had interrupted
     trail.py        where a value went, and what destroyed its copies
     differences.py  the keys in which replicas differ
     links.py        what a node that stays behind is no longer sent

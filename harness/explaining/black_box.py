@@ -1,5 +1,6 @@
 """From the failed run of a black-box system to its explanation."""
 
+import dataclasses
 import shutil
 from itertools import chain
 from pathlib import Path
@@ -11,13 +12,14 @@ from harness.backends.virtual.kernel.call_log import count_rows
 from harness.checkers.anomalies.causes import without_faults
 from harness.errors import UserError
 from harness.explaining.clues import Clue, Clues
+from harness.explaining.crashes import add_crash
 from harness.explaining.differences import describe_differences
 from harness.explaining.evidence import Evidence
 from harness.explaining.explain import MAX_LINES, Progress
 from harness.explaining.faults import FaultLines, suspects, without_harmless_restarts
 from harness.explaining.links import examine_links
+from harness.explaining.proof import add_proof, add_states, add_triggers
 from harness.explaining.replayer import Replayer, is_exact
-from harness.explaining.roots import add_crash, add_proof, add_states, add_triggers
 from harness.explaining.scene import Scene
 from harness.explaining.selection import Selection, select
 from harness.explaining.sources import find_sources
@@ -56,6 +58,8 @@ def explain_black_box(plan: Plan, run: Path, symptom: Symptom | None, scratch: P
         replayer = Replayer(plan, deterministic_backend(plan), directory, progress)
         try:
             is_repeatable = recorded_backend(plan, read_environment(run)).deterministic
+            if is_repeatable and _lacks_final_reads(recorded):
+                recorded = dataclasses.replace(recorded, read_back=replayer.read_back(recorded))
             if is_repeatable and (part := replayer.observe_failure(recorded, "observing messages and disks")):
                 return _observed(recorded, part, run, replayer, [])
             replay = replayer.observe(recorded.watch(), "running the whole plan")
@@ -64,6 +68,12 @@ def explain_black_box(plan: Plan, run: Path, symptom: Symptom | None, scratch: P
         if is_exact(replay, recorded):
             return _observed(recorded, replay, run, replayer, [])
         return _explain_other_failure(recorded, run, replay, replayer)
+
+
+def _lacks_final_reads(subject: Subject) -> bool:
+    """A run may end as soon as the digests differ, or go on and overwrite the difference."""
+    has_all_nodes = [len(one.reads) == len(subject.run.nodes) for one in subject.differences]
+    return subject.violation.rule == STATES_DIFFER and not (has_all_nodes and all(has_all_nodes))
 
 
 def _explain_other_failure(recorded: Subject, run: Path, replay: Path, replayer: Replayer) -> Explanation:

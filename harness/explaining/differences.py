@@ -72,7 +72,7 @@ def has_taken_effect(write: Op) -> bool:
 
 def describe_differences(differences: Sequence[Difference]) -> list[str]:
     if not differences:
-        return ["The reads of the run show no key that differs, so only the digests do."]
+        return ["The clients' reads show no key that differs. The nodes may forward reads, or differ in other state."]
     named = "; ".join(map(_values_by_node, differences[:MAX_NAMED_KEYS]))
     more = "; …" if len(differences) > MAX_NAMED_KEYS else ""
     sentences = [f"Reads differ for {count(len(differences), 'key')}: {named}{more}."]
@@ -81,7 +81,7 @@ def describe_differences(differences: Sequence[Difference]) -> list[str]:
         text = f"The oldest write that a node does not reflect is {first.first_missing} to {first.key}, "
         text += f"requested at {seconds(first.since_ns)}"
         if len(known) > 1:
-            text += f"; the other keys began to differ by the write of {seconds(known[-1].since_ns)}"
+            text += f"; for each other key, the first such write came by {seconds(known[-1].since_ns)}"
         sentences.append(f"{text}.")
     return sentences
 

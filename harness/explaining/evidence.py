@@ -27,7 +27,7 @@ MAX_RECENT = 200_000
 MAX_SPECIAL = 10_000
 MAX_CONTENT_BYTES = 128 << 20
 """Beyond that, older messages and file calls keep only their previews."""
-MAX_HEADER_BYTES = 16
+MAX_HEADER_BYTES = 12
 HEADER_NS = 50_000
 """A program may send a short header by itself. The rest of the message then follows within this time."""
 CLIENTS = "clients"
@@ -160,5 +160,5 @@ class Evidence:
 def _is_header(first: Message, second: Message) -> bool:
     is_at_once = second.time_ns - first.time_ns <= HEADER_NS
     return (
-        is_at_once and len(first.content) <= MAX_HEADER_BYTES < len(second.content) and not is_printable(first.content)
+        is_at_once and first.size <= MAX_HEADER_BYTES and first.size < second.size and not is_printable(first.content)
     )

@@ -36,7 +36,8 @@ def examine_links(scene: Scene, until_ns: int, clues: Clues) -> None:
                 _add_withheld(scene, receiver, sender, recent, until_ns, clues)
         if not recent[sender]:
             _add_silence(scene, sender, until_ns, clues)
-    _add_repeated(scene, recent, behind, clues)
+    if subject.is_outage:
+        _add_repeated(scene, recent, behind, clues)
 
 
 def _by_peer(scene: Scene, node: str, from_ns: int, until_ns: int) -> dict[str, _Kinds]:

@@ -9,7 +9,7 @@ from typing import Any
 from harness.explaining.decoding.formats import is_printable
 from harness.explaining.decoding.framing import decode
 from harness.explaining.decoding.kinds import kind_of_bytes, kind_of_values, leaves, shape
-from harness.explaining.decoding.rendering import escaped, render
+from harness.explaining.decoding.rendering import escaped, render, without_padding
 from harness.explaining.evidence import CLIENTS, Evidence
 from harness.masking import PLACEHOLDER
 from harness.record.observations import FileCall, Message
@@ -80,9 +80,9 @@ class Payloads:
         data = payload.preview.rstrip(b"\0")
         if not is_printable(data):
             return ""
-        text = " ".join(data.decode().split())
+        text = without_padding(" ".join(data.decode().split()))
         if '{"' in text or '["' in text:  # more of a JSON document fits without its quotes
-            text = text.replace('"', "").replace(": ", ":")
+            text = text.replace('\\"', "").replace('"', "").replace(": ", ":")
         is_cut = len(text) > limit or payload.size > len(payload.preview)
         return f"{text[:limit]}…" if text and is_cut else text
 

@@ -4,20 +4,27 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import takewhile
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.backends.virtual.kernel.call_log import are_equal_until, count_equal_calls
 from harness.backends.virtual.stacks.stack import Stacks
+from harness.checkers.case import Case
+from harness.checkers.recording import Op, Recording
 from harness.errors import HarnessFault, UserError
 from harness.explaining.subject import Subject
 from harness.record.observations import Watch
 from harness.record.results import Verdict
+from harness.record.rows import UNPLANNED, RecordedRun
 from harness.record.store import read_environment
 from harness.reproducing.recorded_runner import RecordedRunner
+from harness.reproducing.shrinking.excerpt import start_ns
 from harness.runs.execute import execute
 from harness.workers.deadline import seconds_left
-from nemesis.plan import SECOND, Plan, PlanError, validate
+from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, validate
 
 MAX_REPLAYS = 5
 AFTER_NS = SECOND // 2
@@ -56,6 +63,27 @@ class Replayer:
         directory = self._replay_part(Inspection(watch=subject.watch()._replace(until_ns=until_ns + AFTER_NS)), purpose)
         self._longest_s = max(self._longest_s, time.monotonic() - began_s)
         return directory if are_equal_until(subject.run.directory, directory, until_ns) else None
+
+    def read_back(self, subject: Subject) -> tuple[Op, ...]:
+        """The history of the run if its load ends with the failure, so that the final reads follow at once.
+
+        It is empty if that replay differs from the run before the failure.
+        """
+        plan = self.plan
+        faults = tuple(takewhile(lambda fault: start_ns(fault) <= subject.until_ns, plan.faults))
+        virtual = replace(plan.virtual, end_early=False)
+        duration_ns = min(plan.duration_ns, subject.until_ns + MILLISECOND)
+        plan = replace(plan, faults=faults, duration_ns=duration_ns, virtual=virtual)
+        if not any(fault.index == UNPLANNED and fault.start_ns <= subject.until_ns for fault in subject.run.faults):
+            plan = replace(plan, final_power_cut=False)
+        self.trials += 1
+        self.progress(f"trial {self.trials}: reading every key from every node")
+        with suppress(PlanError, UserError, HarnessFault):
+            validate(plan)
+            directory = Path(RecordedRunner(self.backend).attempt(plan, self.scratch).directory)
+            if are_equal_until(subject.run.directory, directory, subject.zero_ns + subject.until_ns - MILLISECOND):
+                return tuple(Recording(Case(RecordedRun(directory), plan)).history)
+        return ()
 
     def fails_again(self, plan: Plan, subject: Subject, slack_ns: int) -> bool | None:
         """Whether another plan has the subject's failure, and not much later. None if that could not be found out."""

@@ -39,6 +39,8 @@ class Subject:
     """The patterns of the log lines that the system file names."""
     endangered: tuple[str, ...] = ()
     """Words in the data that a disk error has hit. The newest value among them is followed."""
+    read_back: tuple[Op, ...] = ()
+    """The history of a replay that has read every key from every node after the failure."""
 
     @property
     def zero_ns(self) -> int:
@@ -107,7 +109,8 @@ class Subject:
         """If the replicas have diverged: the keys for which they return different values, the oldest first."""
         if self.violation.rule not in (STATES_DIFFER, "consistency/not-converged"):
             return []
-        return differences_in(self.run.history, self.writes, self.until_ns)
+        found = (differences_in(history, self.writes, self.until_ns) for history in (self.read_back, self.run.history))
+        return next(filter(None, found), [])
 
     @cached_property
     def values(self) -> dict[str, Op]:

@@ -164,9 +164,8 @@ class Trail:
         first = self._first_arrival(node)
         if first is None:
             lost = [message for message in self._messages if message.peer == node and message.node != CLIENTS]
-            self._clues.lines += [
-                scene.clue(LIKELY if node in self._wrong_nodes() else POSSIBLE, one) for one in lost[:1]
-            ]
+            weight = LIKELY if node in self._wrong_nodes() else POSSIBLE
+            self._clues.lines += [scene.clue(weight, message) for message in lost[:1]]
             self._clues.absences.append(State(STRONG, node, self._write.time_ns))
             return
         if first.node == CLIENTS:
@@ -224,11 +223,20 @@ class Trail:
             yield Clue(DIRECT, event, call or change)
             if call is not None:  # the program has decided on this
                 self._clues.states.append(State(STRONG, node, change.time_ns))
-        for before, (change, call) in pairwise(changes):
-            if before[0].state is Copy.SYNCED and change.state in (Copy.UNSYNCED, Copy.UNNAMED) and call and losses:
-                text = f"after a {call.operation} of {call.path or 'the disk'}, had {self._value} only {_STATES[change.state]}"
-                if change.time_ns <= losses[0][0].time_ns:
-                    yield Clue(STRONG, Event(change.time_ns, node, text, "disk", is_key=True), call)
+        if losses:
+            yield from self._weakenings([one for one in changes if one[0].time_ns <= losses[0][0].time_ns])
+        elif changes and changes[-1][0].state is Copy.ABSENT and node in self._wrong_nodes():
+            change, call = changes[-1]
+            text = f"no longer had {self._value} in {change.path}; a later write may rightly have replaced it"
+            yield Clue(LIKELY, Event(change.time_ns, node, text, "disk"), call)
+
+    def _weakenings(self, changes: list[Change]) -> Iterator[Clue]:
+        """The calls after which a synced value was no longer safe, such as the rename of an unsynced copy."""
+        for (before, _), (change, call) in pairwise(changes):
+            if call and before.state is Copy.SYNCED and change.state in (Copy.UNSYNCED, Copy.UNNAMED):
+                cause = f"a {call.operation} of {call.path or 'the disk'}"
+                text = f"after {cause}, had {self._value} only {_STATES[change.state]}"
+                yield Clue(STRONG, Event(change.time_ns, change.node, text, "disk", is_key=True), call)
 
     def _write_clue(self, changes: list[Change], weight: float) -> Clue:
         """A write and the sync that follows it make one line."""
@@ -273,7 +281,7 @@ class Trail:
     def _summary(self) -> str:
         write = self._write
         until_ns = self._subject.until_ns
-        finally_ = self._census(until_ns)
+        at_failure = self._census(until_ns)
         is_acknowledged = write.type == "ok" and write.time_ns <= until_ns
         opening = ""
         if is_acknowledged:
@@ -285,11 +293,11 @@ class Trail:
         if successor is not None and was_dropped:
             later = f"A later request, `{successor}` at {seconds(successor.start_ns)}, may rightly have replaced it."
             return f"{opening} {later}".lstrip()
-        if is_acknowledged and finally_ == self._census(write.time_ns):
+        if is_acknowledged and at_failure == self._census(write.time_ns):
             return f"{opening[:-1]}. That was still so at {seconds(until_ns)}."
         is_ambiguous = any(change.time_ns >= self._quoted_ns and change.state for change, _ in self._changes)
         name = self._name_at(until_ns) if is_ambiguous else self._value
-        return f"{opening} At {seconds(until_ns)}, {name} was {finally_}.".lstrip()
+        return f"{opening} At {seconds(until_ns)}, {name} was {at_failure}.".lstrip()
 
     def _census(self, time_ns: int) -> str:
         """For example, ``synced on 1 of 3 nodes (n1); written but not synced on n2 and n3``."""
@@ -299,11 +307,11 @@ class Trail:
         by_state: dict[Copy, list[str]] = {state: [] for state in _STATES}
         for node in nodes:
             by_state[self._state_at(node, time_ns)].append(node)
+        if by_state[Copy.ABSENT] == list(nodes):
+            return "not found on any disk"
         for state, names in by_state.items():
             if len(names) == len(nodes):
-                return (
-                    "not found on any disk" if state is Copy.ABSENT else f"{_STATES[state]} on all {len(nodes)} nodes"
-                )
+                return f"{_STATES[state]} on all {len(nodes)} nodes"
         synced = by_state.pop(Copy.SYNCED)
         parts = [f"synced on {len(synced)} of {len(nodes)} nodes" + (f" ({', '.join(synced)})" if synced else "")]
         for state, names in by_state.items():

@@ -21,7 +21,7 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 
 MAX_TRIALS = 8
-BUDGET_CALLS = 600_000
+BUDGET_CALLS = 150_000
 """The system calls of all trials together. A limit in seconds would make the explanation differ from time to time."""
 SAME_TIME_NS = 2 * SECOND
 """A similar failure counts as the same if it shows at most this much later."""
@@ -32,8 +32,9 @@ def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer, ca
     if subject.run.directory.name == SHRUNK_RUN or subject.plan.reproducer is not None:
         return [one._replace(weight=CERTAIN) if one.fault.index != UNPLANNED else one for one in suspects]
     needed, harmless = _earlier_reruns(subject)
-    if not needed and not harmless:
-        needed, harmless = _Trials(subject, replayer, min(MAX_TRIALS, BUDGET_CALLS // max(1, calls))).run(suspects)
+    affordable = min(MAX_TRIALS, BUDGET_CALLS // max(1, calls))
+    if not needed and not harmless and affordable > 1:  # one trial seldom settles anything
+        needed, harmless = _Trials(subject, replayer, affordable).run(suspects)
     result = []
     for suspect in suspects:
         if suspect.fault.index in needed:
@@ -69,7 +70,7 @@ class _Trials:
             doubtful = [one for one in doubtful if one.fault.end_ns >= self._subject.since_ns]
         unlikely = [one.fault.index for one in doubtful if one.weight < SHOWN_WEIGHT]
         likely = [one.fault.index for one in reversed(doubtful) if one.weight >= SHOWN_WEIGHT]
-        for group in (unlikely, likely):
+        for group in (likely, unlikely):
             self._test(group)
         return self._needed, self._harmless
 

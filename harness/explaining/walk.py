@@ -231,7 +231,10 @@ def _disk_errors(scene: Scene, node: str, time_ns: int) -> Iterator[Dependence]:
     steps = [step for step in scene.files(node).steps if step.time_ns <= time_ns and is_damage(step)]
     errors = [step for step in steps if isinstance(step, FailedCall | FileCall)]
     survived = [error for error in errors if scene.next_end_ns(node, _ended_ns(error)) > _ended_ns(error) + STOPPING_NS]
-    for weight, some in ((STRONG, survived), (LIKELY if scene.subject.is_crash else WEAK, errors)):
+    for weight, some in (
+        (DIRECT if scene.subject.is_crash else STRONG, survived),
+        (LIKELY if scene.subject.is_crash else WEAK, errors),
+    ):
         series = [error for error in some if error.time_ns >= some[-1].time_ns - STARTING_NS]
         yield from ((weight, error) for error in series[:1])
     lasting = [step for step in steps if isinstance(step, FileCorrupted) or getattr(step, "cause", "") == "wipe"]

@@ -49,6 +49,14 @@ def test_explanation_replaces_the_sentence_and_the_events(run):
     assert explanations.MARKUP not in page
 
 
+def test_further_events_are_folded_in_the_page_and_counted_in_the_text(run):
+    explain(run, run, more_events=(Event(1100 * explanations.MS, "n2", "took a snapshot"),))
+    page, summary = reports(run)
+    assert page.index("started again") < page.index("With 1 other event") < page.index("took a snapshot")
+    assert "The report also has 1 other event." in summary
+    assert "took a snapshot" not in summary
+
+
 def test_inexact_explanation_says_so_and_hides_nothing_of_the_record(run):
     explain(run, run, exact=False, notes=("The program has changed.",))
     page, summary = reports(run)

@@ -17,6 +17,7 @@ MAX_SEARCHED_ITEMS = 2000
 """A longer list or map is searched only this far for the wanted words."""
 SMALL_CHARACTERS = 45
 """So short a part is shown at any depth."""
+_PADDING = re.compile(r"([^\d\s])\1{15,}")
 _BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4}){2,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 
 
@@ -41,6 +42,10 @@ _DETAILS = (
 
 def escaped(data: bytes) -> str:
     return data.decode("latin-1").encode("unicode_escape").decode()
+
+
+def without_padding(text: str) -> str:
+    return _PADDING.sub(r"\1\1\1…", text)
 
 
 def render(values: Sequence[Any], mask: Mask, limit: int, wanted: Collection[str] = ()) -> str:
@@ -151,7 +156,7 @@ class _Renderer:
             text = " ".join(data.decode().split())
         except UnicodeDecodeError:
             text = escaped(data)
-        return self._shortened(text if text.isprintable() else escaped(data))
+        return self._shortened(without_padding(text) if text.isprintable() else escaped(data))
 
     def _shortened(self, text: str) -> str:
         limit = self._detail.characters

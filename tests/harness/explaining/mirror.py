@@ -3,6 +3,7 @@
 late-sync     writes are acknowledged, but never synced
 count-first   the number of records is written before the record
 hang          a failed sync leaves the lock taken
+skip-error    a record whose write has failed is counted all the same; a start reads with pread
 """
 
 import os
@@ -18,7 +19,10 @@ flaw = sys.argv[2]
 log = os.open("log", os.O_RDWR | os.O_CREAT)
 os.fsync(log); os.fsync(os.open(".", os.O_RDONLY))
 count = int(os.read(log, 32) or 0)
-records = [os.read(log, 32).split() for _ in range(count)]
+if flaw == "skip-error":
+    records = [os.pread(log, 32, 32 * (slot + 1)).split() for slot in range(count)]
+else:
+    records = [os.read(log, 32).split() for _ in range(count)]
 values = {key: value for key, value in records}
 lock = threading.Lock()
 links = {}
@@ -33,7 +37,11 @@ def store(key, value):
     count += 1
     steps = [(count, key + b" " + value), (0, b"%d" % count)]
     for slot, data in reversed(steps) if flaw == "count-first" else steps:
-        put(slot, data, sync=flaw != "late-sync")
+        try:
+            put(slot, data, sync=flaw != "late-sync")
+        except OSError:
+            if flaw != "skip-error":
+                raise
     values[key] = value
 
 class Handler(socketserver.StreamRequestHandler):

@@ -78,6 +78,20 @@ def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(tmp_path):
 
 
 @pytest.mark.slow
+def test_pread_leads_to_the_failed_write_and_harmless_faults_are_left_out(tmp_path):
+    error = {"kind": "io_error", "target": "agent:n1", "at": "300ms", "duration": "300ms", "params": {"operations": 1}}
+    pause = {"kind": "pause", "target": "agent:n1", "at": "850ms", "duration": "40ms"}
+    failed = run(tmp_path, "skip-error", error, pause, KILL)
+    (failed.directory / "reruns.json").unlink()  # so that the explanation has to make its own trials
+    explanation = harness.explain(failed.directory)
+    assert explanation.exact
+    assert in_order(texts(explanation, "n1"), "failed to write 32 bytes to log at offset", "read 32 bytes of log")
+    assert in_order(texts(explanation, ""), "the disk returned I/O errors on n1", "n1 was killed")
+    assert not [event for event in explanation.events if "paused" in event.text]
+    assert [event for event in explanation.more_events if "paused" in event.text]
+
+
+@pytest.mark.slow
 def test_outage_shows_the_failed_sync_and_who_waits_without_a_secret(tmp_path, monkeypatch):
     monkeypatch.setenv("MIRROR_TOKEN", TOKEN)
     explanation = harness.explain(run(tmp_path, "hang", SYNC_ERROR).directory)

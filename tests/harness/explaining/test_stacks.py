@@ -163,6 +163,16 @@ def test_jvm_stacks(tmp_path):
 
 
 @pytest.mark.nightly
+def test_missing_stacks_of_node_are_explained(tmp_path):
+    require("node")
+    kill = {"kind": "kill", "target": "agent:n1", "at": "700ms", "duration": "100ms"}
+    failed = run(tmp_path, [shutil.which("node"), SERVERS / "forgetful.js"], faults=(kill,))
+    explanation = harness.explain(failed.directory)
+    assert not [event for event in explanation.events if event.stack]
+    assert any(note.startswith("There are no stacks for `node`") for note in explanation.notes)
+
+
+@pytest.mark.nightly
 def test_events_appear_without_the_tool_or_an_equal_replay(tmp_path, monkeypatch):
     failed = run(tmp_path, PYTHON)
     monkeypatch.setattr(tools.Tool, "find", lambda tool: None)
