@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from harness.checkers.recording import InjectedFault, listed, seconds
 from harness.explaining.clues import CERTAIN, DIRECT, LIKELY, STRONG, WEAK, Clue, State
 from harness.explaining.file_history import is_damage
@@ -28,6 +30,7 @@ _DISK_ERRORS = ("sync_error", "io_error", "disk_full")
 _ARMED = ("sync_error", "io_error")
 _REMOVING = (*STOPPING, "pause", "partition")
 """These take a node away from the others, so they act on all nodes."""
+_AT_A_PLACE = (*STOPPING, "pause", "stall", "interleave")
 _DELAYING = ("partition", "delay", "drop", "reorder", "throttle", "hold", "withhold", "reset")
 _MILD = ("surge", "hog", "slow_sync", "duplicate", "client_pause", "client_partition", *_DISK_ERRORS)
 """These matter only through an effect that was observed, or if a rerun needs them."""
@@ -123,11 +126,15 @@ class FaultLines:
         self._subject = subject
         self._places: dict[int, list[str]] = {}
         """Where a fault that chooses its own places has held threads."""
+        self._peers: dict[int, str] = {}
+        """The other end of a link, which the plan may name only by its role."""
         self._errors: dict[int, str] = {}
         """What the operator's actions have raised, by the index of the fault."""
         for row in RecordedRun(subject.run.directory).faults():
             if row.kind == INTERLEAVE.name and row.edge == "end":
                 self._places[row.fault] = places_held(row.targets, row.evidence)
+            if isinstance(peer := row.evidence.get("peer"), str):
+                self._peers[row.fault] = peer
             for error in row.evidence.get("raised", {}).values():
                 self._errors[row.fault] = str(error)
 
@@ -138,7 +145,10 @@ class FaultLines:
         subject = self._subject
         text = str(fault)
         if 0 <= fault.index < len(subject.plan.faults):
-            text += _details(subject.plan.faults[fault.index])
+            planned = subject.plan.faults[fault.index]
+            if peer := self._peers.get(fault.index):
+                planned = replace(planned, params=planned.params | {"peer": peer})
+            text += _details(planned)
         if (places := self._places.get(fault.index)) and "`" not in text:
             named = [f"`{place.partition(':')[2]}`" for place in places[:MAX_PLACES]]
             text += f" at {count(len(places), 'place')}, such as {listed(named)}"
@@ -161,7 +171,7 @@ class FaultLines:
 
 def _details(planned: Fault) -> str:
     """Such as the line at which a thread stalled, or the direction and size of a clock's jump."""
-    is_exact_moment = not planned.after_ns and KINDS[planned.kind].device != "link" and planned.kind not in _MILD
+    is_exact_moment = not planned.after_ns and planned.kind in _AT_A_PLACE
     text = place_in_words(planned) if is_exact_moment else ""
     parameters = "" if planned.kind in ("action", "partition", "surge") else parameters_in_words(planned)
     return f"{text} ({parameters})" if parameters else text
