@@ -31,6 +31,7 @@ SIMULATED_COSTS = (
     Cost(requests.MEAN, "ns", 0.08),
     Cost(requests.LAG, "ns", 0.20, slack=MILLISECOND),
     Cost(requests.GAP, "ns", 0.20, slack=10 * MILLISECOND, steady=False),
+    Cost(requests.RECOVERY, "ns", 0.20, slack=15 * MILLISECOND, steady=False),
     Cost(requests.LOST, "share", 0.10, slack=0.01),
 )
 REAL_COSTS = (
@@ -151,6 +152,11 @@ SIMULATED = (
     CostScenario(
         "leader changes",
         _plan(4000, {"rate": 50.0}, limits=_OFTEN, faults=_repeated("pause", "leader", 6, 600, 350)),
+        traced_ms=700,
+    ),
+    CostScenario(
+        "outages of the majority",
+        _plan(24_400, {"rate": 20.0}, faults=_repeated("drop", "all", 20, 1200, 700, probability=1.0)),
         traced_ms=700,
     ),
     CostScenario("default limits", _plan(2800, {"rate": 250.0}), traced_ms=100),

@@ -4,8 +4,9 @@ from collections.abc import Iterable
 from itertools import pairwise
 from statistics import fmean, median
 
-from harness.paxos.meters.requests import GAP, LOST, MEAN, MEDIAN, Sample
+from harness.paxos.meters.requests import GAP, LOST, MEAN, MEDIAN, RECOVERY, Sample
 from harness.record.rows import Operation
+from nemesis.plan import Plan
 
 
 def client_costs(history: Iterable[Operation], from_ns: int, until_ns: int) -> Sample:
@@ -24,3 +25,15 @@ def client_costs(history: Iterable[Operation], from_ns: int, until_ns: int) -> S
     latencies_ns = latencies_ns or [until_ns - from_ns]
     costs = {MEDIAN: median(latencies_ns), MEAN: fmean(latencies_ns), GAP: gap_ns, LOST: lost_share}
     return {name: {"": float(value)} for name, value in costs.items()}
+
+
+def wait_after_faults(history: Iterable[Operation], plan: Plan) -> Sample:
+    """The mean time from the planned end of a fault to the next success. Empty for a plan without faults."""
+    successes_ns = sorted(row.time_ns for row in history if row.type == "ok")
+    waits_ns = []
+    for fault in plan.faults:
+        end_ns = fault.at_ns + fault.duration_ns
+        if end_ns < plan.duration_ns:
+            next_ns = next((time_ns for time_ns in successes_ns if time_ns >= end_ns), plan.duration_ns)
+            waits_ns.append(next_ns - end_ns)
+    return {RECOVERY: {"": fmean(waits_ns)}} if waits_ns else {}

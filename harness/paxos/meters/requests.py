@@ -26,6 +26,7 @@ MEDIAN = "median latency"
 MEAN = "mean latency"
 LAG = "replica lag"
 GAP = "longest wait for a success"
+RECOVERY = "wait after a fault"
 LOST = "operations lost"
 
 Sample = dict[str, dict[str, float]]

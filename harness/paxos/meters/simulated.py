@@ -15,7 +15,7 @@ from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.meters import requests
 from harness.paxos.meters.allocations import AllocationTracer
 from harness.paxos.meters.calls import count_calls
-from harness.paxos.meters.latency import client_costs
+from harness.paxos.meters.latency import client_costs, wait_after_faults
 from harness.paxos.meters.memory import growth, kept_bytes
 from harness.paxos.meters.requests import Measure, Observed, Sample
 from harness.paxos.meters.steps import StepMeter
@@ -58,6 +58,7 @@ class CostMeter:
     """Measures a plan from ``from_ns`` to the end of its load. It patches classes, so it needs a process of its own."""
 
     def __init__(self, plan: Plan, request: Measure) -> None:
+        self._plan = plan
         self._simulation = Simulation(plan, oracles=False)
         self._loop = self._simulation.loop
         self._from_ns = request.from_ns
@@ -155,7 +156,7 @@ class CostMeter:
         sample[requests.LAG] = {"": fmean(self._lags_ns or [0])}
         # Operations that are due at the very end have had no time to finish.
         last_due_ns = self._until_ns - (self._until_ns - self._from_ns) // 10
-        return sample | client_costs(history, self._from_ns, last_due_ns)
+        return sample | client_costs(history, self._from_ns, last_due_ns) | wait_after_faults(history, self._plan)
 
 
 def _divided(amounts: Mapping[str, float], number: int) -> dict[str, float]:
