@@ -122,7 +122,7 @@ def _folded(group: list[Clue]) -> Clue:
             text = event.text.replace(f"sent to {event.peer}", f"sent to {listed(sorted([event.peer, *peers]))}", 1)
             return leader._replace(event=replace(event, text=text, nodes=tuple(peers)))
     if nodes := _other_names(event.node, (other.node for other in others)):
-        return leader._replace(event=_on_several_nodes(event, nodes))
+        return leader._replace(event=_on_several_nodes(event, nodes, group[-1].event.time_ns))
     if others:
         period = f"from {seconds(group[0].event.time_ns)} to {seconds(group[-1].event.time_ns)}"
         text = f"{event.text} (one of {len(group)} like it, {period})"
@@ -134,6 +134,7 @@ def _other_names(own: str, names: Iterable[str]) -> list[str]:
     return sorted(set(names) - {own, ""})
 
 
-def _on_several_nodes(event: Event, nodes: list[str]) -> Event:
+def _on_several_nodes(event: Event, nodes: list[str], last_ns: int) -> Event:
+    when = f", by {seconds(last_ns)}" if last_ns - event.time_ns > MILLISECOND else ""
     marked = () if event.peer else tuple(nodes)  # a message's further nodes are its receivers
-    return replace(event, text=f"{event.text} (also {listed(nodes)})", nodes=marked)
+    return replace(event, text=f"{event.text} (also {listed(nodes)}{when})", nodes=marked)

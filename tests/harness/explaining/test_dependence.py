@@ -173,7 +173,7 @@ def test_same_event_is_folded_and_the_rest_is_kept_for_the_report():
     others = [Clue(POSSIBLE, Event(500 * MS, "n2", "slept")), Clue(WEAK, Event(600 * MS, "n2", "woke"))]
     selection = select([*same, *repeated, *others], usual=2, most=30)
     assert [clue.event.text for clue in selection.shown] == [
-        "wrote v1 (also n2 and n3)",
+        "wrote v1 (also n2 and n3, by 0.002 s)",
         "retried (one of 3 like it, from 0.100 s to 0.102 s)",
     ]
     assert [clue.event.text for clue in selection.more] == ["slept", "woke"]
