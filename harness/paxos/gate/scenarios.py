@@ -206,6 +206,19 @@ SIMULATED = (
         ),
     ),
     CostScenario(
+        "catch-up that is slower than snapshots",
+        _plan(
+            5000,
+            {"rate": 100.0, "keys": 100, "value_bytes": 1000, "mix": _WRITES},
+            limits={"snapshot_every": 20, "keep_slots": 5, "page_bytes": 1024},
+            faults=[
+                *_at_a_follower("kill", 1, 0, 1100),
+                _fault("delay", "agent:r2", 1400, 3600, delay_ns=15 * MILLISECOND),
+            ],
+        ),
+        from_ms=1400,
+    ),
+    CostScenario(
         "isolated nodes",
         _plan(2400, {"rate": 60.0}, faults=_at_a_follower("partition", 3, 650, 450, shape="isolate")),
     ),
