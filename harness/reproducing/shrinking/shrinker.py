@@ -388,6 +388,8 @@ class Shrinker:
                 return
             for variation, attempt in zip(batch, self._run(batch), strict=True):
                 discard_record(attempt.directory)
+                if attempt.verdict is Verdict.ERROR:  # it says nothing about the failure rate
+                    continue
                 self._measurement = _counted(self._reproducer(), self.plan, attempt, self._showing(attempt))
                 self._packs.note_variation(variation, self._showing(attempt))
 

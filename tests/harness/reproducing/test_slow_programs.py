@@ -8,7 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from harness.findings.symptoms import Failure
+from harness.record.results import Verdict
 from harness.reproducing.ongoing import ongoing_runs, reporting
+from harness.reproducing.runner import Attempt
 from harness.reproducing.shrinking import clock, shrinker
 from harness.reproducing.shrinking.shrinker import Shrinker
 from harness.runs.progress import Status
@@ -119,6 +121,17 @@ def test_a_deadline_ends_the_run_in_progress_and_keeps_the_best_plan(tmp_path):
 def test_a_deadline_in_the_first_run_is_no_pass(tmp_path):
     with pytest.raises(OutOfTime):
         shrink_until_a_run_hangs(tmp_path, faults=60)
+
+
+def test_runs_that_end_in_an_error_are_not_measured_as_passes(tmp_path):
+    plan = plan_of(GUILTY)
+
+    class Broken(BugModel):
+        def attempt(self, candidate, scratch, **_):
+            return super().attempt(plan, scratch) if candidate == plan else Attempt("", "busy", verdict=Verdict.ERROR)
+
+    result = Shrinker(plan, 1000, runner=Broken("disk"), scratch=tmp_path, measure=True).shrink()
+    assert (result.faults_after, result.variations) == (5, 0)
 
 
 def test_a_run_shows_its_progress_until_it_ends(tmp_path):
