@@ -311,7 +311,8 @@ class Trail:
             return "not found on any disk"
         for state, names in by_state.items():
             if len(names) == len(nodes):
-                return f"{_STATES[state]} on all {len(nodes)} nodes"
+                everywhere = "both" if len(nodes) == 2 else f"all {len(nodes)}"
+                return f"{_STATES[state]} on {everywhere} nodes"
         synced = by_state.pop(Copy.SYNCED)
         parts = [f"synced on {len(synced)} of {len(nodes)} nodes" + (f" ({', '.join(synced)})" if synced else "")]
         for state, names in by_state.items():

@@ -51,7 +51,7 @@ def test_lost_write_is_followed_from_the_client_to_the_power_cut(tmp_path):
     value = explanation.summary[0].split()[1]
     assert explanation.exact
     assert f"= {value}`" in explanation.headline
-    assert "acknowledged, it was synced on 0 of 2 nodes; written but not synced on n1 and n2" in explanation.summary[0]
+    assert "acknowledged, it was written but not synced on both nodes" in explanation.summary[0]
     assert in_order(texts(explanation, "n1"), f"wrote {value} to log", "sent to n2", "answered")
     assert in_order(
         texts(explanation, "n2"),
