@@ -32,7 +32,7 @@ def wait_after_faults(history: Iterable[Operation], plan: Plan) -> Sample:
     successes_ns = sorted(row.time_ns for row in history if row.type == "ok")
     waits_ns = []
     for fault in plan.faults:
-        end_ns = fault.at_ns + fault.duration_ns
+        end_ns = (fault.at_ns or 0) + fault.duration_ns
         if end_ns < plan.duration_ns:
             next_ns = next((time_ns for time_ns in successes_ns if time_ns >= end_ns), plan.duration_ns)
             waits_ns.append(next_ns - end_ns)
