@@ -40,7 +40,7 @@ class Suspect(NamedTuple):
     fault: InjectedFault
     weight: float
     has_effect: bool
-    """Whether one of the events is its direct effect, such as a lost write. A mere restart does not count."""
+    """Whether one of the events is its direct effect, such as a lost write, or the start that has failed."""
     is_harmless: bool = False
     """Whether the failure has recurred without it."""
 
@@ -56,10 +56,16 @@ def suspects(subject: Subject, clues: Sequence[Clue], states: Sequence[State]) -
     for fault in faults_before(subject):
         effects = [clue for clue in clues if _has_caused(fault, clue)]
         effect = max((clue.weight for clue in effects), default=0)
-        has_effect = any(clue.weight >= STRONG and not isinstance(clue.about, Lifecycle | Message) for clue in effects)
+        has_effect = any(map(_is_decisive, effects))
         influence = max((moment.weight * _influence(fault, moment, subject) for moment in moments), default=0)
         found.append(Suspect(fault, max(effect, influence), has_effect))
     return found
+
+
+def _is_decisive(effect: Clue) -> bool:
+    if isinstance(effect.about, Message):
+        return False
+    return effect.weight >= (DIRECT if isinstance(effect.about, Lifecycle) else STRONG)
 
 
 def without_harmless_restarts(clues: Iterable[Clue], weighted: Sequence[Suspect]) -> list[Clue]:

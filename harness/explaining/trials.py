@@ -95,5 +95,5 @@ class _Trials:
         kept = (
             fault for index, fault in faults if fault.kind == VERIFY or (index not in indexes and index not in later)
         )
-        has_final_cut = subject.plan.final_power_cut and UNPLANNED not in indexes
+        has_final_cut = subject.plan.final_power_cut and UNPLANNED not in {*indexes, *later}
         return replace(subject.plan, faults=tuple(kept), final_power_cut=has_final_cut)
