@@ -9,7 +9,7 @@ from harness.record.explanation import Explanation
 from harness.record.results import Results
 from harness.runs.bundle_file import Manifest
 from harness.systems.requirements import version_output
-from harness.systems.resolve import system_title
+from harness.systems.resolve import named_system, system_title
 from harness.systems.system import System
 from nemesis.faults import Fault
 from nemesis.faults.verify import without_verifications
@@ -88,7 +88,7 @@ def _needs(plan: Plan, manifest: Manifest) -> Iterator[str]:
         yield f"{source}, because it is mounted by its absolute path"
     for name, reason in manifest.left_out.items():
         yield f"{name}, because {reason}"
-    images = plan.system.images if plan.system else {}
+    images = named_system(plan).images
     for name, digest in images.items():
         if name not in manifest.images:
             yield f"the image {name} ({digest})"

@@ -30,6 +30,7 @@ from harness.credentials import private_keys_in
 from harness.errors import UserError, writing_to
 from harness.files import is_shared_directory
 from harness.masking import PLACEHOLDER, Mask, looks_secret
+from harness.plugins.registry import plugin_for
 from harness.record.explanation import FILE as EXPLANATION
 from harness.record.explanation import Explanation, find_explanation
 from harness.record.results import SHRUNK_PLAN, read_results
@@ -39,6 +40,7 @@ from harness.runs.opened_files import opened_in
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.variables import HIDDEN, VARIABLES
 from harness.systems.find import folder_of, load
+from harness.systems.resolve import named_system
 from harness.systems.secret_values import setting_secrets, variables_used
 from nemesis.plan import Plan, SystemUsed, encode_plan, load_plan
 
@@ -90,13 +92,14 @@ class BundleWriter:
         files = {name: run / name for name in PLANS} | {SHRUNK_PLAN: shrunk or run / SHRUNK_PLAN}
         self._plans = {name: load_plan(file) for name, file in files.items() if file.is_file()}
         plan = next(iter(self._plans.values()))  # PLANS lists the shrunk plan first
-        system = plan.system or SystemUsed("")  # the built-in Paxos has no system file
+        self._has_system_file = plugin_for(plan).has_system_file
+        system = named_system(plan) if self._has_system_file else SystemUsed("")
         self._smallest_plan = plan
         self._system = system
         self._environment = read_environment(run)
         self._opened = opened_in(self._environment)
         paths = set(map(absolute, added))
-        if plan.system:
+        if self._has_system_file:
             self._environment["installed"] = installed_version(load(system))
             paths |= referenced_files(plan, system, self._opened)
         # Only now, because the hooks that have just been called may read variables too.
@@ -143,9 +146,9 @@ class BundleWriter:
         return bool(self._withheld_variables() or self._secret_files())
 
     def trial(self, with_images: bool) -> Trial | None:
-        """None for the built-in Paxos, which needs no files."""
+        """None if the system has no files to try."""
         plan, system = self._smallest_plan, self._system
-        if not plan.system:
+        if not self._has_system_file:
             return None
         originals = [*project_directories(system), self._root, *(path.parent for path in self._contents.paths())]
         hidden = {directory for directory in originals if not is_shared_directory(directory)}
@@ -194,7 +197,7 @@ class BundleWriter:
 
     def _refuse_secrets(self, name: str, plan: Plan) -> None:
         """Raise UserError if the code or the arguments in a plan contain a secret."""
-        system = plan.system or self._system
+        system = named_system(plan)
         code = f"{system.text} {system.arguments} {system.settings}".encode() + base64.b64decode(system.pickled)
         known = Mask(self._contents.secrets | self._contents.secrets_left_out)
         # Masking turns a secret into a placeholder. With the existing ones removed, any new one reveals a secret.
@@ -239,7 +242,7 @@ class BundleWriter:
             templates=sorted(map(self._relative, contents.templates)),
             settings={name: value for name, value in withheld.items() if self._is_ordinary(name, value)},
             changed=sorted(self._relative(Path(path)) for path in changed),
-            mounts=absolute_mounts(self._system) if self._smallest_plan.system else [],
+            mounts=absolute_mounts(self._system) if self._has_system_file else [],
         )
 
     def _is_ordinary(self, name: str, value: str) -> bool:
@@ -247,11 +250,12 @@ class BundleWriter:
 
     def _portable(self, plan: Plan) -> Plan:
         """The plan with paths that are relative to the bundle's files."""
-        if not plan.system:
+        if not self._has_system_file:
             return plan
-        name = self._portable_name(plan.system.name)
-        workload = self._portable_name(plan.system.workload)
-        system = replace(plan.system, name=name, workload=workload, directory=self._working_directory())
+        used = named_system(plan)
+        name = self._portable_name(used.name)
+        workload = self._portable_name(used.workload)
+        system = replace(used, name=name, workload=workload, directory=self._working_directory())
         return replace(plan, system=system)
 
     def _portable_name(self, name: str) -> str:

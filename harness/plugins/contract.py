@@ -55,6 +55,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """
     has_simulator: bool = False
     """Whether deterministic runs happen in memory and start no programs."""
+    has_system_file: bool = False
+    """Whether a ``System`` describes it. Such a system has files, variables and secrets of its own."""
     has_planted_bugs: bool = False
     sends_malformed_requests: bool = False
     inapplicable_faults: tuple[str, ...] = ()

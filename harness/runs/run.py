@@ -178,7 +178,7 @@ def record_run(
 
 def _scrub(plan: Plan, directory: Path, mask: Mask) -> None:
     """Add the secrets that only the run has shown to the mask, and remove all of them from its record."""
-    if plan.system:
+    if plugin_for(plan).has_system_file:
         mask.add(secrets_of_run(plan, directory))
     scrub_run(directory, mask)
 

@@ -20,6 +20,7 @@ from harness.systems.find import folder_of
 from harness.systems.hooks import images_of, roles_of, services_of
 from harness.systems.image import Image
 from harness.systems.placement import image_of
+from harness.systems.resolve import named_system
 from harness.systems.service import names_of, role_of
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan import Plan, SystemUsed
@@ -78,7 +79,7 @@ def hostnames(system: System, node: Node) -> tuple[str, ...]:
 
 def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Container]:
     """Return a Container for each node that runs in an image, keyed by node name. Raises ImageError."""
-    digests = plan.system.images if plan.system else {}
+    digests = named_system(plan).images
     nodes_with_name = Counter(name for node in cluster.nodes for name in set(hostnames(system, node)))
     found = {}
     for node in cluster.nodes:

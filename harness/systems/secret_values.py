@@ -26,10 +26,12 @@ from harness.credentials import (
 from harness.errors import UserError
 from harness.files import is_shared_directory
 from harness.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
+from harness.plugins.registry import plugin_for
 from harness.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
 from harness.systems.find import folder_of, load
 from harness.systems.hooks import images_of, services_of
 from harness.systems.image import Image
+from harness.systems.resolve import named_system
 from harness.systems.service import Service
 from harness.systems.sources import imported_files, string_literals
 from harness.systems.system import System
@@ -67,15 +69,17 @@ def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
     ``files``: more files that may hold some, such as those that the run has opened.
     """
     secrets = setting_secrets(plan)
-    if plan.system:
-        for value, name in [*_file_secrets(plan.system, files).items(), *(_GIVEN.get() or {}).items()]:
+    if plugin_for(plan).has_system_file:
+        for value, name in [*_file_secrets(named_system(plan), files).items(), *(_GIVEN.get() or {}).items()]:
             secrets.setdefault(value, name)
     return secrets
 
 
 def setting_secrets(plan: Plan) -> dict[str, str]:
     """The secrets of the shell and of the system's settings. Unlike those in files, they can be set by their names."""
-    return shell_secrets() | (system_secrets(plan.system) if plan.system else {})
+    if not plugin_for(plan).has_system_file:
+        return shell_secrets()
+    return shell_secrets() | system_secrets(named_system(plan))
 
 
 def _file_secrets(used: SystemUsed, more: Iterable[Path]) -> dict[str, str]:

@@ -250,8 +250,8 @@ def test_importing_the_plugin_registry_imports_no_plugin() -> None:
 
 
 def test_generic_code_never_branches_on_the_system_under_test() -> None:
-    question = re.compile(r"\.built_in\b|\.system is (not )?None|[\"']harness\.paxos")
-    exempt = (*PAXOS, "nemesis.plan_data", "harness.devtools", "harness._compat")
+    question = re.compile(r"\.built_in\b|\.system is (not )?None|if (not )?\S*plan\.system[: ]|[\"']harness\.paxos")
+    exempt = (*PAXOS, "nemesis.plan_data", "harness.systems.resolve", "harness.devtools", "harness._compat")
     found = [
         f"{module}: {line.strip()}"
         for module, path in sources().items()
