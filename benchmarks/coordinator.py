@@ -28,7 +28,7 @@ from harness.campaigns.tally import CampaignState
 from harness.campaigns.tasks import Task, seeds
 from harness.campaigns.triage import Triage
 from harness.campaigns.views import write_all_reports
-from harness.reproducing.runner import HANG_S, runner_for
+from harness.failures.reproducing.runner import HANG_S, runner_for
 from harness.runs.checking import index_store
 
 RUNS = (10_000, 500_000)

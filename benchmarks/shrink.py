@@ -15,9 +15,9 @@ import msgspec
 
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
+from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import plan_of
-from harness.reproducing.shrinking.shrinker import shrink
 from nemesis.plan import Plan, Plant
 from paxos_impl.mutants.registry import Mutant, all_mutants
 

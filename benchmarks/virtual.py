@@ -16,8 +16,8 @@ from benchmarks.children import Children
 from benchmarks.measure import Report, Table
 from benchmarks.peers import PeerFailed
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import Program, Setup
+from harness.backends.virtual.tracer_handle import Tracer
 from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for

@@ -27,9 +27,9 @@ if TYPE_CHECKING:
     from harness.api.running import simulate as simulate
     from harness.checkers.checker import Checker as Checker
     from harness.checkers.checker import Inconclusive as Inconclusive
-    from harness.compose.variables import Variables as Variables
     from harness.errors import HarnessFault as HarnessFault
     from harness.errors import UserError as UserError
+    from harness.systems.containers.compose.variables import Variables as Variables
     from harness.systems.image import Image as Image
     from harness.systems.service import Service as Service
     from harness.systems.settings import Between as Between
@@ -49,7 +49,7 @@ _EXPORTS = {
     "harness.api.retesting": ("add_known", "retest"),
     "harness.api.running": ("run", "simulate"),
     "harness.checkers.checker": ("Checker", "Inconclusive"),
-    "harness.compose.variables": ("Variables",),
+    "harness.systems.containers.compose.variables": ("Variables",),
     "harness.errors": ("HarnessFault", "UserError"),
     "harness.systems.image": ("Image",),
     "harness.systems.service": ("Service",),

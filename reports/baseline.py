@@ -10,8 +10,8 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from reports.leaders import leaders
 from reports.model import RunModel
+from reports.paxos.leaders import leaders
 from reports.statistics import censored_quantile
 from reports.wording import count, share, span
 

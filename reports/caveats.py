@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
-from harness.record.excuses import RULES, Excuse
+from harness.runs.record.excuses import RULES, Excuse
 from reports.wording import count
 
 VARIANT_WORDS = {

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
-from harness.record.explanation import Event, Explanation, Frame, Source
+from harness.runs.record.explanation import Event, Explanation, Frame, Source
 
 CLIENTS = "clients"
 COLUMN_PX = 64

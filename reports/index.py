@@ -6,8 +6,8 @@ from pathlib import Path
 
 import msgspec
 
-from harness.record.campaign_database import is_campaign
-from harness.record.results import RANK, Verdict
+from harness.runs.record.campaign_database import is_campaign
+from harness.runs.record.results import RANK, Verdict
 from reports.campaign import read_campaign
 from reports.palette import VERDICT_WORDS
 from reports.templating import render, write_page

@@ -4,12 +4,12 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from harness.record.periods import merged
-from harness.record.results import FaultResult
+from harness.runs.record.periods import merged
+from harness.runs.record.results import FaultResult
 from nemesis.faults import KINDS
 from nemesis.plan import members
-from reports.leaders import traced_terms
 from reports.model import RunModel, device, takes_down
+from reports.paxos.leaders import traced_terms
 
 MAX_NODES = 50
 MAX_LANES = 24

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 import msgspec
 import numpy as np
 
-from harness.record.availability import READS, kind_of
-from harness.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
-from harness.record.rows import (
+from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
+from harness.runs.record.rows import (
     NO_NODE,
     AgentEvent,
     Command,

@@ -9,8 +9,8 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 
-from harness.record.log_lines import LogLine
-from harness.record.results import Violation
+from harness.runs.record.log_lines import LogLine
+from harness.runs.record.results import Violation
 from reports.model import RunModel
 from reports.operations import operation_rows
 

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 from harness.checkers.case import Case
 from harness.files import write_atomically
-from harness.record.results import Results
-from harness.record.rows import NO_NODE, RecordedRun
+from harness.runs.record.results import Results
+from harness.runs.record.rows import NO_NODE, RecordedRun
 from nemesis.plan import load_plan, members
 from reports.templating import asset, json_for_page
 from reports.wording import shown

@@ -17,20 +17,20 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from harness.record.availability import Availability, window_width_ns
-from harness.record.fault_reach import NodeEvent
-from harness.record.log_lines import LogLine, Logs
-from harness.record.majority import without_majority
-from harness.record.periods import Period
-from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
-from harness.record.rows import (
+from harness.runs.record.availability import Availability, window_width_ns
+from harness.runs.record.fault_reach import NodeEvent
+from harness.runs.record.log_lines import LogLine, Logs
+from harness.runs.record.majority import without_majority
+from harness.runs.record.periods import Period
+from harness.runs.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
+from harness.runs.record.rows import (
     NO_NODE,
     AgentEvent,
     Command,
     FaultEvent,
 )
-from harness.record.service_level import ServiceLevel, service_level
-from harness.record.unstarted import count_unstarted
+from harness.runs.record.service_level import ServiceLevel, service_level
+from harness.runs.record.unstarted import count_unstarted
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
 from nemesis.narrative import noun

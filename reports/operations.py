@@ -7,8 +7,8 @@ import math
 from dataclasses import dataclass
 from typing import Any
 
-from harness.record.results import Violation
-from harness.record.rows import client_name
+from harness.runs.record.results import Violation
+from harness.runs.record.rows import client_name
 from reports.lanes import leader_lane
 from reports.model import FaultSpan, RunModel, device, fault_name
 from reports.wording import joined, shown

@@ -14,23 +14,23 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
-from harness.record.service_level import ServiceLevel
+from harness.runs.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
+from harness.runs.record.service_level import ServiceLevel
 from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
-from reports.agreement import log_grids, slots
 from reports.baseline import compare_runs
 from reports.caveats import caveats_of
 from reports.explanation import unfolded
 from reports.explanation_drawing import Drawing
 from reports.failure import explain_command, explained, summarize_failure
-from reports.leaders import leaders
 from reports.loading import load
 from reports.log_view import LogView, log_view
 from reports.model import RunModel, fault_name, run_time
 from reports.nodes import moments
 from reports.operations import OperationDiagram, operation_diagram
-from reports.spacetime import diagram
+from reports.paxos.agreement import log_grids, slots
+from reports.paxos.leaders import leaders
+from reports.paxos.spacetime import diagram
 from reports.spacetime_layout import Diagram
 from reports.statistics import censored_quantile
 from reports.tables import coverage, environment_rows, fault_rows, file_rows

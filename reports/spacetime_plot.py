@@ -8,11 +8,11 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Rectangle
 from matplotlib.patheffects import withStroke
 
-from harness.record.results import leading_violation
+from harness.runs.record.results import leading_violation
 from reports.model import RunModel
 from reports.palette import DEVICE_COLOURS, GRID, INK, LETTER_COLOURS, OUTAGE, QUIET
+from reports.paxos.spacetime import first_diagram
 from reports.plots import DPI, STYLE, WIDTH_INCHES, figure_with_header, png_bytes
-from reports.spacetime import first_diagram
 from reports.spacetime_layout import Diagram, Step
 from reports.wire import wire_diagram
 from reports.wording import ascii_shown, instant

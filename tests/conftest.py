@@ -89,7 +89,7 @@ def _no_progress_lines_on_a_slow_machine():
 def _no_launcher_outlives_its_tests():
     """Virtual time keeps a warm process between runs, which tests that count child processes must not find."""
     yield
-    if launcher := sys.modules.get("harness.backends.virtual.launcher"):
+    if launcher := sys.modules.get("harness.backends.virtual.tracer_handle"):
         launcher.stop_launchers()
 
 

@@ -18,13 +18,13 @@ import msgspec
 from msgspec.structs import replace
 
 from benchmarks.children import ROOT
-from harness.reproducing import odds
-from harness.reproducing.packing import pack_of
-from harness.reproducing.retest import MAX_RUNS, Retest
-from harness.reproducing.runner import Best, runner_for
-from harness.reproducing.shrinking.shrinker import Shrinker
-from harness.reproducing.shrinking.tactics import BlackBoxTactics
-from harness.reproducing.trials import Trials
+from harness.failures.reproducing import odds
+from harness.failures.reproducing.packing import pack_of
+from harness.failures.reproducing.retest import MAX_RUNS, Retest
+from harness.failures.reproducing.runner import Best, runner_for
+from harness.failures.reproducing.shrinking.shrinker import Shrinker
+from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
+from harness.failures.reproducing.trials import Trials
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
 from nemesis.plan import Plan, encode_plan, load_plan
@@ -104,7 +104,7 @@ def time_retest(plan: Plan, system: str, source: Path, scratch: Path) -> str:
     file = scratch / "shrunk.json"
     file.write_text(json.dumps(written))
     options = ["--system", system, "--jobs", "1", "--store", str(scratch), "--json"]
-    package = "reproducing" if (source / "harness/reproducing").is_dir() else "search"
+    package = "search" if (source / "harness/search").is_dir() else "reproducing"
     command = [sys.executable, "-P", "-c", TIMED_COMMAND.format(package=package), "retest", str(file), *options]
     done = subprocess.run(command, env=os.environ | {"PYTHONPATH": str(source)}, capture_output=True, check=False)
     (result,) = json.loads(done.stdout)["plans"]

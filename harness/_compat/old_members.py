@@ -94,20 +94,20 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "harness.checkers.linearizability.transitions": {"Transitions": {"no_hope": "is_hopeless"}},
     "harness.checkers.roster": {"Roster": {"learner_majority": "harness._compat.retired:learner_majority"}},
-    "harness.clients.black_box": {
+    "harness.runs.clients.black_box": {
         "BlackBoxClients": {
             "look": "poll",
             "visitor": "extra_client",
         }
     },
-    "harness.clients.final_reads": {"FinalReads": {"whole": "is_complete"}},
-    "harness.histories.order": {
+    "harness.runs.clients.final_reads": {"FinalReads": {"whole": "is_complete"}},
+    "harness.checkers.histories.order": {
         "OrderTracker": {
             "lines_hold": "line_order_wins",
             "told_for_lines": "line_order_note",
         }
     },
-    "harness.histories.pairing": {"Block": {"lined": "numbered_events"}},
+    "harness.checkers.histories.pairing": {"Block": {"lined": "numbered_events"}},
     "harness.paxos.backends.lockstep.simulation": {
         "LockstepSimulation": {"__getattr__": "harness._compat.simulator:in_parts"},
         "RemoteNode": {"live_through": "apply_effects"},
@@ -123,7 +123,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "harness.paxos.oracles.electorate": {"Electorate": {"obey": "apply_decree"}},
     "harness.paxos.oracles.leaderships": {"Snapshots": {"heard": "are_reported"}},
     "harness.runs.progress": {"ServedDuringFaults": {"look": "update"}},
-    "harness.workers.pool": {
+    "harness.campaigns.workers.pool": {
         "Pool": {
             "give": "submit",
             "take": "collect",

@@ -5,10 +5,10 @@ from contextlib import closing
 from pathlib import Path
 
 from harness._compat.self_reporting_files import RealFiles
-from harness.paxos.backends.real.agent_monitor import AgentMonitor, Recorder
-from harness.paxos.backends.real.agent_process import panel_of
-from harness.paxos.backends.real.panel import Panel
-from harness.paxos.backends.real.recorder import AgentRecorder
+from harness.paxos.backends.processes.agent_monitor import AgentMonitor, Recorder
+from harness.paxos.backends.processes.agent_process import panel_of
+from harness.paxos.backends.processes.panel import Panel
+from harness.paxos.backends.processes.recorder import AgentRecorder
 from harness.paxos.system import agent_specs, make_config, make_parts
 from nemesis.draws import stream
 from nemesis.plan import Plan

@@ -13,17 +13,17 @@ import click
 
 from harness.api.listener import Listener
 from harness.backends.isolation.private_files import boot_id, make_private
+from harness.checkers.histories.events import TYPES, FormatError
 from harness.checkers.roster import Roster
 from harness.checkers.transactions import uncommitted
 from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.levels import LevelResults
 from harness.checkers.transactions.witness import order_writes
-from harness.clients.context import open_system
 from harness.files import write_atomically
-from harness.histories.events import TYPES, FormatError
 from harness.paxos.planning import with_options
 from harness.paxos.strategies.elections import bare_quorum, force_election
-from harness.record.figures import Figures
+from harness.runs.clients.context import open_system
+from harness.runs.record.figures import Figures
 from harness.systems.system import System
 from nemesis.draws import Draw
 from nemesis.faults import Fault

@@ -5,7 +5,7 @@ from pathlib import Path
 from harness._compat.self_reporting_files import LIMBO, DiskRecord, NameChange, drop_padding, publish, read_disk_record
 from harness.backends.disk_model.unsynced import Change, cut
 from harness.paxos.backends.newest_record import newest_record
-from harness.paxos.backends.real.panel import Panel
+from harness.paxos.backends.processes.panel import Panel
 from nemesis.draws import Draw, below
 from nemesis.port import Evidence
 from paxos_impl.marker import is_marker

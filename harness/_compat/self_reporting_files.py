@@ -23,7 +23,7 @@ from typing import NoReturn
 
 import msgspec
 
-from harness.paxos.backends.real.panel import Panel, Word
+from harness.paxos.backends.processes.panel import Panel, Word
 from paxos_impl.log import StorageFault
 from paxos_impl.marker import is_marker
 from paxos_impl.process.files import PADDING_BYTES, SHORT_APPEND_BYTES, unlink_without_waiting

@@ -8,13 +8,13 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.record.results import Results, read_results
-from harness.reproducing.backend_choice import named_backend
-from harness.reproducing.recorded_runner import RecordedRunner, kinds_of_rules
-from harness.reproducing.runner import Wanted
-from harness.reproducing.shrinking import excerpt
-from harness.reproducing.shrinking.shrinker import Shrinker
-from harness.reproducing.shrinking.tactics import TRIES, BlackBoxTactics
+from harness.failures.reproducing.backend_choice import named_backend
+from harness.failures.reproducing.recorded_runner import RecordedRunner, kinds_of_rules
+from harness.failures.reproducing.runner import Wanted
+from harness.failures.reproducing.shrinking import excerpt
+from harness.failures.reproducing.shrinking.shrinker import Shrinker
+from harness.failures.reproducing.shrinking.tactics import TRIES, BlackBoxTactics
+from harness.runs.record.results import Results, read_results
 from nemesis.faults import Fault
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan

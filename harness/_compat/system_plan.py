@@ -5,7 +5,7 @@ from typing import Any
 from harness.api.listener import Listener
 from harness.api.planning import PAXOS_ONLY, task_maker
 from harness.api.running import warn_of_limits
-from harness.reproducing.backend_choice import named_backend
+from harness.failures.reproducing.backend_choice import named_backend
 from nemesis.plan import Plan
 
 OURS = PAXOS_ONLY

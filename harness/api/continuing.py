@@ -15,7 +15,7 @@ from harness.campaigns.earlier import EarlierCampaign, load_earlier
 from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
 from harness.masking import concealed_arguments
-from harness.record.search_files import Search, read_search
+from harness.runs.record.search_files import Search, read_search
 from harness.systems.find import DEFAULT_SYSTEM
 
 

@@ -18,6 +18,7 @@ from harness.api.listener import Listener
 from harness.api.options import SystemLike, flags
 from harness.backends.registry import BACKENDS
 from harness.campaigns.tasks import Task
+from harness.campaigns.workers.time_limit import loading
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
@@ -26,7 +27,6 @@ from harness.systems.find import DEFAULT_SYSTEM
 from harness.systems.pickling import stored
 from harness.systems.resolve import named_system
 from harness.systems.system import System
-from harness.workers.time_limit import loading
 from nemesis.plan import Plan, SystemUsed
 
 SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from harness.api.listener import Listener, Work
-from harness.reproducing.changes import Tested, listed
-from harness.reproducing.retest import PlanRetest, Retest
+from harness.failures.reproducing.changes import Tested, listed
+from harness.failures.reproducing.retest import PlanRetest, Retest
 from reports.wording import shown
 
 MAX_LINE = 1000

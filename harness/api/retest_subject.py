@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from harness.api.listener import Listener
 from harness.api.options import SystemLike, normalized
 from harness.api.planning import given_plan
-from harness.reproducing.changes import Changes
-from harness.reproducing.failing_build import recorded_build
+from harness.failures.reproducing.changes import Changes
+from harness.failures.reproducing.failing_build import recorded_build
 from harness.runs.current_system import current_system
 from harness.runs.plan_file import plan_path, written_plan, written_system
 from harness.runs.stored_code import announce_code

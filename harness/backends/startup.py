@@ -19,8 +19,8 @@ from harness.backends.open_files import written_elsewhere
 from harness.backends.output import FIRST_BYTES
 from harness.backends.stray_data import StrayData
 from harness.errors import UserError
-from harness.record import assertions
-from harness.record.log_lines import last_lines
+from harness.runs.record import assertions
+from harness.runs.record.log_lines import last_lines
 from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, images_of
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System

@@ -5,7 +5,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.record.rows import NO_NODE, Operation, client_name
+from harness.runs.record.rows import NO_NODE, Operation, client_name
 
 OperationName = tuple[int, int]
 """(process, seq) of an operation, (client, seq) of its command."""

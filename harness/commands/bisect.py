@@ -24,7 +24,7 @@ from harness.errors import UserError
 from reports.wording import count, shown
 
 if TYPE_CHECKING:
-    from harness.bisecting.bisection import BisectResult, Target
+    from harness.regression.bisecting.bisection import BisectResult, Target
 
 MAX_SUSPECTS = 20
 SECTIONS = {
@@ -67,7 +67,7 @@ def command(good: str, bad: str, odds: int, restart: bool, store: Path, as_json:
     Commits are built in a private directory, so your working tree stays as it is. After an interrupt, the same command
     resumes. Exit code 0: a commit was named. 3: BAD is not bad, GOOD is not good, or skipped commits hide the answer.
     """
-    from harness.bisecting.bisection import bisect
+    from harness.regression.bisecting.bisection import bisect
 
     if (options["plan"] is None) == (options["metric"] is None):
         raise click.UsageError("say what to look for, with either --plan or --metric")
@@ -86,8 +86,8 @@ def command(good: str, bad: str, odds: int, restart: bool, store: Path, as_json:
 def _finding(options: dict[str, Any]) -> Target:
     import msgspec
 
-    from harness.bisecting import systems
     from harness.paxos.gate import bisecting as paxos
+    from harness.regression.bisecting import systems
     from harness.runs.plan_file import plan_path, written_plan, written_system
     from harness.runs.system_plan import PlanOptions
     from nemesis.plan import SystemUsed
@@ -109,8 +109,8 @@ def _finding(options: dict[str, Any]) -> Target:
 
 
 def _slowdown(options: dict[str, Any]) -> Target:
-    from harness.bisecting import systems
     from harness.paxos.gate import bisecting as paxos
+    from harness.regression.bisecting import systems
     from harness.runs.system_plan import PlanOptions
 
     if _is_built_in(options):
@@ -130,7 +130,7 @@ def _is_built_in(options: dict[str, Any]) -> bool:
 
 
 def _plan_file(path: Path) -> Path:
-    from harness.record.results import SHRUNK_PLAN
+    from harness.runs.record.results import SHRUNK_PLAN
 
     candidates = (path, path / SHRUNK_PLAN, path / "plan.json")
     file = next((candidate for candidate in candidates if candidate.is_file()), None)

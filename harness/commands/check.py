@@ -17,7 +17,7 @@ from harness.commands.wrapping import wrapped
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 from harness.own_files import errors_of, is_own_file
-from harness.record.results import EXIT_CODES, CheckResult
+from harness.runs.record.results import EXIT_CODES, CheckResult
 
 MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
@@ -113,7 +113,7 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     A history can be Jepsen's history.edn, log or store folder, JSON, CSV, or a report of etcd's robustness tests, and
     may be compressed. Use - for standard input. See docs/reference/histories.md.
     """
-    from harness.histories.source import is_history_folder
+    from harness.checkers.histories.source import is_history_folder
 
     stream = str(path) == "-" or path.is_fifo()
     if stream or (path.is_file() and path.name != "plan.json") or is_history_folder(path):
@@ -129,10 +129,10 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
 
 def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: dict[str, Any]) -> int:
     from harness.api.checking import refuse_history_options
+    from harness.checkers.histories.export import export_run
     from harness.commands.run_output import print_verdict, summary
-    from harness.histories.export import export_run
-    from harness.record.store import find_run
     from harness.runs.checking import check_run, render
+    from harness.runs.record.store import find_run
     from harness.runs.stored_code import announce_code_of_run
 
     directory = find_run(path)
@@ -152,7 +152,7 @@ def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: d
 
 def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
     """Check a history from a pipe. It must be read twice, so it is copied to a temporary file first."""
-    from harness.histories.limits import MAX_UNPACKED_BYTES, MB
+    from harness.checkers.histories.limits import MAX_UNPACKED_BYTES, MB
 
     if str(path) == "-" and sys.stdin is None:
         raise UserError("the standard input is closed; name a file, or pipe a history into it")
@@ -169,9 +169,9 @@ def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
 
 def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = "") -> int:
     """Check a history file and return the exit code. ``name``, if given, replaces the path in error messages."""
-    from harness.histories.fields import parse_pairs
-    from harness.histories.files import check_file
-    from harness.histories.interpretation import parse_init
+    from harness.checkers.histories.fields import parse_pairs
+    from harness.checkers.histories.files import check_file
+    from harness.checkers.histories.interpretation import parse_init
 
     options = dict(options)
     if options["steps"] is None:
@@ -229,7 +229,7 @@ def _details(result: CheckResult) -> Iterator[str]:
 def _operation(operation: dict[str, Any]) -> str:
     """Describe an operation in one line: its index, client, request, result and times."""
     from harness.checkers.linearizability.history import freeze, show_value
-    from harness.record.rows import client_name
+    from harness.runs.record.rows import client_name
 
     key = "" if operation["key"] is None else f" {operation['key']}"
     value = operation["value"]

@@ -109,7 +109,7 @@ def _print_table(rows: list[dict[str, Any]]) -> None:
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
-    from harness.record.campaign_database import is_campaign
+    from harness.runs.record.campaign_database import is_campaign
 
     rows = []
     for run in sorted(store.glob("*/*/"), key=lambda path: path.name, reverse=True):
@@ -123,7 +123,7 @@ def _runs(store: Path) -> list[dict[str, Any]]:
 
 
 def _run_row(run: Path) -> dict[str, Any]:
-    from harness.record.results import read_results
+    from harness.runs.record.results import read_results
 
     try:
         results = read_results(run)
@@ -143,9 +143,9 @@ def _campaign_row(directory: Path) -> dict[str, Any]:
 
 
 def _plan_of(system: str) -> Plan:
+    from harness.campaigns.workers.time_limit import loading
     from harness.runs.system_plan import PlanOptions, base_plan
     from harness.systems.find import DEFAULT_SYSTEM
-    from harness.workers.time_limit import loading
     from nemesis.plan import Plan
 
     with loading(system):

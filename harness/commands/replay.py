@@ -26,7 +26,7 @@ from reports.failure import command_after_replay
 from reports.wording import shown
 
 if TYPE_CHECKING:
-    from harness.reproducing.replay import ReplayResult
+    from harness.failures.reproducing.replay import ReplayResult
 
 other_system_option = click.option(
     "--system",
@@ -74,7 +74,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     """
     from harness.api.reproducing import replay
     from harness.backends.virtual.inspection import Frozen
-    from harness.record.store import find_run
+    from harness.runs.record.store import find_run
 
     run = str(find_run(path)) if path.is_dir() else None
     try:

@@ -27,12 +27,12 @@ from harness.commands.output import MAX_SENTENCE, emit, print_styled, print_warn
 from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
 from harness.commands.wrapping import wrapped
-from harness.record.explanation import Explanation, read_explanation
-from harness.record.results import EXIT_INTERRUPTED
+from harness.runs.record.explanation import Explanation, read_explanation
+from harness.runs.record.results import EXIT_INTERRUPTED
 from reports.wording import count, shown
 
 if TYPE_CHECKING:
-    from harness.reproducing.shrinking.shrinker import ShrinkResult
+    from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
 
 HANG = 4
 """The further lines of a wrapped sentence are indented by more than the list of faults."""
@@ -67,7 +67,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     best plan so far, and the same command resumes from it.
     """
     from harness.api.reproducing import shrink
-    from harness.record.store import find_run
+    from harness.runs.record.store import find_run
 
     run = str(find_run(path)) if path.is_dir() else None
     with Terminal(quiet=as_json) as terminal:
@@ -97,7 +97,7 @@ def _explanation(result: ShrinkResult) -> Explanation | None:
 
 
 def _summary(result: ShrinkResult) -> dict[str, Any]:
-    from harness.reproducing.runner import runner_for
+    from harness.failures.reproducing.runner import runner_for
 
     copied = ("rule", "sentence", "faults_before", "faults_after", "replays", "wall_s", "minimal", "stopped", "backend")
     runner = runner_for(result.backend)
@@ -130,7 +130,7 @@ def _print_failure(result: ShrinkResult, explanation: Explanation | None) -> Non
 
 
 def _print(result: ShrinkResult, warnings: list[str]) -> None:
-    from harness.reproducing.runner import runner_for
+    from harness.failures.reproducing.runner import runner_for
     from reports.failure import explain_command
 
     explanation = _explanation(result)

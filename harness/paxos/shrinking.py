@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.campaigns.workers.time_limit import Hang, time_limit
 from harness.errors import NOT_THE_TESTED_CODE
-from harness.paxos.backends.simulated.simulation import Simulation
-from harness.reproducing.runner import HANG_S, Attempt, Begun, Best, Move, Moves, Runner, first_of_each_rule
-from harness.reproducing.shrinking.moves import (
+from harness.failures.reproducing.runner import HANG_S, Attempt, Begun, Best, Move, Moves, Runner, first_of_each_rule
+from harness.failures.reproducing.shrinking.moves import (
     FEW_FAULTS,
     drop_early_faults,
     in_order,
@@ -28,7 +28,7 @@ from harness.reproducing.shrinking.moves import (
     with_fault,
     without_one_fault,
 )
-from harness.workers.time_limit import Hang, time_limit
+from harness.paxos.backends.simulated.simulation import Simulation
 from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members
@@ -66,7 +66,7 @@ class _Event(NamedTuple):
 
 
 class SimulatorTactics:
-    """Implements ``harness.reproducing.runner.Tactics``.
+    """Implements ``harness.failures.reproducing.runner.Tactics``.
 
     ``best`` holds the smallest failing plan so far and, in ``last``, its run. A *move* is a label and a candidate plan.
     """

@@ -9,7 +9,7 @@ from typing import Self
 import msgspec
 
 from harness.errors import UserError
-from harness.record.own_commit import git_environment
+from harness.runs.record.own_commit import git_environment
 
 
 class Commit(msgspec.Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""The format of a bundle, and how one is unpacked. ``harness/bundles`` writes it.
+"""The format of a bundle, and how one is unpacked. ``harness/failures/bundles`` writes it.
 
 A bundle is a ZIP file::
 
@@ -32,9 +32,9 @@ import msgspec
 
 from harness.errors import UserError
 from harness.files import cache_directory
-from harness.images.cache import obtain
 from harness.masking import PLACEHOLDER, stand_in
 from harness.own_files import is_own_file
+from harness.systems.containers.images.cache import obtain
 
 SUFFIX = ".bundle.zip"
 MANIFEST = "bundle.json"

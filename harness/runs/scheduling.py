@@ -10,7 +10,7 @@ from typing import cast
 
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
-from harness.record.search_files import SITES, write_json
+from harness.runs.record.search_files import SITES, write_json
 from harness.systems.declared import quorums_of
 from harness.systems.hooks import undoing_actions
 from harness.systems.incarnation import process_names

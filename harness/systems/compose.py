@@ -12,8 +12,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.compose.project import PROJECT_NAME, Project
 from harness.errors import UserError
+from harness.systems.containers.compose.project import PROJECT_NAME, Project
 from harness.systems.from_compose.deferred import todays_image
 from harness.systems.from_compose.guesses import client_services, runs_once
 from harness.systems.from_compose.networking import adapt_to_network

@@ -11,11 +11,11 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path, PurePosixPath
 
-from harness.images.accounts import find_account
-from harness.images.cache import Unpacked, cached, local_image, obtain
-from harness.images.layers import ImageError, resolve_in
-from harness.images.root import Root
-from harness.images.signals import signal_number
+from harness.systems.containers.images.accounts import find_account
+from harness.systems.containers.images.cache import Unpacked, cached, local_image, obtain
+from harness.systems.containers.images.layers import ImageError, resolve_in
+from harness.systems.containers.images.root import Root
+from harness.systems.containers.images.signals import signal_number
 from harness.systems.find import folder_of
 from harness.systems.hooks import images_of, roles_of, services_of
 from harness.systems.image import Image

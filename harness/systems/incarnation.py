@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
-from harness.images.root import Root
 from harness.systems.container import Container
+from harness.systems.containers.images.root import Root
 from harness.systems.find import SystemMistake, as_system_mistake
 from harness.systems.hooks import has_hook, images_of, node_roles
 from harness.systems.placement import service_of, with_services

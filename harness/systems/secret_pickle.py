@@ -14,10 +14,10 @@ import re
 from contextlib import suppress
 from typing import Any
 
-from harness.compose.variables import Variables, usage_of, variables_of
 from harness.credentials import can_be_secret, is_plain_word
 from harness.masking import PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
 from harness.secret_spellings import FRAGMENT_BYTES
+from harness.systems.containers.compose.variables import Variables, usage_of, variables_of
 
 _ENVIRONMENT = "os.environ"
 

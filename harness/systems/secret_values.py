@@ -12,8 +12,6 @@ from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
 
-from harness.compose.env_file import read_env_file
-from harness.compose.variables import Usage, usage_of, variables_of
 from harness.credentials import (
     PRIVATE_KEY,
     can_be_secret,
@@ -28,6 +26,8 @@ from harness.files import is_shared_directory
 from harness.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
 from harness.plugins.registry import plugin_for
 from harness.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
+from harness.systems.containers.compose.env_file import read_env_file
+from harness.systems.containers.compose.variables import Usage, usage_of, variables_of
 from harness.systems.find import folder_of, load
 from harness.systems.hooks import images_of, services_of
 from harness.systems.image import Image

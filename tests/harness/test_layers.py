@@ -24,33 +24,33 @@ LAYERS = (
     {"harness.commands"},
     {"harness.devtools"},
     {"harness.paxos"},
-    {"harness.bisecting"},
+    {"harness.regression.bisecting"},
     {"harness.api"},
-    {"harness.regression", "harness.bundles"},
+    {"harness.regression", "harness.failures.bundles"},
     {"harness.campaigns"},
-    {"harness.explaining"},
-    {"harness.reproducing"},
-    {"harness.workers"},
+    {"harness.failures.explaining"},
+    {"harness.failures.reproducing"},
+    {"harness.campaigns.workers"},
     {"harness.runs"},
     {"reports"},
     {"harness.backends"},
-    {"harness.clients"},
-    {"harness.histories"},
+    {"harness.runs.clients"},
+    {"harness.checkers.histories"},
     {"harness.checkers"},
-    {"harness.findings"},
-    {"harness.record"},
+    {"harness.failures.findings"},
+    {"harness.runs.record"},
     {"harness.examples"},
     {"harness.systems"},
     {"harness.workloads"},
-    {"harness.maelstrom"},
-    {"harness.lines"},
-    {"harness.own_files", "harness.images", "harness.compose", "harness.masking"},
+    {"harness.backends.maelstrom.protocol"},
+    {"harness.backends.lines"},
+    {"harness.own_files", "harness.systems.containers.images", "harness.systems.containers.compose", "harness.masking"},
     {"harness.secret_files", "harness.secret_spellings"},
     {"harness.credentials"},
     {"harness.abridging", "harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
     {"nemesis", "paxos_impl"},
-    {"harness.ipc", "paxos_impl.ipc", "paxos_impl.defaults"},
-    {"harness.plugins"},
+    {"harness.backends.ipc", "paxos_impl.ipc", "paxos_impl.defaults"},
+    {"harness.plugins", "harness.failures", "harness.systems.containers"},  # the last two only hold other packages
 )
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
@@ -105,15 +105,10 @@ LOADED_BY_SHORT_NAME = {
 
 
 def package_of(module: str) -> str:
-    """``harness.checkers.case`` is in ``harness.checkers``, ``reports.page`` in ``reports``."""
-    if module.startswith(
-        "harness.devtools.documents"
-    ):  # above the rest of its package, because it describes the commands
-        return "harness.devtools.documents"
+    """The innermost package that has a layer: ``harness.runs.record.rows`` is in ``harness.runs.record``."""
     names = module.split(".")
-    if module.startswith(("paxos_impl.ipc", "paxos_impl.defaults")):  # every backend and every plan uses these
-        return ".".join(names[:2])
-    return ".".join(names[: 2 if names[0] == "harness" else 1])
+    enclosing = (".".join(names[:length]) for length in range(len(names), 0, -1))
+    return next((package for package in enclosing if package in LAYER_OF), module)
 
 
 @functools.cache
@@ -190,7 +185,8 @@ def test_no_part_of_a_package_imports_a_part_above_it(package: str) -> None:
     layer_of = {part: layer for layer, parts in enumerate(INNER_LAYERS[package]) for part in parts}
     part_of = {}
     for module, path in sources().items():
-        if module.startswith(f"{package}.") and not module.startswith(PROBE):
+        has_own_layer = package_of(module) != package_of(package)
+        if module.startswith(f"{package}.") and not module.startswith(PROBE) and not has_own_layer:
             name = module.removeprefix(f"{package}.").partition(".")[0]
             is_subpackage = path.parent != ROOT.joinpath(*package.split("."))
             assert name in layer_of or not is_subpackage, f"add {name} to INNER_LAYERS"
@@ -276,6 +272,6 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     assert done.returncode == 0, done.stdout
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
-    assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
+    assert {"reports.page", "harness.backends.boxes.switch", "harness.runs.clients.final_reads"} <= loaded
     loaded.discard("paxos_impl")  # the parent of the queues and the defaults
     assert [module for module in loaded if package_of(module) in PAXOS] == []

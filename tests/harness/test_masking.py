@@ -13,8 +13,8 @@ from harness import System, UserError, Variables
 from harness.backends.output import OutputLog
 from harness.credentials import credentials_in
 from harness.masking import Mask, cut, looks_secret
-from harness.record.log_lines import LONGEST_LINE
-from harness.record.scrubbing import scrub_run
+from harness.runs.record.log_lines import LONGEST_LINE
+from harness.runs.record.scrubbing import scrub_run
 from harness.systems.find import load
 from harness.systems.pickling import stored
 

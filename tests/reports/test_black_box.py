@@ -7,13 +7,13 @@ import pytest
 from click.testing import CliRunner
 
 from harness.commands import events
-from harness.record.results import Violation
-from reports.agreement import log_grids
+from harness.runs.record.results import Violation
 from reports.lanes import event_lanes, node_lanes
 from reports.loading import load
 from reports.log_view import MAX_LINES, log_view
 from reports.model import RunModel
 from reports.operations import time_ticks
+from reports.paxos.agreement import log_grids
 from reports.wire import FILE, wire_diagram
 from tests.reports import failures
 

@@ -6,8 +6,8 @@ import subprocess
 import msgspec
 import pytest
 
-from harness.lines.coverage import FILE, Coverage, ProgramCoverage, pack_outline, to_bits
-from harness.lines.table import Function, Line, Outline
+from harness.backends.lines.coverage import FILE, Coverage, ProgramCoverage, pack_outline, to_bits
+from harness.backends.lines.table import Function, Line, Outline
 from reports import line_coverage
 from reports.campaign import write_campaign_page
 

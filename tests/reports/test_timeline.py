@@ -10,14 +10,14 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from harness.record.results import FaultResult
-from harness.record.rows import FaultEvent, RowWriter
+from harness.runs.record.results import FaultResult
+from harness.runs.record.rows import FaultEvent, RowWriter
 from reports import timeline
-from reports.agreement import slots
 from reports.lanes import MAX_LANES, fault_lanes, shaded
-from reports.leaders import leaders
 from reports.loading import load
 from reports.page import report_html
+from reports.paxos.agreement import slots
+from reports.paxos.leaders import leaders
 from reports.timeline import sample, timeline_data
 
 MakeRun = Callable[..., Path]

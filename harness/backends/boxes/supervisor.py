@@ -34,20 +34,20 @@ from harness.backends.boxes.messages import Notice, Program, Request, RestartPro
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.node_exec import run_in_node
 from harness.backends.host_names import hosts_lines
+from harness.backends.ipc.children import Children, print_to
+from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.isolation import namespaces, network
 from harness.backends.isolation.confinement import ClientFiles, confine
 from harness.backends.isolation.namespaces import Mount, Space
 from harness.backends.isolation.network import CLIENTS_ADDRESS
 from harness.backends.isolation.private_files import mount_scratch
 from harness.backends.isolation.subordinate_ids import reclaim
-from harness.backends.launcher import LauncherHandle, receive_request, send_notice, send_request
+from harness.backends.launcher_protocol import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
 from harness.backends.restoring_mounts import restore_files
 from harness.errors import HarnessFault
-from harness.ipc.children import Children, print_to
-from harness.ipc.syscalls import pidfd_open
 from harness.masking import Mask, secrets_of_program
-from harness.record import assertions
+from harness.runs.record import assertions
 from harness.secret_files import secrets_in_texts
 from harness.systems import node_exec
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher

@@ -16,9 +16,9 @@ from urllib.parse import quote
 from harness.backends.isolation import private_files
 from harness.backends.isolation.namespaces import mount, set_read_only
 from harness.backends.isolation.private_files import bind, overlay, pinned
-from harness.images.layers import copy_entry, resolve_in
-from harness.images.root import Root
-from harness.record import assertions
+from harness.runs.record import assertions
+from harness.systems.containers.images.layers import copy_entry, resolve_in
+from harness.systems.containers.images.root import Root
 
 ASSERTIONS = Path("/run/torture", assertions.FOLDER)
 """Where a node sees the run's folder of assertions."""

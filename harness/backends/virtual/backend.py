@@ -25,12 +25,12 @@ from harness.backends.contract import BackendError, BlackBoxBackend, Note, RunDi
 from harness.backends.isolation.leftovers import sanitize
 from harness.backends.isolation.network import node_address
 from harness.backends.isolation.written_files import written_files
+from harness.backends.lines.own_code import OwnCode
 from harness.backends.probe.abilities import require_virtual_time
 from harness.backends.virtual.code_sites import CodeSites, forget_line_tables
 from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
-from harness.backends.virtual.launcher import Tracer, remote_simulation
 from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Request, Setup, Stop
 from harness.backends.virtual.nodes import MachineControl
 from harness.backends.virtual.process_faults import ProcessFaults
@@ -38,11 +38,11 @@ from harness.backends.virtual.stacks.loops import name_place
 from harness.backends.virtual.stacks.reader import StackReader
 from harness.backends.virtual.stacks.stack import Stacks
 from harness.backends.virtual.traced_clients import TracedClients
+from harness.backends.virtual.tracer_handle import Tracer, remote_simulation
 from harness.checkers.blackbox.crashes import LOOP_NOTE
 from harness.errors import UserError
-from harness.lines.own_code import OwnCode
 from harness.own_files import file_of
-from harness.record import assertions
+from harness.runs.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.find import located
 from harness.systems.incarnation import make_cluster, source_name

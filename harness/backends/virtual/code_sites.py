@@ -22,13 +22,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from harness.backends.lines import coverage, moved
+from harness.backends.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
+from harness.backends.lines.java.libraries import LibraryFinder, fingerprint
+from harness.backends.lines.own_code import OwnCode
+from harness.backends.lines.table import EMPTY, LineTable, site_error
 from harness.backends.virtual.messages import Binary, BreakpointOffsets, ClassProbes, CoverageHit, JavaClass
 from harness.errors import UserError
-from harness.lines import coverage, moved
-from harness.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
-from harness.lines.java.libraries import LibraryFinder, fingerprint
-from harness.lines.own_code import OwnCode
-from harness.lines.table import EMPTY, LineTable, site_error
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.interleave import named_places
 from nemesis.plan import Plan
@@ -268,7 +268,7 @@ def _read(binary: Binary, tracer_root: Path, own: OwnCode, go_statements: bool) 
     program = binary.program
     if not own.include and not own.has_program(program):
         return None
-    from harness.lines import binaries  # slow to import, and not needed for interpreters
+    from harness.backends.lines import binaries  # slow to import, and not needed for interpreters
 
     with suppress(OSError):  # a program may be executable and yet not readable
         if binary.path == binary.program:

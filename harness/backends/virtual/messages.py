@@ -6,10 +6,10 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from harness.backends.lines.java.probes import ProbedClass
 from harness.backends.restored_files import Restoration
-from harness.images.root import Root
-from harness.lines.java.probes import ProbedClass
-from harness.record.observations import Watch
+from harness.runs.record.observations import Watch
+from harness.systems.containers.images.root import Root
 from nemesis.plan_data import Virtual
 
 BOOT_NS = 1000 * 10**9

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
-from harness.record.results import Reruns
-from harness.record.rows import UNPLANNED
+from harness.runs.record.results import Reruns
+from harness.runs.record.rows import UNPLANNED
 from nemesis.narrative import noun
 
 CRASHES = frozenset({"wipe", "corrupt", "power", "sync_error", "io_error", "kill", "terminate", "upgrade"})

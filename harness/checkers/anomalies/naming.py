@@ -24,7 +24,7 @@ from harness.checkers.blackbox.facts import final_rounds_ns, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
-from harness.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
+from harness.runs.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
 from nemesis.verification import PASSED
 
 LOST = "Lost write"

@@ -36,10 +36,10 @@ from harness.checkers.blackbox.facts import node_of, notes, restarts, shutdown_n
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording, seconds
-from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
-from harness.findings.symptoms import LAST_ERROR
-from harness.record.excuses import Excuse
-from harness.record.results import CheckResult, Violation
+from harness.failures.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
+from harness.failures.findings.symptoms import LAST_ERROR
+from harness.runs.record.excuses import Excuse
+from harness.runs.record.results import CheckResult, Violation
 
 NAME = "crashes"
 ABOUT = "No node panics, fails an assertion, exits on its own or fails to restart, unless its disk was made to fail."

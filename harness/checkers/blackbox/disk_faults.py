@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of, note, restarts
 from harness.checkers.case import Case
-from harness.record.availability import READS, kind_of
-from harness.record.rows import FaultEvent, joint_evidence
+from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.rows import FaultEvent, joint_evidence
 from harness.systems.declared import QUORUM_NOTE
 from nemesis.evidence import NOT_LANDED
 from nemesis.faults.disks import AFFECTED_CALLS

@@ -1,4 +1,4 @@
-"""Decide whether a node's exit or panic is excused, by the rules ``exit/*`` of ``harness/record/excuses.py``.
+"""Decide whether a node's exit or panic is excused, by the rules ``exit/*`` of ``harness/runs/record/excuses.py``.
 
 A process is named NODE or NODE.PROCESS. All times are on the record's clock.
 """

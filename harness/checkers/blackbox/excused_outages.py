@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.facts import declared, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording, seconds
-from harness.record.availability import READS, kind_of
-from harness.record.excuses import Excuse
-from harness.record.rows import FaultEvent
+from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.excuses import Excuse
+from harness.runs.record.rows import FaultEvent
 from nemesis.verification import PASSED, TIMED_OUT
 
 

@@ -33,8 +33,8 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
-from harness.record.availability import READS
-from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.runs.record.availability import READS
+from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.findings import python_tracebacks
-from harness.record.log_lines import LogFile, LogLine
-from harness.record.log_warnings import JAVA_BUGS
+from harness.failures.findings import python_tracebacks
+from harness.runs.record.log_lines import LogFile, LogLine
+from harness.runs.record.log_warnings import JAVA_BUGS
 
 PANIC = "panic"
 ASSERTION = "assertion"

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import listed, shortened
-from harness.record.excuses import Excuse
-from harness.record.results import Violation
-from harness.record.rows import FaultEvent
+from harness.runs.record.excuses import Excuse
+from harness.runs.record.results import Violation
+from harness.runs.record.rows import FaultEvent
 
 MAX_VALUE_LENGTH = 100
 """Messages shorten longer values."""

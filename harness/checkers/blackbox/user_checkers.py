@@ -14,7 +14,7 @@ from harness.checkers.checker import Checker, Inconclusive
 from harness.checkers.recording import Recording
 from harness.errors import UserError
 from harness.masking import Mask
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.runs.record.results import CheckResult, Verdict, Violation
 from harness.systems.declared import checker_name
 from harness.systems.resolve import system_of
 from harness.systems.secret_values import secrets_of

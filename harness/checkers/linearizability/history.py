@@ -19,7 +19,7 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.record.rows import client_name
+from harness.runs.record.rows import client_name
 
 NEVER: Final = 1 << 62
 """``ret`` of a pending operation."""

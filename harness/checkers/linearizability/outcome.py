@@ -11,7 +11,7 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
-from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "linearizability"
 ABOUT = "Some order of the operations that respects real time explains every result."

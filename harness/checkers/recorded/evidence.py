@@ -17,9 +17,9 @@ from harness.checkers.case import Case
 from harness.checkers.recorded.fault_results import facts_of
 from harness.checkers.recording import Recording
 from harness.plugins.registry import plugin_for
-from harness.record.excuses import Excuse, in_one_run
-from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
-from harness.record.rows import UNPLANNED
+from harness.runs.record.excuses import Excuse, in_one_run
+from harness.runs.record.results import CheckResult, Coverage, FaultResult, Verdict
+from harness.runs.record.rows import UNPLANNED
 from nemesis.faults import KINDS, Fault
 from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 

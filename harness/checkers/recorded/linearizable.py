@@ -30,8 +30,8 @@ from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQu
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
-from harness.record.excuses import Excuse, in_one_run
-from harness.record.results import RANK, CheckResult, Coverage, Verdict
+from harness.runs.record.excuses import Excuse, in_one_run
+from harness.runs.record.results import RANK, CheckResult, Coverage, Verdict
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import ModelOperation, as_operation
 

@@ -7,19 +7,19 @@ from typing import Any
 
 import harness
 from harness.api.options import Options
-from harness.bundles.writing import Bundle
 from harness.campaigns.tally import CampaignResult
 from harness.checkers.recording import InjectedFault, Op, Recording
-from harness.compose.variables import Variables
 from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
-from harness.findings.finding import Finding
-from harness.record.explanation import Explanation
-from harness.record.log_lines import LogLine
-from harness.reproducing.replay import ReplayResult
-from harness.reproducing.retest import PlanRetest, RetestResult
-from harness.reproducing.shrinking.shrinker import ShrinkResult
+from harness.failures.bundles.writing import Bundle
+from harness.failures.findings.finding import Finding
+from harness.failures.reproducing.replay import ReplayResult
+from harness.failures.reproducing.retest import PlanRetest, RetestResult
+from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
+from harness.runs.record.explanation import Explanation
+from harness.runs.record.log_lines import LogLine
 from harness.runs.result import RunResult
+from harness.systems.containers.compose.variables import Variables
 from harness.systems.image import Image
 from harness.systems.service import Service
 from harness.systems.system import Node, System

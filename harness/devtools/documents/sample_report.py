@@ -12,8 +12,8 @@ import tempfile
 from pathlib import Path
 
 from harness.paxos.simulated_run import write_simulated_run
-from harness.record.store import write_environment
 from harness.runs.checking import check_run
+from harness.runs.record.store import write_environment
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of

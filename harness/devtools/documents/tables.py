@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.histories.registry import FORMATS
 from harness.checkers.linearizability.models import MODELS
 from harness.checkers.recorded import evidence
 from harness.checkers.registry import BLACK_BOX_CHECKS
@@ -17,9 +18,8 @@ from harness.devtools.documents import api
 from harness.devtools.documents.commands import EXIT_CODES
 from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
-from harness.histories.registry import FORMATS
 from harness.paxos.checkers.registry import CHECKERS
-from harness.record.excuses import RULES
+from harness.runs.record.excuses import RULES
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault

@@ -19,11 +19,11 @@ from msgspec.structs import replace
 
 from harness.devtools.markdown import markdown_table
 from harness.errors import UserError
+from harness.failures.reproducing.replay import Try
+from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
 from harness.paxos.mutation.trial import Trial, first_violation, is_equivalent, plan_for
 from harness.paxos.runners import free, lockstep, simulated
-from harness.record import state_file
-from harness.reproducing.replay import Try
-from harness.reproducing.shrinking.shrinker import ShrinkResult, shrink
+from harness.runs.record import state_file
 from nemesis.plan import SECOND, Plan, Plant
 from paxos_impl.mutants.registry import find, plant
 

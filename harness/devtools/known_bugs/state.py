@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from harness.devtools.known_bugs.rows import Row
-from harness.record import state_file
+from harness.runs.record import state_file
 
 SEARCH = 2
 """The version of the default search. Increase it when a change makes the recorded times meaningless."""

@@ -21,12 +21,12 @@ from harness.campaigns.memory import CampaignMemory, learned_in, remembering
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL, Row
 from harness.devtools.known_bugs.state import SEARCH, Smallest, Trial
 from harness.errors import UserError
-from harness.record.results import Results, Violation, read_results, times_ns
-from harness.reproducing.recorded_runner import RecordedRunner
-from harness.reproducing.shrinking.shrinker import BUDGET as VIRTUAL_BUDGET
-from harness.reproducing.shrinking.shrinker import Shrinker
-from harness.reproducing.shrinking.tactics import BlackBoxTactics
+from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.failures.reproducing.shrinking.shrinker import BUDGET as VIRTUAL_BUDGET
+from harness.failures.reproducing.shrinking.shrinker import Shrinker
+from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.runs.execute import execute
+from harness.runs.record.results import Results, Violation, read_results, times_ns
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
 from harness.systems.find import load, must_have_packages, named
 from nemesis.faults.verify import count_faults

@@ -17,12 +17,12 @@ from typing import Any
 
 import msgspec
 
-from harness.paxos.backends.real.agent_monitor import EXIT_RECORD
+from harness.paxos.backends.processes.agent_monitor import EXIT_RECORD
 from harness.paxos.clients.open_loop import OpenLoop
 from harness.paxos.clients.operator import Operators
 from harness.paxos.system import make_client_config, make_parts
 from harness.paxos.workload import MixedWorkload
-from harness.record.rows import Operation, RowWriter
+from harness.runs.record.rows import Operation, RowWriter
 from nemesis.draws import stream
 from nemesis.plan import Plan, Workload
 from nemesis.port import MemberChange

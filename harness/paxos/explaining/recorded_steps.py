@@ -4,12 +4,12 @@ from collections.abc import Callable, Set
 
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.source import Stack, place, trace_calls
-from harness.record.explanation import Event
-from harness.record.results import Violation
-from reports.counterexample import Counterexample, counterexample
-from reports.explain import FAULT, VERDICT
+from harness.runs.record.explanation import Event
+from harness.runs.record.results import Violation
 from reports.model import ProtocolEvent, RunModel, run_time
-from reports.relevant_steps import SLOT_KINDS
+from reports.paxos.counterexample import Counterexample, counterexample
+from reports.paxos.explain import FAULT, VERDICT
+from reports.paxos.relevant_steps import SLOT_KINDS
 from reports.wording import ballot_name, instant, joined
 
 MAX_VALUES = 3

@@ -11,22 +11,22 @@ from msgspec.structs import replace
 
 from harness.api.listener import Listener
 from harness.api.retest_subject import subject_of
-from harness.bisecting.bisection import Target
-from harness.bisecting.journal import Trial
-from harness.bisecting.metrics import Metric, find_metric
-from harness.bisecting.search import Untestable
-from harness.bisecting.systems import without_faults
 from harness.errors import UserError
+from harness.failures.reproducing.runner import runner_for
 from harness.paxos.gate import scenarios
 from harness.paxos.gate.figures import figures_from
 from harness.paxos.gate.revision import CannotRun, Revision, add_counters, add_meters
 from harness.paxos.meters.requests import Check, Checked, Failed
-from harness.record.own_commit import PACKAGE_ROOT
+from harness.regression.bisecting.bisection import Target
+from harness.regression.bisecting.journal import Trial
+from harness.regression.bisecting.metrics import Metric, find_metric
+from harness.regression.bisecting.search import Untestable
+from harness.regression.bisecting.systems import without_faults
 from harness.regression.builds import BuildFailed, PrivateTree
 from harness.regression.gate import PLANS
 from harness.regression.repository import Commit, Repository
-from harness.reproducing.runner import runner_for
 from harness.runs.plan_file import without_defaults
+from harness.runs.record.own_commit import PACKAGE_ROOT
 from nemesis.plan import Plan, decode_plan
 from nemesis.reproducer import Reproducer, Symptom
 

@@ -6,8 +6,8 @@ from pathlib import Path
 from harness.paxos.gate.revision import CannotRun, Revision, run_torture
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Check, Checked, Failed
-from harness.record.store import new_run_directory
 from harness.regression.result import Broken
+from harness.runs.record.store import new_run_directory
 
 
 def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broken:

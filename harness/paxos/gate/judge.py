@@ -33,13 +33,13 @@ from harness.paxos.gate.search import Search
 from harness.paxos.gate.server_search import ServerSearch
 from harness.paxos.gate.session import Moment, Session, Violated
 from harness.paxos.meters.requests import Check, Failed
-from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import Change, find_change
 from harness.regression.changed_lines import Line
 from harness.regression.checkout import check_out
 from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.repository import Repository
 from harness.regression.result import Broken, Comparison, GateResult
+from harness.runs.record.own_commit import PACKAGE_ROOT
 from harness.temporary import TemporaryDirectory, remove_leftovers
 
 # When each stage must end, as a share of the budget. On two idle cores the measurements need far less.

@@ -8,10 +8,10 @@ from harness.paxos.gate.figures import figures_from
 from harness.paxos.gate.revision import Revision
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import Check, Checked, Failed
-from harness.record.figures import Figures, pooled
 from harness.regression.decision import compare_virtual
 from harness.regression.gate import BASELINE, PLANS, SALT_SEED_STEP, hash_of_plans, read_baseline
 from harness.regression.result import Comparison, Finding
+from harness.runs.record.figures import Figures, pooled
 from nemesis.plan import decode_plan
 
 ROUNDS = (40, 120, 240)

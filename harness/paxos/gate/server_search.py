@@ -7,8 +7,8 @@ from pathlib import Path
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.paxos.gate.revision import run_torture
 from harness.paxos.gate.session import Session
-from harness.record.store import new_run_directory
 from harness.regression.result import Broken
+from harness.runs.record.store import new_run_directory
 from reports.wording import count
 
 SYSTEM = "paxos_server"

@@ -9,10 +9,15 @@ from harness.regression.repository import Repository
 PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
 SYSTEM = "paxos_impl/"
 """The code that agents and clients run. The search aims at its changed lines."""
-SURROUNDINGS = ("harness/paxos/", "harness/ipc/", "nemesis/", "harness/plugins/paxos.toml", "constraints.txt")
+SURROUNDINGS = ("harness/paxos/", "harness/backends/ipc/", "nemesis/", "harness/plugins/paxos.toml", "constraints.txt")
 """What configures, hosts and checks the system."""
 UNUSED = ("paxos_impl/mutants/", "harness/paxos/mutation/")
-REAL_PROCESSES = ("paxos_impl/process/", "paxos_impl/ipc/", "harness/ipc/", "harness/paxos/backends/real/")
+REAL_PROCESSES = (
+    "paxos_impl/process/",
+    "paxos_impl/ipc/",
+    "harness/backends/ipc/",
+    "harness/paxos/backends/processes/",
+)
 LIBRARY = ("paxos_impl/process/", "paxos_impl/calls.py", "paxos_impl/comparing.py", "paxos_impl/settings.py")
 """What the library's TCP server has besides the protocol."""
 

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from harness.record.rows import FaultEvent, Operation
+from harness.paxos.meters.rows import FaultEvent, Operation
 
 HITS_VARIABLE = "TORTURE_GATE_HITS"
 """Names the file in which probes mark the lines that have run."""

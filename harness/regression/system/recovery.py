@@ -5,12 +5,12 @@ from collections.abc import Callable, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from harness.record.figures import Figures
 from harness.regression.decision import compare_virtual
 from harness.regression.measure import Measured, measure
 from harness.regression.result import Comparison, Finding
 from harness.regression.system_plans import DURATION_NS, PLANS, system_plan
 from harness.runs.plan_file import complete_plan
+from harness.runs.record.figures import Figures
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.plan import Plan
 

@@ -7,10 +7,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
-from harness.findings.signature import Signature
-from harness.lines.coverage import Coverage
-from harness.record.figures import Figures
+from harness.failures.findings.signature import Signature
 from harness.regression.builds import BuildWorkers, OtherBuildRan, Place
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
@@ -20,6 +19,7 @@ from harness.regression.system.changed_functions import ChangedNumbers, lines_to
 from harness.regression.system.costs import COSTS, SCENARIOS, Amounts, CostRun, measure_costs
 from harness.regression.system.recovery import compare_recovery, measure_plan, numbered_plan
 from harness.regression.system.search import Search
+from harness.runs.record.figures import Figures
 from harness.runs.system_plan import PlanOptions
 
 FIRST_SEARCH_SHARE = 0.25

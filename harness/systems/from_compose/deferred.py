@@ -10,9 +10,9 @@ from typing import Self
 
 from msgspec.structs import asdict
 
-from harness.compose.interpolation import variable_names
-from harness.compose.project import Project
-from harness.compose.words import split_command
+from harness.systems.containers.compose.interpolation import variable_names
+from harness.systems.containers.compose.project import Project
+from harness.systems.containers.compose.words import split_command
 from harness.systems.image import Image
 
 

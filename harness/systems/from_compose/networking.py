@@ -7,11 +7,11 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from harness.compose.interpolation import split_template
-from harness.compose.long_syntax import as_mapping
-from harness.compose.project import Project
-from harness.compose.text_file import read_text
 from harness.errors import UserError
+from harness.systems.containers.compose.interpolation import split_template
+from harness.systems.containers.compose.long_syntax import as_mapping
+from harness.systems.containers.compose.project import Project
+from harness.systems.containers.compose.text_file import read_text
 from harness.systems.from_compose.deferred import deferred_text
 from harness.systems.from_compose.translation import Translation
 from harness.systems.image import HOSTNAME

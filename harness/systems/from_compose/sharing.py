@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.compose.project import Project
+from harness.systems.containers.compose.project import Project
 from harness.systems.from_compose.data_paths import CONFIGURATION, looks_like_data
 from harness.systems.from_compose.storage import Shareable
 from harness.systems.from_compose.translation import Translation

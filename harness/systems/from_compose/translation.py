@@ -5,11 +5,11 @@ from collections.abc import Iterator
 
 import msgspec
 
-from harness.compose.interpolation import escaped
-from harness.compose.long_syntax import as_mapping
-from harness.compose.model import Definition, EnvFile
-from harness.compose.project import Project
-from harness.images.cache import FILE_NAME, local_image
+from harness.systems.containers.compose.interpolation import escaped
+from harness.systems.containers.compose.long_syntax import as_mapping
+from harness.systems.containers.compose.model import Definition, EnvFile
+from harness.systems.containers.compose.project import Project
+from harness.systems.containers.images.cache import FILE_NAME, local_image
 from harness.systems.from_compose.deferred import DeferredEnvironment, deferred_text, deferred_words
 from harness.systems.from_compose.storage import Storage
 from harness.systems.image import HOSTNAME, Image

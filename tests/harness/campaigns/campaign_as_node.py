@@ -44,7 +44,7 @@ class Campaigns:
     def add(self, member, acknowledge):
         from harness.campaigns.campaign import run_campaign
         from harness.campaigns.tasks import Task
-        from tests.harness.reproducing import bug_model
+        from tests.harness.failures.reproducing import bug_model
 
         rule = f"bug/{json.dumps(member)}"
         bug_model.BUGS["new"] = (bug_model.Symptom(rule, bug_model.CRASH, rule, rule), {"disk_full"})
@@ -72,8 +72,8 @@ class Campaigns:
 def serve(address, folder):
     sys.path.insert(0, str(ROOT))
     from harness.campaigns import views
-    from harness.reproducing.shrinking import output
-    from tests.harness.reproducing.bug_model import BugModel
+    from harness.failures.reproducing.shrinking import output
+    from tests.harness.failures.reproducing.bug_model import BugModel
 
     output.runner_for = lambda _: BugModel()
     views.LivePage.write = lambda *_: None  # pages take long, and are made again from the database

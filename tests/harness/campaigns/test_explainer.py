@@ -11,10 +11,10 @@ from harness.campaigns import clock
 from harness.campaigns.explain_job import run_explain_job
 from harness.campaigns.explainer import Explainer
 from harness.commands.campaign_output import campaign_summary, print_campaign
-from harness.findings.finding import NEW, Finding
-from harness.reproducing.runner import runner_for
+from harness.failures.findings.finding import NEW, Finding
+from harness.failures.reproducing.runner import runner_for
 from nemesis.reproducer import Symptom
-from tests.harness.explaining.test_explain import KILL, SLOW_DISK, run
+from tests.harness.failures.explaining.test_explain import KILL, SLOW_DISK, run
 
 pytestmark = pytest.mark.slow
 PAXOS = {"mutant": "P01", "strategy": "calm", "nodes": 3, "duration": "300ms", "jobs": 1}

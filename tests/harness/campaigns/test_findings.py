@@ -13,20 +13,20 @@ from harness.campaigns.shrink_budget import ShrinkBudget
 from harness.campaigns.shrink_job import ShrinkJob, run_shrink_job
 from harness.campaigns.tasks import Task
 from harness.campaigns.triage import Triage
+from harness.campaigns.workers.pool import local_executor
 from harness.commands.campaign_output import campaign_summary
-from harness.findings.grouping import Grouping, Member
-from harness.findings.known import Known, read_known
-from harness.findings.signature import Signature, Step
-from harness.findings.symptoms import Failure
-from harness.reproducing.retest import Retest, chance_of_passing
-from harness.reproducing.shrinking.shrinker import Shrinker
-from harness.reproducing.trials import Trials
-from harness.workers.pool import local_executor
+from harness.failures.findings.grouping import Grouping, Member
+from harness.failures.findings.known import Known, read_known
+from harness.failures.findings.signature import Signature, Step
+from harness.failures.findings.symptoms import Failure
+from harness.failures.reproducing.retest import Retest, chance_of_passing
+from harness.failures.reproducing.shrinking.shrinker import Shrinker
+from harness.failures.reproducing.trials import Trials
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload, load_plan
 from nemesis.reproducer import Reproducer
 from reports.campaign import write_campaign_page
-from tests.harness.reproducing.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of
+from tests.harness.failures.reproducing.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of
 
 NOISE = ("pause delay drop", "power delay", "drop pause")
 EPISODES = (
@@ -42,7 +42,7 @@ EPISODES = (
 @pytest.fixture(autouse=True)
 def _model_stores_the_shrunk_runs(monkeypatch, request):
     if "paxos" not in request.node.name:
-        monkeypatch.setattr("harness.reproducing.shrinking.output.runner_for", lambda _: BugModel())
+        monkeypatch.setattr("harness.failures.reproducing.shrinking.output.runner_for", lambda _: BugModel())
 
 
 def campaign(store, *bugs, episodes=EPISODES, **options):

@@ -8,7 +8,7 @@ import pytest
 import harness
 from harness.backends.probe.abilities import abilities, why_no_virtual_time
 from harness.errors import UserError
-from harness.record.search_files import read_search, read_sites
+from harness.runs.record.search_files import read_search, read_sites
 from nemesis.faults import Fault
 from nemesis.narrative import narrative
 

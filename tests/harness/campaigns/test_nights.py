@@ -23,10 +23,10 @@ from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import Task
 from harness.campaigns.views import write_all_reports
 from harness.errors import Disturbed, UserError
-from harness.record.campaign_database import CampaignDatabase, is_campaign, is_running
-from harness.record.results import Verdict
+from harness.runs.record.campaign_database import CampaignDatabase, is_campaign, is_running
+from harness.runs.record.results import Verdict
 from nemesis.plan import load_plan
-from tests.harness.reproducing.bug_model import BugModel, plan_of
+from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
 
 NOISE = ("pause delay drop", "power delay", "drop pause")
 FAILING = "disk_full pause"
@@ -35,7 +35,7 @@ HARMLESS = "delay"
 
 @pytest.fixture(autouse=True)
 def _model_stores_the_shrunk_runs(monkeypatch):
-    monkeypatch.setattr("harness.reproducing.shrinking.output.runner_for", lambda _: BugModel())
+    monkeypatch.setattr("harness.failures.reproducing.shrinking.output.runner_for", lambda _: BugModel())
     monkeypatch.setattr(setbacks, "FIRST_PAUSE_S", 0.01)
 
 

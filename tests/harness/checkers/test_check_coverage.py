@@ -2,9 +2,9 @@ import json
 
 import pytest
 
+from harness.checkers.histories.files import check_file
 from harness.checkers.recording import Recording
-from harness.histories.files import check_file
-from harness.record.rows import FaultEvent
+from harness.runs.record.rows import FaultEvent
 from reports.loading import load
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 

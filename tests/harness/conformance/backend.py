@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.entry import BackendEntry
 from harness.checkers.verdict import assemble
-from harness.clients import black_box, courier, final_reads, finale, processes, streams, survey, verifier
-from harness.clients.external import NotConnected
-from harness.record.rows import RowWriter
 from harness.runs.black_box import BlackBoxProcedure
+from harness.runs.clients import black_box, courier, final_reads, finale, processes, streams, survey, verifier
+from harness.runs.clients.external import NotConnected
+from harness.runs.record.rows import RowWriter
 from harness.runs.run import Run
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.system import Cluster, Node, Refused, System

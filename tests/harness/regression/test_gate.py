@@ -178,7 +178,7 @@ def test_baseline_recorded_for_different_plans_is_inconclusive(stored: tuple[Pat
 
 
 def test_hanging_run_saves_only_its_plan(plans: list[Plan], tmp_path: Path) -> None:
-    from harness.record.figures import NOTHING
+    from harness.runs.record.figures import NOTHING
 
     hung = Measurement(((Measured(NOTHING, "harness/hang", "it did not end"),),))
     (broken,) = broken_runs(plans, hung, tmp_path)

@@ -6,10 +6,10 @@ import shutil
 import pytest
 
 from benchmarks.bisection.project import BUILD, source, write_history
+from harness.backends.lines.coverage import Coverage, ProgramCoverage, from_bits, pack_outline, to_bits
+from harness.backends.lines.table import Function, Line, Outline
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
-from harness.lines.coverage import Coverage, ProgramCoverage, from_bits, pack_outline, to_bits
-from harness.lines.table import Function, Line, Outline
 from harness.regression.change import find_change
 from harness.regression.system.changed_functions import all_but, changed_numbers, executed_lines, lines_to_aim_at
 from nemesis.storm.episode import Episode, Opening

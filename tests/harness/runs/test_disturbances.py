@@ -8,7 +8,7 @@ import psutil
 import pytest
 
 from harness.errors import Disturbed
-from harness.reproducing.recorded_runner import RecordedRunner
+from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.runs import watchdog
 from harness.runs.execute import execute
 from tests.harness.runs.habits import BACKENDS, plan_with, violations

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
+from harness.checkers.histories.export import export_run
+from harness.checkers.histories.files import check_file
 from harness.errors import UserError
-from harness.histories.export import export_run
-from harness.histories.files import check_file
-from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
+from harness.runs.record.rows import RecordedRun
 from harness.systems.find import load, named
 from nemesis.plan import MILLISECOND
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations

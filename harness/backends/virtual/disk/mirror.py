@@ -17,8 +17,8 @@ from harness.backends.disk_model.ranges import written_ranges
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.mappings import Mappings
 from harness.backends.virtual.kernel.machine import Machine
-from harness.images.layers import resolve_in
-from harness.images.root import Root
+from harness.systems.containers.images.layers import resolve_in
+from harness.systems.containers.images.root import Root
 from nemesis.port import Evidence
 
 

@@ -11,13 +11,13 @@ import struct
 from collections.abc import Callable
 from pathlib import Path
 
+from harness.backends.lines.elf import Elf
 from harness.backends.virtual.kernel import x86_64
 from harness.backends.virtual.kernel.injected_code import ADDRESSES, CODE, DATA, MACHINE_CODE, SLICE_END, VDSO_FUNCTIONS
 from harness.backends.virtual.kernel.seccomp import libc
 from harness.backends.virtual.kernel.tracee import FIRST_RESULT, Thread
 from harness.backends.virtual.kernel.x86_64 import PAGE
 from harness.backends.virtual.messages import BOOT_NS
-from harness.lines.elf import Elf
 
 WALL_CLOCKS = (0, 5, 8, 11)
 """CLOCK_REALTIME, and its coarse, alarm and TAI variants."""

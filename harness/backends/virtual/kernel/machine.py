@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from harness.backends.virtual.kernel.interfaces import InterleavingInterface, ObserverInterface, SupervisorInterface
     from harness.backends.virtual.kernel.scheduler import Scheduler
     from harness.backends.virtual.network.links import Network
-    from harness.images.root import Root
+    from harness.systems.containers.images.root import Root
 
 TIME_SLICE_NS = 3_000_000
 """The time slice of each simulated busy loop that competes for the node's core during the fault ``hog``."""

@@ -24,7 +24,7 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.network.socket_options import Key, Options
 from harness.backends.virtual.network.withholding import Withholding
 from harness.masking import Mask
-from harness.record.scrubbing import WIRE
+from harness.runs.record.scrubbing import WIRE
 from nemesis.links import UNTOUCHED, Links
 from nemesis.plan_data import Virtual
 

@@ -14,7 +14,7 @@ from harness.backends.virtual.observing.copies import Copies, read_file
 from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.values import Hit, value_words
 from harness.masking import CONTEXT_BYTES
-from harness.record.observations import (
+from harness.runs.record.observations import (
     MAX_CONTENT_BYTES,
     CopyChange,
     FileCall,

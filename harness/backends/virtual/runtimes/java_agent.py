@@ -1,4 +1,4 @@
-"""The tracer's side of ``assembly/java_agent.s``, which gives a JVM classes with probes (``harness.lines.java``).
+"""The tracer's side of ``assembly/java_agent.s``, which gives a JVM classes with probes (``harness.backends.lines.java``).
 
 Every probe calls the agent, which checks the probe's *flag*: a byte that the tracer sets and clears like a breakpoint.
 The check is native code for two reasons. The JVM cannot see its outcome, so coverage and triggers change neither its

@@ -11,7 +11,7 @@ import psutil
 
 from harness.backends.virtual.messages import ThreadState
 from harness.backends.virtual.runtimes.record import executable
-from harness.images.layers import resolve_in
+from harness.systems.containers.images.layers import resolve_in
 
 
 class Region(NamedTuple):

@@ -4,6 +4,9 @@ from collections.abc import Callable
 from contextlib import closing
 from posixpath import basename
 
+from harness.backends.lines.elf import MALFORMED, Elf
+from harness.backends.lines.go_table import find_go_table, is_go
+from harness.backends.lines.own_code import OwnCode
 from harness.backends.virtual.messages import ProcessState, Stop
 from harness.backends.virtual.stacks.go import GoProgram
 from harness.backends.virtual.stacks.jvm import jvm_stacks
@@ -12,9 +15,6 @@ from harness.backends.virtual.stacks.process import StoppedProcess, host_pids
 from harness.backends.virtual.stacks.python import is_python, python_stacks
 from harness.backends.virtual.stacks.stack import Stack, Stacks
 from harness.backends.virtual.stacks.tools import NoStacks, ToolUnusable
-from harness.lines.elf import MALFORMED, Elf
-from harness.lines.go_table import find_go_table, is_go
-from harness.lines.own_code import OwnCode
 
 _Method = Callable[[StoppedProcess, OwnCode], list[Stack]]
 

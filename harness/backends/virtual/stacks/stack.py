@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple
 
-from harness.lines.own_code import STORAGE
-from harness.record.explanation import Frame
+from harness.backends.lines.own_code import STORAGE
+from harness.runs.record.explanation import Frame
 
 MAX_DEPTH = 64
 

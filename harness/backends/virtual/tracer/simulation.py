@@ -61,8 +61,8 @@ from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracer.watchdog import Looping
 from harness.errors import Disturbed
 from harness.masking import Mask, secrets_of_program
-from harness.record import assertions
-from harness.record.file_operations import write_file_operations
+from harness.runs.record import assertions
+from harness.runs.record.file_operations import write_file_operations
 from harness.secret_files import secrets_in_texts
 from nemesis.children import Child
 from nemesis.faults.messages import CLIENTS

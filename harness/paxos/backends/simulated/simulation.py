@@ -20,8 +20,8 @@ from harness.paxos.backends.simulated.final_reads import compare_learners
 from harness.paxos.backends.simulated.observer import Recording, Stopped
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
-from harness.record.results import Violation
-from harness.record.rows import UNPLANNED, FaultEvent
+from harness.runs.record.results import Violation
+from harness.runs.record.rows import UNPLANNED, FaultEvent
 from nemesis.plan import SECOND, Plan
 
 COLLECT_AFTER = 500_000

@@ -7,13 +7,13 @@ import sys
 
 import pytest
 
+from harness.backends.lines.coverage import from_bits, read_coverage
 from harness.errors import UserError
-from harness.lines.coverage import from_bits, read_coverage
-from harness.reproducing.runner import runner_for
-from harness.reproducing.shrinking.narrowing import narrow_interleavings
-from harness.reproducing.shrinking.shrinker import Shrinker
-from harness.reproducing.shrinking.state import ShrinkState
-from harness.reproducing.shrinking.tactics import BlackBoxTactics
+from harness.failures.reproducing.runner import runner_for
+from harness.failures.reproducing.shrinking.narrowing import narrow_interleavings
+from harness.failures.reproducing.shrinking.shrinker import Shrinker
+from harness.failures.reproducing.shrinking.state import ShrinkState
+from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions

@@ -13,8 +13,8 @@ import harness
 from harness.backends.contract import CannotRun
 from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.errors import UserError
-from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
+from harness.runs.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.find import BUNDLED
 from nemesis.faults import Fault

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from harness.checkers.blackbox import failovers
-from harness.record.results import CheckResult, Verdict
-from harness.record.rows import FaultEvent
+from harness.runs.record.results import CheckResult, Verdict
+from harness.runs.record.rows import FaultEvent
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from harness.checkers.blackbox import lost_writes
 from harness.checkers.calls import Call
-from harness.record.results import CheckResult, Verdict
-from harness.record.rows import FaultEvent
+from harness.runs.record.results import CheckResult, Verdict
+from harness.runs.record.rows import FaultEvent
 from tests.harness.checkers.blackbox.recordings import Run
 
 END_NS = 1000

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from harness.devtools.documents.rules import Rule, checkers_with_rules, rules_of
-from harness.record import excuses
+from harness.runs.record import excuses
 
 ROOT = Path(__file__).parents[4]
 

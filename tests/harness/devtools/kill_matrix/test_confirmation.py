@@ -18,10 +18,10 @@ from harness.devtools.kill_matrix.confirmation import (
     read_confirmations,
     table,
 )
+from harness.failures.reproducing.replay import Try, lockstep, simulated
+from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import Task, Trial, run_trial
-from harness.reproducing.replay import Try, lockstep, simulated
-from harness.reproducing.shrinking.shrinker import shrink
 from nemesis.plan import SECOND, Plan
 from paxos_impl.mutants.registry import all_mutants, find, hash_of
 

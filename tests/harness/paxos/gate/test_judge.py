@@ -14,8 +14,8 @@ from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract
 from harness.paxos.meters.requests import Check
-from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import TARGET_VARIABLES
+from harness.runs.record.own_commit import PACKAGE_ROOT
 from nemesis.plan import decode_plan
 from paxos_impl.process.files import DirectoryFiles
 from tests.harness.regression.repositories import commit, new_repository
@@ -23,7 +23,6 @@ from tests.harness.regression.repositories import commit, new_repository
 IN_VERSION_0_3 = {
     "harness.paxos.backends.simulated.disk",
     "harness.paxos.backends.simulated.simulation",
-    "harness.record.rows",
     "harness.runs.execute",
     "nemesis.plan",
     "nemesis.strategies",
@@ -120,7 +119,9 @@ def test_every_scenario_is_a_valid_plan():
 def test_meters_import_only_released_modules():
     """Otherwise they could not measure an older base."""
     for file in (PACKAGE_ROOT / "harness/paxos/meters").glob("*.py"):
-        imports = [node.module for node in ast.walk(ast.parse(file.read_text())) if isinstance(node, ast.ImportFrom)]
+        tree = ast.parse(file.read_text())
+        tree.body = [node for node in tree.body if not ast.unparse(node).startswith("if TYPE_CHECKING:")]
+        imports = [node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)]
         ours = {name for name in imports if name.startswith(sources.PACKAGES)}
         assert {name for name in ours if not name.startswith("harness.paxos.meters")} <= IN_VERSION_0_3
 

@@ -10,9 +10,9 @@ import pytest
 
 from harness.api.listener import Listener
 from harness.api.planning import given_plan
+from harness.backends.lines.coverage import read_coverage
+from harness.backends.lines.own_code import OwnCode
 from harness.backends.virtual.code_sites import CodeSites, known_coverage
-from harness.lines.coverage import read_coverage
-from harness.lines.own_code import OwnCode
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions

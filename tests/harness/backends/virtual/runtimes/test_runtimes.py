@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from harness.backends.contract import CannotRun
+from harness.backends.lines.coverage import read_coverage
+from harness.backends.lines.own_code import OwnCode
 from harness.backends.virtual.code_sites import CodeSites, known_coverage
-from harness.lines.coverage import read_coverage
-from harness.lines.own_code import OwnCode
 from tests.harness.backends.virtual.test_code_sites import SYSTEM, reached
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("virtual_time")]

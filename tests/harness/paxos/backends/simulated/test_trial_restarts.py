@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from harness.backends import memory as memory_directories
+from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.simulated.simulation import Simulation, simulate
-from harness.reproducing.shrinking.shrinker import shrink
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Limits, Plan, Plant, Workload
 from nemesis.strategies import generate

@@ -1,0 +1,261 @@
+"""The harness's handle on a tracer.
+
+Tracers are forked by a launcher process (``tracer/main.py``) that exits with the harness.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import pickle
+import select
+import signal
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from multiprocessing.connection import Connection, wait
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from harness.backends.contract import BackendError, LimitReached, RunDisturbed
+from harness.backends.ipc.syscalls import pidfd_send_signal
+from harness.backends.python_command import ROOT
+from harness.backends.restored_files import RESTORATION
+from harness.backends.virtual.kernel import x86_64
+from harness.backends.virtual.messages import (
+    BOOT_NS,
+    Binary,
+    BreakpointOffsets,
+    ClassProbes,
+    Descriptor,
+    JavaClass,
+    LimitExceeded,
+    LoopingThread,
+    Reply,
+    Request,
+    Setup,
+    Stop,
+    Unsupported,
+    receive_descriptor,
+)
+from harness.errors import Disturbed
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.remote import RemoteSimulation
+
+USE_BOXES = "Run it in real time instead: torture run --system …"
+TRACER_KILLED = "the tracer was killed from outside, perhaps for lack of memory"
+LAUNCH_S = 60
+EXIT_S = 2.0
+MAX_LAUNCHERS = 4
+_INHERITED = ("HOME", "USER", "LD_LIBRARY_PATH", "PYTHONHOME")
+# A script that sets ADDR_NO_RANDOMIZE and executes its arguments
+_WITHOUT_RANDOM_ADDRESSES = f"""
+import ctypes, os, sys
+if ctypes.CDLL(None).personality({x86_64.NO_ADDRESS_RANDOMIZATION}) < 0:
+    sys.exit("torture: address randomization cannot be turned off; see torture doctor")
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+# PR_SET_PDEATHSIG. A launcher exits when its socket closes, but not if it is stopped.
+_DIE_WITH_PARENT = f"import ctypes; ctypes.CDLL(None).prctl(1, {signal.SIGKILL:d})"
+# The launcher's main script. It gets the harness's import path as text, since it does not inherit the environment.
+_LAUNCH = (
+    "import os, socket, sys, time; began_s = time.time(); sys.path[:] = {paths!r}; "
+    "from harness.backends.virtual.tracer.main import launch_tracers; "
+    "launch_tracers(socket.socket(fileno=os.dup(0)), {packages!r}, began_s)"
+)
+
+
+class _Launcher(NamedTuple):
+    process: subprocess.Popen[bytes]
+    requests: socket.socket
+
+
+_launchers: dict[tuple[int, str], _Launcher] = {}
+"""Keyed by the id of the process that started the launcher, and the code that it runs."""
+_lock = threading.Lock()
+
+
+def _launcher(packages: tuple[str, ...]) -> socket.socket:
+    """Return the socket of a launcher that has imported these packages. Starts one if necessary."""
+    paths = [os.path.abspath(path) for path in sys.path if path and Path(path).exists()]  # noqa: PTH100
+    preloaded = [name for name in packages if name != "antithesis"]  # that SDK chooses its output file at import time
+    code = _LAUNCH.format(paths=paths if str(ROOT) in paths else [*paths, str(ROOT)], packages=preloaded)
+    key = (os.getpid(), code)
+    with _lock:
+        if key in _launchers and _launchers[key].process.poll() is not None:
+            _launchers.pop(key).requests.close()
+        if key not in _launchers:
+            stop_launchers(keep=MAX_LAUNCHERS - 1)
+            _launchers[key] = _start_launcher(code)
+        return _launchers[key].requests
+
+
+def _start_launcher(code: str) -> _Launcher:
+    """Run ``code`` in a Python whose addresses and hashes are always the same. Its standard input is the socket."""
+    near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    kept = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+    environment = kept | {"PYTHONHASHSEED": "0", "LANG": "C.UTF-8", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
+    environment["GLIBC_TUNABLES"] = "glibc.pthread.rseq=0"  # client threads could not register for rseq
+    environment["LD_BIND_NOW"] = "1"  # runtimes/cpython.py can replace only pointers to libc that are already resolved
+    script = _WITHOUT_RANDOM_ADDRESSES
+    if threading.current_thread() is threading.main_thread():  # another thread may end before its process
+        script = _DIE_WITH_PARENT + script
+    wrapper = [sys.executable, "-S", "-P", "-c", script]
+    command = [*wrapper, sys.executable, "-P", "-c", code]
+    with far:
+        process = subprocess.Popen(
+            command, stdin=far.fileno(), stdout=subprocess.DEVNULL, env=environment, cwd="/", process_group=0
+        )
+    return _Launcher(process, near)
+
+
+def _continue_launchers() -> None:
+    """Undo a stop from outside, which would hold up every later run."""
+    for (owner, _), (process, _) in list(_launchers.items()):
+        if owner == os.getpid() and process.poll() is None:
+            os.killpg(process.pid, signal.SIGCONT)
+
+
+@atexit.register
+def stop_launchers(keep: int = 0) -> None:
+    """Stop this process's launchers and their tracers, except for the newest ``keep``."""
+    keys = [(owner, code) for owner, code in _launchers if owner == os.getpid()]
+    for key in keys[: max(0, len(keys) - keep)]:
+        process, requests = _launchers.pop(key)
+        requests.close()
+        process.kill()
+        process.wait()
+
+
+def remote_simulation(send: Callable[[Request], Any]) -> RemoteSimulation:
+    """Return the tracer's interface. Each of its methods passes a request to ``send``."""
+    from harness.backends.virtual.remote import RemoteSimulation  # it can be imported only on Linux
+
+    return RemoteSimulation(send)
+
+
+class Tracer:
+    """Call ``begin`` once, and then the methods of ``simulation``.
+
+    ``packages``: the modules that the clients import.
+    """
+
+    def __init__(self, packages: tuple[str, ...]) -> None:
+        self._socket, far = socket.socketpair()
+        self._connection = Connection(os.dup(self._socket.fileno()))
+        self._heartbeat_pipe, heartbeat_writer = os.pipe()
+        self._pidfd: int | None = None
+        self.simulation = remote_simulation(self.call)
+        self.reply = Reply(None, BOOT_NS, [], [])
+        """The reply to the latest call."""
+        # Callbacks that say where a newly loaded binary or class gets breakpoints; see ``code_sites.py``.
+        self.answer: Callable[[Binary, Path], BreakpointOffsets | None] = lambda binary, tracer_root: None
+        self.answer_java: Callable[[JavaClass, Path], ClassProbes | None] = lambda loaded, tracer_root: None
+        self.on_stop: Callable[[Stop], None] = lambda stop: None
+        self.name_place: Callable[[LoopingThread], str] = lambda looping: looping.name
+        self.heartbeats = 0
+        """Increases while the tracer makes progress in a long call."""
+        try:
+            output = sys.__stdout__.fileno() if sys.__stdout__ else 2
+            socket.send_fds(_launcher(packages), [b"!"], [far.fileno(), heartbeat_writer, output])
+        except ConnectionError:
+            pass  # the launcher has just died, which ``begin`` reports
+        finally:
+            far.close()
+            os.close(heartbeat_writer)
+
+    def begin(self, setup: Setup) -> None:
+        """Wait for the tracer to start, and send it the setup.
+
+        Like all calls, this may raise LimitReached, RunDisturbed or BackendError.
+        """
+        # A new launcher first imports the clients' packages, which can take long.
+        while not wait([self._socket], 1) and self.heartbeats < LAUNCH_S:
+            self.heartbeats += 1
+            _continue_launchers()
+        if self._socket.recv(1, socket.MSG_PEEK) != b"!":
+            self._receive()  # it has sent an error instead of its pidfd, and this raises it
+        self._pidfd = receive_descriptor(self._socket)
+        self._send(setup._replace(restoration=RESTORATION.get()))
+
+    def _send(self, message: object) -> None:
+        try:
+            self._connection.send(message)
+        except ConnectionError:
+            raise RunDisturbed(TRACER_KILLED) from None
+
+    def call(self, request: Request) -> Any:
+        with suppress(OSError):  # if the tracer has ended, its last message says why
+            self._connection.send_bytes(pickle.dumps(request))
+            for argument in request.arguments:
+                if type(argument) is Descriptor:
+                    socket.send_fds(self._socket, [b"!"], [argument])
+        self.reply = self._receive()
+        return self.reply.result
+
+    def _receive(self) -> Reply:
+        """Wait for the reply to a call, and answer the tracer's questions meanwhile."""
+        while isinstance(reply := self._next_message(), Binary | JavaClass | LoopingThread | Stop):
+            tracer_root = Path(f"/proc/{self.pid}/root")
+            if isinstance(reply, Stop):
+                self.on_stop(reply)
+                self._send(None)
+            elif isinstance(reply, LoopingThread):
+                self._send(self.name_place(reply))
+            elif isinstance(reply, Binary):
+                self._send(self.answer(reply, tracer_root))
+            else:
+                self._send(self.answer_java(reply, tracer_root))
+        if isinstance(reply, Reply):
+            return reply
+        if isinstance(reply, LimitExceeded):
+            raise LimitReached(str(reply))
+        if isinstance(reply, Unsupported):
+            raise LimitReached(f"this program cannot run in virtual time: {reply}. {USE_BOXES}")
+        if isinstance(reply, Disturbed):
+            raise RunDisturbed(str(reply))
+        raise BackendError(f"the tracer has failed:\n{reply}")
+
+    def _next_message(self) -> Reply | Binary | Exception:
+        """Count heartbeats until the tracer sends a message or dies."""
+        poll = select.poll()
+        poll.register(self._socket, select.POLLIN)
+        poll.register(self._heartbeat_pipe, select.POLLIN)
+        while True:
+            has_message = any(fd != self._heartbeat_pipe for fd, _ in poll.poll())
+            if has_message or not os.read(self._heartbeat_pipe, 4096):
+                break
+            self.heartbeats += 1
+        try:
+            message: Reply | Binary | Exception = pickle.loads(self._connection.recv_bytes())
+        except (EOFError, OSError):
+            raise RunDisturbed(TRACER_KILLED) from None
+        return message
+
+    @property
+    def pid(self) -> int:
+        """The tracer's id outside its namespace, from the line ``Pid: 4711`` that describes its pidfd."""
+        _, _, after_label = Path(f"/proc/self/fdinfo/{self._pidfd}").read_text().partition("Pid:")
+        return int(after_label.split()[0])
+
+    def kill(self) -> None:
+        """Kill the tracer. The kernel then kills every process in its namespace."""
+        pidfd = self._pidfd  # another thread may close it
+        if pidfd is None:
+            return
+        with suppress(OSError):
+            pidfd_send_signal(pidfd, signal.SIGKILL)
+
+    def close(self) -> None:
+        self.kill()
+        self._connection.close()
+        self._socket.close()
+        os.close(self._heartbeat_pipe)
+        if self._pidfd is not None:
+            wait([self._pidfd], EXIT_S)
+            os.close(self._pidfd)
+            self._pidfd = None

@@ -1,0 +1,173 @@
+"""Choose how to read and check a history file. ``torture check FILE`` calls ``check_file``.
+
+It takes the first of three routes that applies:
+
+1. An export of one of our runs is checked as that run was (``exported_runs``).
+2. A long history of registers takes a fast path (``long_registers``).
+3. Any other file is read whole (``reader``) and then checked (``checking``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.checkers.consistency.check import HINT_OPERATIONS, weaker_levels
+from harness.checkers.histories.checking import CheckOptions, Origin, check_history
+from harness.checkers.histories.etcd_guarantees import with_etcd_guarantees
+from harness.checkers.histories.events import Fails, Nothing
+from harness.checkers.histories.exported_runs import Export, read_export
+from harness.checkers.histories.limits import report_exhaustion
+from harness.checkers.histories.long_registers import IllegalKey, check_registers
+from harness.checkers.histories.order import Order
+from harness.checkers.histories.reader import Format, ReadOptions, Stream
+from harness.checkers.histories.source import HistorySource
+from harness.checkers.linearizability.check import Engine
+from harness.checkers.linearizability.choice import (
+    ANY,
+)
+from harness.checkers.linearizability.models import MODELS, Register
+from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
+from harness.runs.record.results import RANK, CheckResult, Verdict
+
+
+def check_file(
+    path: Path,
+    *,
+    format: Format = "auto",
+    model: str = "auto",
+    init: Any = None,
+    key_field: str | None = None,
+    fails: Fails | None = None,
+    nothing: Nothing | None = None,
+    engine: Engine = "auto",
+    steps: int = DEFAULT_STEPS,
+    configurations: int = DEFAULT_CONFIGURATIONS,
+    fields: Mapping[str, str] | None = None,
+    names: Mapping[str, str] | None = None,
+    order: Order = "auto",
+    encoding: str | None = None,
+    level: str | None = None,
+) -> CheckResult:
+    """Check whether the history in a file is linearizable.
+
+    The verdict is PASS, FAIL with the operations that prove it, or INCONCLUSIVE.
+
+    ``init``: the initial value of every key, or ``ANY`` if unknown. ``level``: an isolation or consistency level.
+    ``nothing``: whether a read of nil saw an empty key ("strict") or any value ("unknown"); by default as in the
+    format's own tools. ``fails``: whether a failed compare-and-set "did-not-happen", ran and "differed", or has an
+    "unknown" outcome. ``reader.read_history`` describes the other options for reading.
+
+    Raises FormatError or OSError for an unreadable file, and ValueError for a model that is unknown or does not support
+    the history's functions.
+    """
+    given = ReadOptions(
+        format,
+        key_field,
+        fails,
+        nothing=nothing or "strict",
+        fields=dict(fields or {}),
+        names=dict(names or {}),
+        order=order,
+    )
+    options = CheckOptions(model, init, nothing, engine, steps, configurations, level)
+    with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
+        stream = Stream(stored, given)
+        result = _try_export(stream, options) or _try_fast_path(stream, options) or _check_in_full(stream, options)
+        return with_etcd_guarantees(result, stored) if stream.given.format == "etcd-report" else result
+
+
+def _try_export(stream: Stream, options: CheckOptions) -> CheckResult | None:
+    """None if the file is no export. A user who says how to read it gets the general route, which obeys."""
+    given = stream.given
+    has_reading_options = any((given.key_field, given.fails, given.fields, given.names, options.nil_means))
+    if has_reading_options or given.order != "auto" or len(stream.stored.parts) != 1:
+        return None
+    export = read_export(stream.stored.parts[0])
+    if export is None:
+        return None
+
+    name = stream.stored.name
+    options = _with_settings_of_run(options, export, name)
+    # Only an export of the built-in Paxos has several parts. Each brings its own model, so no options are set.
+    options_decide_model = options.model != "auto" or options.level is not None or options.init is not None
+    if options_decide_model and len(export.parts) > 1:
+        raise ValueError(f"{name} has the operations of several models; leave out --model, --level and --init")
+    results = [
+        check_history(history, Origin.of(stream), options, known_model=None if options_decide_model else model)
+        for history, model in export.parts
+    ]
+    return max(results, key=lambda result: RANK[result.verdict])
+
+
+def _with_settings_of_run(options: CheckOptions, export: Export, name: str) -> CheckOptions:
+    """Unless the user chooses a model, the run's model, level and initial value are the defaults."""
+    options = options._replace(nil_means="strict")
+    if options.model != "auto" or export.model is None:
+        return options
+    if export.model not in MODELS:  # never load a model file that an untrusted history names
+        how = f"the model {export.model}; name it with --model" if export.model else "no model: nothing was read"
+        raise ValueError(f"{name}: its run was checked against {how}")
+    init = export.init if options.init is None else options.init
+    return options._replace(model=export.model, level=options.level or export.level, init=init)
+
+
+def _try_fast_path(stream: Stream, options: CheckOptions) -> CheckResult | None:
+    """None if the fast path does not implement the options, or cannot decide this history."""
+    asks_for_plain_registers = options.model in ("auto", Register.name) and not options.level and options.init != ANY
+    is_read_as_written = stream.given.order == "auto" and not stream.given.names
+    if not (asks_for_plain_registers and is_read_as_written and options.engine == "auto"):
+        return None
+    outcome = check_registers(stream, options.init, guessed=options.model == "auto")
+    if not isinstance(outcome, IllegalKey):
+        return outcome
+    if options.nil_means not in (None, "strict"):
+        return None  # the fast path takes nil strictly: its PASS holds for any meaning of nil, but its FAIL does not
+    return _explain_illegal_key(outcome, stream, options)
+
+
+def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: CheckOptions) -> CheckResult | None:
+    """Explain the violation from the rejected key alone, since one illegal key makes the history illegal.
+
+    Returns None if the check of that key assumes or suggests another interpretation, such as that 1 equals "1".
+    An interpretation must fit all keys, so the whole file has to be checked then.
+    """
+    notes_before = list(illegal.part.notes)
+    result = check_history(illegal.part, Origin.of(stream), options, find_weaker_levels=False)
+    made_assumption = result.stats.get("notes", []) != notes_before  # the check reports each one as a note
+    made_suggestion = any("legal_if" in violation.details for violation in result.violations)
+    if result.verdict is not Verdict.FAIL or made_assumption or made_suggestion:
+        return None
+    # The counts and the weaker levels must describe the whole file.
+    result.stats.update(illegal.counts)
+    if illegal.counts["operations"] <= HINT_OPERATIONS:
+        result.violations[0].details.update(weaker_levels(stream.history(), Register(options.init)))
+    return replace(result, coverage=illegal.coverage)
+
+
+def _check_in_full(stream: Stream, options: CheckOptions) -> CheckResult:
+    """Raises ValueError if the verdict depends on a guess about unsuccessful compare-and-sets.
+
+    If the file does not say what they did, the reader assumes an unknown outcome, which can hide a violation. So a
+    PASS must also hold if each of them ran and found another value.
+    """
+    result = _read_and_check(stream, options)
+    if result.verdict is Verdict.PASS and stream.task.unclear_cas:
+        stricter = Stream(stream.stored, stream.given._replace(fails="differed"))
+        if _read_and_check(stricter, options).verdict is Verdict.FAIL:
+            raise ValueError(
+                f"{stream.stored.name}: the verdict depends on what an unsuccessful compare-and-set means. "
+                "Choose one:\n"
+                "  --fails differed        if it ran and found another value\n"
+                "  --fails did-not-happen  if it had no effect\n"
+                "  --fails unknown         if it may have taken effect, as after a timeout"
+            )
+    return result
+
+
+def _read_and_check(stream: Stream, options: CheckOptions) -> CheckResult:
+    history = stream.history()
+    return check_history(history, Origin.of(stream), options)

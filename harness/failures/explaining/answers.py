@@ -1,0 +1,102 @@
+"""The messages that led to a wrong answer."""
+
+from harness.checkers.recording import Op, listed, seconds
+from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, POSSIBLE, Clues, State
+from harness.failures.explaining.evidence import CLIENTS
+from harness.failures.explaining.phrasing import is_late
+from harness.failures.explaining.scene import Scene
+from harness.failures.explaining.traffic import arrival_ns
+from harness.runs.record.observations import Message
+from nemesis.plan import SECOND
+from reports.wording import span
+
+MAX_CHAIN = 4
+CHAIN_DECAY = 0.93
+MAX_REPEATS = 4
+"""An identifier that is sent more often names a node or a session, not a request."""
+ECHO_NS = 3 * SECOND
+"""How long before an operation a request may have been sent whose reply arrives during it."""
+MAX_SEARCHED = 3000
+
+
+def add_answer(scene: Scene, op: Op, clues: Clues) -> None:
+    """A message that is older than the request cannot have been meant for it."""
+    assert op.node is not None
+    if not any(CLIENTS not in (one.node, one.peer) and one.node != one.peer for one in scene.evidence.messages):
+        return  # the nodes do not talk to each other
+    chain = _echoed_exchange(scene, op) or _chain(scene, op)
+    is_suspect = bool(chain) and chain[0].time_ns < op.start_ns
+    weight = DIRECT
+    for message in chain:
+        remark = ""
+        if message.time_ns < op.start_ns <= arrival_ns(message):
+            remark = f", {span(op.start_ns - message.time_ns)} before the {op.f} began"
+        elif is_suspect and message.node == op.node and _is_sent_again(scene, message, chain):
+            remark = " again"
+        is_telling = is_suspect or message is chain[0]
+        clues.lines.append(scene.clue(weight if is_telling else weight * POSSIBLE, message, remark))
+        clues.states.append(State(weight * (LIKELY if is_suspect else CERTAIN), message.node, message.time_ns))
+        weight *= CHAIN_DECAY
+    clues.summary.append(_contact(scene, op, chain))
+
+
+def _chain(scene: Scene, op: Op) -> list[Message]:
+    """The message that the node was handling when it answered, the one that had led to that, and so on."""
+    chain: list[Message] = []
+    message = scene.traffic.answer_to(op)
+    while message is not None and len(chain) < MAX_CHAIN:
+        message = scene.traffic.trigger(message.node, message.time_ns, message.peer)
+        if message is None or message.node == CLIENTS or (not chain and arrival_ns(message) < op.start_ns):
+            break
+        chain.append(message)
+    return chain
+
+
+def _echoed_exchange(scene: Scene, op: Op) -> list[Message]:
+    """The last reply during the operation that quotes an identifier of the node's own, and the requests with it.
+
+    This is more certain than ``_chain``, since many messages may arrive together.
+    """
+    assert op.node is not None
+    answer = scene.traffic.answer_to(op)
+    until_ns = answer.time_ns if answer else op.time_ns
+    since_ns = op.start_ns - ECHO_NS
+    first_seen: dict[str | bytes, Message] = {}
+    sent = [one for one in scene.traffic.sent_by(op.node, since_ns, until_ns) if one.peer != CLIENTS][-MAX_SEARCHED:]
+    arrived = [one for one in scene.traffic.arrived_at(op.node, since_ns, until_ns) if one.node != CLIENTS][
+        -MAX_SEARCHED:
+    ]
+    for message in sorted((*sent, *arrived), key=lambda one: one.number):
+        for identifier in scene.payloads.identifiers(message):
+            first_seen.setdefault(identifier, message)
+    for reply in reversed([one for one in arrived if arrival_ns(one) >= op.start_ns]):
+        for identifier in sorted(scene.payloads.identifiers(reply), key=repr):
+            first = first_seen[identifier]
+            kind = scene.payloads.kind(first)
+            having = (one for one in sent if identifier in scene.payloads.identifiers(one))
+            requests = [one for one in having if one.peer == reply.node and scene.payloads.kind(one) == kind]
+            if first.node == op.node and 0 < len(requests) <= MAX_REPEATS:
+                return [reply, *reversed(requests)]
+    return []
+
+
+def _is_sent_again(scene: Scene, message: Message, chain: list[Message]) -> bool:
+    earlier = (one for one in chain if one.number < message.number and one.node == message.node)
+    return any(scene.payloads.identifiers(one) & scene.payloads.identifiers(message) for one in earlier)
+
+
+def _contact(scene: Scene, op: Op, chain: list[Message]) -> str:
+    assert op.node is not None
+    peers = [node for node in scene.subject.run.nodes if node != op.node]
+    sent_to = {message.peer for message in scene.traffic.sent_by(op.node, op.start_ns, op.time_ns)}
+    last_ns = {message.node: arrival_ns(message) for message in scene.traffic.arrived_at(op.node, 0, op.time_ns)}
+    asked = [peer for peer in peers if peer in sent_to]
+    heard = [peer for peer in peers if last_ns.get(peer, -1) >= op.start_ns]
+    text = f"During that {op.f}, which began at {seconds(op.start_ns)}, {op.node} "
+    text += f"sent to {listed(asked) or 'no other node'} and heard from {listed(heard) or 'no other node'}."
+    if chain and chain[0].time_ns < op.start_ns and is_late(chain[0]):
+        text += f" It answered after receiving a message that {chain[0].node} had sent before the {op.f} began."
+    elif not heard and (silent := [peer for peer in peers if peer in last_ns]):
+        ages = [f"{peer} {span(op.start_ns - last_ns[peer])}" for peer in silent]
+        text += f" It had last heard from {listed(ages)} before."
+    return text

@@ -1,0 +1,197 @@
+"""From the failed run of a black-box system to its explanation."""
+
+import dataclasses
+import shutil
+from itertools import chain
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.backends.registry import recorded_backend
+from harness.backends.virtual.kernel.call_log import count_rows
+from harness.checkers.anomalies.causes import without_faults
+from harness.errors import UserError
+from harness.failures.explaining.clues import Clue, Clues
+from harness.failures.explaining.crashes import add_crash
+from harness.failures.explaining.differences import describe_differences
+from harness.failures.explaining.evidence import Evidence
+from harness.failures.explaining.explain import MAX_LINES, Progress
+from harness.failures.explaining.faults import FaultLines, suspects, without_harmless_restarts
+from harness.failures.explaining.links import examine_links
+from harness.failures.explaining.proof import add_proof, add_states, add_triggers
+from harness.failures.explaining.replayer import Replayer, is_exact
+from harness.failures.explaining.scene import Scene
+from harness.failures.explaining.selection import Selection, select
+from harness.failures.explaining.sources import find_sources
+from harness.failures.explaining.stacks import take_stacks
+from harness.failures.explaining.stuck import examine_outage
+from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of
+from harness.failures.explaining.trail import follow_values
+from harness.failures.explaining.trials import tested
+from harness.failures.explaining.waiting import add_waiting
+from harness.failures.explaining.walk import walk
+from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.failures.reproducing.replay import changed_programs
+from harness.runs.record.explanation import Explanation
+from harness.runs.record.observations import DISK_AT_START, read_observations
+from harness.runs.record.store import read_environment
+from harness.temporary import TemporaryDirectory
+from nemesis.plan import Plan
+from nemesis.reproducer import Symptom
+
+USUAL_LINES = 20
+"""An explanation is longer than usual only if the failure depends on each of its lines directly."""
+MAX_SUMMARY = 4
+MAX_NOTES = 4
+
+
+def explain_black_box(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
+    """Explain the failure of ``run`` that has the symptom, or else its leading one.
+
+    Raises UserError if the run did not fail, and HarnessFault if a replay does.
+    """
+    recorded = subject_of(run, symptom) or subject_of(run)
+    if recorded is None:
+        raise UserError(f"{run} broke no rule, so there is nothing to explain")
+    with TemporaryDirectory(scratch, ".explain-") as directory:
+        replayer = Replayer(plan, deterministic_backend(plan), directory, progress)
+        try:
+            is_repeatable = recorded_backend(plan, read_environment(run)).deterministic
+            if is_repeatable and _lacks_final_reads(recorded):
+                recorded = dataclasses.replace(recorded, read_back=replayer.read_back(recorded))
+            if is_repeatable and (part := replayer.observe_failure(recorded, "observing messages and disks")):
+                return _observed(recorded, part, run, replayer, [])
+            replay = replayer.observe(recorded.watch(), "running the whole plan")
+        except UserError as error:
+            return _unobserved(recorded, replayer, f"It could not be replayed in virtual time: {error}")
+        if is_exact(replay, recorded):
+            return _observed(recorded, replay, run, replayer, [])
+        return _explain_other_failure(recorded, run, replay, replayer)
+
+
+def _lacks_final_reads(subject: Subject) -> bool:
+    """A run may end as soon as the digests differ, or go on and overwrite the difference."""
+    has_all_nodes = [len(one.reads) == len(subject.run.nodes) for one in subject.differences]
+    return subject.violation.rule == STATES_DIFFER and not (has_all_nodes and all(has_all_nodes))
+
+
+def _explain_other_failure(recorded: Subject, run: Path, replay: Path, replayer: Replayer) -> Explanation:
+    """The replay is not the recorded run. If it fails in the same way, its own failure is explained."""
+    why = _why_different(replayer.plan, run, replay)
+    own = subject_of(replay, recorded.symptom)
+    if own is None:
+        return _unobserved(recorded, replayer, f"{why}, and the replay in virtual time did not fail in this way.")
+    again = replayer.observe_failure(own, "observing the replay's own failure")
+    if again is None:
+        return _unobserved(recorded, replayer, f"{why}, and two replays differ from each other.")
+    note = f"{why}. This explains a replay in virtual time that fails in the same way, not the recorded run."
+    return _observed(own, again, run, replayer, [note])
+
+
+def _why_different(plan: Plan, run: Path, replay: Path) -> str:
+    backend = recorded_backend(plan, read_environment(run))
+    if not backend.deterministic:
+        return "The run was in real time"
+    if changed := changed_programs(run, replay):
+        return f"{changed[0]} has changed since the run"
+    difference = RecordedRunner(backend.name).difference(run, replay).partition(". ")[0]
+    return f"The replay has another digest than the run ({difference})"
+
+
+def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
+    """What the record alone shows."""
+    scene = Scene(subject, Evidence(()))
+    roots = Clues(notes=[f"{why} These events come from the record alone."])
+    add_proof(subject, roots)
+    add_states(subject, roots)
+    clues = walk(scene, roots)
+    clues += FaultLines(subject).clues(suspects(subject, clues, roots.states))
+    return _assemble(subject, roots, _select(clues, roots), replayer, exact=False)
+
+
+def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, notes: list[str]) -> Explanation:
+    evidence = read_evidence(replay, subject)
+    if not subject.values and (endangered := evidence.endangered_words(subject.since_ns)):
+        following = subject.following(endangered)
+        if following.values:
+            again = replayer.observe_failure(following, "following the value that a disk error has hit")
+            if again is not None:
+                subject = following
+                replay = again
+                evidence = read_evidence(again, subject)
+    scene = Scene(subject, evidence)
+    roots = _roots(scene, notes)
+    clues = walk(scene, roots)
+    weighted = tested(
+        subject, suspects(subject, clues, [*roots.states, *roots.absences]), replayer, count_rows(subject.run.directory)
+    )
+    clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
+    if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
+        _keep_disk(subject.nodes[0], replay, run, roots)
+    taken = take_stacks(subject, evidence, _select(clues, roots).shown, replay, replayer)
+    roots.notes += dict.fromkeys(taken.problems)
+    waiting = Clues()
+    add_waiting(subject, evidence, taken.stacks, waiting)
+    selection = _select([*clues, *waiting.lines], roots)
+    selection = Selection([taken.attach(clue) for clue in selection.shown], selection.more)
+    events = [clue.event for clue in (*selection.shown, *selection.more)]
+    sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), roots.notes)
+    return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)
+
+
+def read_evidence(replay: Path, subject: Subject) -> Evidence:
+    return Evidence(read_observations(replay), subject.zero_ns, subject.until_ns)
+
+
+def _roots(scene: Scene, notes: list[str]) -> Clues:
+    subject = scene.subject
+    roots = Clues(notes=list(notes))
+    add_proof(subject, roots)
+    if subject.differences or subject.violation.rule == STATES_DIFFER:
+        roots.summary += describe_differences(subject.differences)
+        examine_links(scene, subject.until_ns, roots)
+    is_lost = follow_values(scene, roots)
+    if not is_lost:  # otherwise it does not matter how the answer came about
+        add_states(subject, roots)
+        add_triggers(scene, roots)
+    add_crash(scene, roots)
+    if subject.is_outage:
+        examine_outage(scene, roots)
+        examine_links(scene, subject.stuck_ns, roots)
+    return roots
+
+
+def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:
+    name = Path("data", f"{node}.at-failing-start")
+    try:
+        shutil.rmtree(run / name, ignore_errors=True)
+        (run / name).parent.mkdir(exist_ok=True)
+        shutil.move(replay / DISK_AT_START, run / name)
+    except OSError as error:
+        clues.notes.append(f"The disk that {node} started with could not be kept: {error.strerror}.")
+    else:
+        clues.notes.append(f"{name}/ in the run's directory has the disk that {node} found at its last start.")
+
+
+def _select(clues: list[Clue], roots: Clues) -> Selection:
+    headline_and_ending = 2
+    other_lines = headline_and_ending + len(roots.summary[:MAX_SUMMARY]) + len(roots.notes[:MAX_NOTES])
+    return select(clues, USUAL_LINES - other_lines, MAX_LINES - other_lines - MAX_NOTES)
+
+
+def _assemble(subject: Subject, roots: Clues, selection: Selection, replayer: Replayer, *, exact: bool) -> Explanation:
+    headline = without_faults(subject.violation.sentence)
+    if subject.is_crash and subject.symptom.message and subject.symptom.place:
+        headline += f" Its stack trace points to {subject.symptom.place}."
+    return Explanation(
+        headline=headline,
+        rule=subject.violation.rule,
+        summary=tuple(roots.summary[:MAX_SUMMARY]),
+        events=tuple(clue.event for clue in selection.shown),
+        notes=tuple(roots.notes[:MAX_NOTES]),
+        exact=exact,
+        replays=replayer.count + replayer.trials,
+        nodes=subject.run.nodes,
+        more_events=tuple(clue.event for clue in selection.more),
+    )

@@ -1,0 +1,28 @@
+"""Explains a failed run of any system. The plug-in does the work, and is imported only then."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from harness.masking import Mask
+from harness.plugins.registry import plugin_for
+from harness.runs.record.explanation import Explanation, write_explanation
+from harness.runs.run_secrets import secrets_of_run
+from nemesis.plan import Plan
+from nemesis.reproducer import Symptom
+
+MAX_LINES = 40
+Progress = Callable[[str], None]
+
+
+def explain_run(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
+    """Explain a failed run as its plug-in does, and save the result there if that is possible."""
+    explanation: Explanation = plugin_for(plan).explain(plan, run, symptom, scratch, progress)
+    if plugin_for(plan).has_system_file:  # the record may be older than what is known about its secrets
+        mask = Mask(secrets_of_run(plan, run))
+        explanation = msgspec.convert(mask.nested(msgspec.to_builtins(explanation)), Explanation)
+    with suppress(OSError):
+        write_explanation(run, explanation)
+    return explanation

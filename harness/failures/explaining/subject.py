@@ -1,0 +1,206 @@
+"""The violation to explain, and what a replay must watch for it."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from harness.checkers.blackbox.facts import declared
+from harness.checkers.case import Case
+from harness.checkers.recording import Op, Recording
+from harness.failures.explaining.differences import Difference, differences_in
+from harness.failures.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
+from harness.runs.record.observations import Moment, Watch
+from harness.runs.record.results import Results, Violation, leading_violation, read_results
+from harness.runs.record.rows import RecordedRun
+from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
+from nemesis.reproducer import Symptom
+
+MAX_VALUES = 2
+BEFORE_VERDICT_NS = 60 * MILLISECOND
+"""Stuck nodes are examined this long before the harness gives up on them."""
+LEAD_NS = SECOND // 2
+STATES_DIFFER = "agreement/states-differ"
+_WORD = re.compile(r"[A-Za-z]+\d+")
+
+
+@dataclass(frozen=True)
+class Subject:
+    """Times count from the start of the load."""
+
+    violation: Violation
+    symptom: Symptom
+    run: Recording
+    results: Results
+    plan: Plan
+    log_events: tuple[str, ...] = ()
+    """The patterns of the log lines that the system file names."""
+    endangered: tuple[str, ...] = ()
+    """Words in the data that a disk error has hit. The newest value among them is followed."""
+    read_back: tuple[Op, ...] = ()
+    """The history of a replay that has read every key from every node after the failure."""
+
+    @property
+    def zero_ns(self) -> int:
+        return self.results.started_ns
+
+    @property
+    def is_crash(self) -> bool:
+        return self.symptom.kind == CRASH
+
+    @property
+    def is_outage(self) -> bool:
+        return self.symptom.kind == OUTAGE
+
+    @cached_property
+    def proof(self) -> list[dict[str, Any]]:
+        """The violation's own events, without the faults and leader changes around them."""
+        return [event for event in self.violation.events if event["kind"] not in ("fault", "leader")]
+
+    @cached_property
+    def operations(self) -> list[Op]:
+        wanted = {(event["process"], event["seq"]) for event in self.proof if event["kind"] == "operation"}
+        return [op for op in self.run.history if (op.process, op.seq) in wanted]
+
+    @cached_property
+    def until_ns(self) -> int:
+        """When the failure was certain."""
+        times_ns: list[int] = [event["time_ns"] for event in self.proof]
+        return max([self.violation.time_ns, *times_ns]) or self.results.duration_ns
+
+    @cached_property
+    def began_ns(self) -> int:
+        """The earliest sign of the failure: the request that wrote a wrong value, or the last success before an outage."""
+        if self.is_outage:
+            return self._last_success_ns()
+        times_ns: list[int] = [event["time_ns"] for event in self.proof]
+        if not self.endangered:
+            times_ns += [op.start_ns for value, op in self.values.items() if value != self.older_value]
+        times_ns += [op.start_ns for op in self.operations if _written_value(op) != self.older_value]
+        return min([*times_ns, self.until_ns])
+
+    @property
+    def since_ns(self) -> int:
+        return self.began_ns - LEAD_NS
+
+    def _last_success_ns(self) -> int:
+        kind = self.violation.details.get("operation")
+        successes = [op for op in self.run.history if op.type == "ok" and op.time_ns < self.stuck_ns - SECOND]
+        at_nodes = [op for op in successes if op.node in self.nodes] or successes
+        of_kind = [op for op in at_nodes if op.f == kind] or at_nodes
+        return max((op.time_ns for op in of_kind), default=0)
+
+    @cached_property
+    def nodes(self) -> list[str]:
+        """The nodes at which the failure showed."""
+        named = [*self.violation.agents, *(event["node"] for event in self.proof)]
+        names = (name.partition(".")[0] for name in named)
+        return [name for name in dict.fromkeys(names) if name in self.run.nodes]
+
+    @cached_property
+    def writes(self) -> dict[str, Op]:
+        """Each unique value -> the operation that wrote it."""
+        return {value: op for op in reversed(self.run.history) if (value := _written_value(op))}
+
+    @cached_property
+    def differences(self) -> list[Difference]:
+        """If the replicas have diverged: the keys for which they return different values, the oldest first."""
+        if self.violation.rule not in (STATES_DIFFER, "consistency/not-converged"):
+            return []
+        found = (differences_in(history, self.writes, self.until_ns) for history in (self.read_back, self.run.history))
+        return next(filter(None, found), [])
+
+    @cached_property
+    def values(self) -> dict[str, Op]:
+        """The values to follow, each with the operation that wrote it. The newest comes first."""
+        writes = self.writes
+        if self.endangered:
+            known = [word for word in self.endangered if word in writes]
+            return {word: writes[word] for word in sorted(known, key=lambda word: writes[word].start_ns)[-1:]}
+        if self.is_outage:
+            return {}
+        chosen = list(dict.fromkeys(word for word in self._named_values() if word in writes))[:MAX_VALUES]
+        return {value: writes[value] for value in sorted(chosen, key=lambda value: -writes[value].start_ns)}
+
+    def _named_values(self) -> Iterator[str]:
+        """The words that the violation is about, the most important first."""
+        for difference in self.differences[:1]:
+            yield difference.first_missing
+            yield str(difference.older_result)
+        for event in self.proof:
+            if event["kind"] == "log":
+                yield from _WORD.findall(event["text"])[-1:]  # a cas names the value that it expects first
+        for op in sorted(self.operations, key=lambda op: -op.time_ns):
+            is_wrong_answer = op is self.answer
+            yield _observed_value(op) or (is_wrong_answer and _expected_value(op)) or _written_value(op)
+        if not any(_written_value(op) or _observed_value(op) for op in self.operations):
+            yield from (word for event in self.proof for word in _WORD.findall(event["text"]))
+
+    @cached_property
+    def answer(self) -> Op | None:
+        """The last operation of the violation that was answered."""
+        answered = [op for op in self.operations if op.type == "ok" and op.node]
+        return max(answered, key=lambda op: op.time_ns, default=None)
+
+    @cached_property
+    def older_value(self) -> str | None:
+        """The value that a node has, although the other followed value should have replaced it."""
+        if len(self.values) < 2:
+            return None
+        older = list(self.values)[-1]
+        if self.differences:
+            return older
+        is_returned = self.answer is not None and older in (_observed_value(self.answer), _expected_value(self.answer))
+        return older if is_returned else None
+
+    def following(self, endangered: tuple[str, ...]) -> "Subject":
+        return replace(self, endangered=endangered)
+
+    @property
+    def stuck_ns(self) -> int:
+        return self.until_ns - BEFORE_VERDICT_NS
+
+    @property
+    def healthy_ns(self) -> int:
+        """A moment before the first fault, to compare the stuck nodes with."""
+        first_ns = min((fault.start_ns for fault in self.run.faults), default=self.since_ns)
+        return max(MILLISECOND, min(first_ns, self.began_ns) - MILLISECOND)
+
+    def watch(self) -> Watch:
+        times_ns = (self.healthy_ns, self.stuck_ns) if self.is_outage else ()
+        moments = tuple(Moment(node, self.zero_ns + time_ns) for time_ns in times_ns for node in self.run.nodes)
+        disk = Moment(self.nodes[0], self.zero_ns + self.until_ns) if self.is_crash and self.nodes else None
+        return Watch(tuple(self.values), moments, disk)
+
+
+def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | None:
+    """The run's failure with a similar symptom, or without ``symptom`` its leading one. None if there is none."""
+    results = read_results(directory)
+    leading = leading_violation(results.checks)
+    candidates = [one for one in (leading, *results.violations) if one is not None]
+    for violation in candidates:
+        own = failures_in([violation], directory, results.started_ns)[0].symptom
+        if symptom is None or is_similar(symptom, own):
+            plan = load_plan(directory / "plan.json")
+            case = Case(RecordedRun(directory), plan)
+            return Subject(violation, own, Recording(case), results, plan, tuple(declared(case).log_events.values()))
+    return None
+
+
+def _written_value(op: Op) -> str:
+    """The unique value that the operation writes, or ""."""
+    argument = op.value[-1] if op.f == "cas" and isinstance(op.value, list | tuple) else op.value
+    return argument if isinstance(argument, str) and _WORD.fullmatch(argument) else ""
+
+
+def _observed_value(op: Op) -> str:
+    """The value that a read has returned, or that a cas has found in place of the expected one."""
+    found = op.result[-1] if op.f == "cas" and isinstance(op.result, list | tuple) and op.result else op.result
+    return found if isinstance(found, str) and op.f != "write" else ""
+
+
+def _expected_value(op: Op) -> str:
+    expected = op.value[0] if op.f == "cas" and isinstance(op.value, list | tuple) else ""
+    return expected if isinstance(expected, str) else ""

@@ -1,0 +1,99 @@
+"""Tests which faults a failure needs, by running its plan without them.
+
+A failure that recurs proves that the omitted faults are not needed. One that does not recur proves less, because every
+fault shifts the timing of what follows. So such a fault is shown, but never called necessary.
+"""
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.failures.explaining.clues import CERTAIN, DIRECT
+from harness.failures.explaining.faults import Suspect
+from harness.failures.explaining.replayer import Replayer
+from harness.failures.explaining.selection import SHOWN_WEIGHT
+from harness.failures.explaining.subject import Subject
+from harness.runs.record.results import RERUNS, SHRUNK_RUN, Reruns
+from harness.runs.record.rows import UNPLANNED
+from nemesis.faults.verify import VERIFY
+from nemesis.plan import SECOND, Plan
+
+MAX_TRIALS = 8
+BUDGET_CALLS = 150_000
+"""The system calls of all trials together. A limit in seconds would make the explanation differ from time to time."""
+SAME_TIME_NS = 2 * SECOND
+"""A similar failure counts as the same if it shows at most this much later."""
+
+
+def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer, calls: int) -> list[Suspect]:
+    """The suspects, with the weights that reruns have established. ``calls``: the system calls of one run."""
+    if subject.run.directory.name == SHRUNK_RUN or subject.plan.reproducer is not None:
+        return [one._replace(weight=CERTAIN) if one.fault.index != UNPLANNED else one for one in suspects]
+    needed, harmless = _earlier_reruns(subject)
+    affordable = min(MAX_TRIALS, BUDGET_CALLS // max(1, calls))
+    if not needed and not harmless and affordable > 1:  # one trial seldom settles anything
+        needed, harmless = _Trials(subject, replayer, affordable).run(suspects)
+    result = []
+    for suspect in suspects:
+        if suspect.fault.index in needed:
+            result.append(suspect._replace(weight=max(suspect.weight, DIRECT)))
+        elif suspect.fault.index in harmless and not suspect.has_effect:
+            result.append(suspect._replace(weight=0, is_harmless=True))
+        else:
+            result.append(suspect)
+    return result
+
+
+def _earlier_reruns(subject: Subject) -> tuple[set[int], set[int]]:
+    with suppress(OSError, msgspec.DecodeError):
+        reruns = msgspec.json.decode((subject.run.directory / RERUNS).read_bytes(), type=Reruns)
+        if reruns.rule == subject.violation.rule:
+            return set(reruns.needed), set(reruns.not_needed)
+    return set(), set()
+
+
+class _Trials:
+    def __init__(self, subject: Subject, replayer: Replayer, most: int) -> None:
+        self._subject = subject
+        self._replayer = replayer
+        self._left = most
+        self._needed: set[int] = set()
+        self._harmless: set[int] = set()
+
+    def run(self, suspects: Sequence[Suspect]) -> tuple[set[int], set[int]]:
+        """The indexes of the faults without which the failure did not recur, and of those without which it did."""
+        doubtful = [one for one in suspects if not one.has_effect]
+        if any(fault.scenario for fault in self._subject.plan.faults):
+            # A generated run is so long that it takes another course without any of its earlier faults.
+            doubtful = [one for one in doubtful if one.fault.end_ns >= self._subject.since_ns]
+        unlikely = [one.fault.index for one in doubtful if one.weight < SHOWN_WEIGHT]
+        likely = [one.fault.index for one in reversed(doubtful) if one.weight >= SHOWN_WEIGHT]
+        for group in (likely, unlikely):
+            self._test(group)
+        return self._needed, self._harmless
+
+    def _test(self, group: list[int]) -> None:
+        if not group or not self._left:
+            return
+        self._left -= 1
+        recurs = self._replayer.fails_again(self._without(self._harmless.union(group)), self._subject, SAME_TIME_NS)
+        if recurs:
+            self._harmless.update(group)
+        elif len(group) > 1:
+            self._test(group[: len(group) // 2])
+            self._test(group[len(group) // 2 :])
+        elif recurs is not None:
+            self._needed.update(group)
+
+    def _without(self, indexes: Collection[int]) -> Plan:
+        """The faults that began after the failure go too, since they could only cause another one."""
+        subject = self._subject
+        later = {fault.index for fault in subject.run.faults if fault.start_ns > subject.until_ns}
+        faults = enumerate(subject.plan.faults)
+        kept = (
+            fault for index, fault in faults if fault.kind == VERIFY or (index not in indexes and index not in later)
+        )
+        has_final_cut = subject.plan.final_power_cut and UNPLANNED not in {*indexes, *later}
+        return replace(subject.plan, faults=tuple(kept), final_power_cut=has_final_cut)

@@ -1,0 +1,67 @@
+"""What a failing run tested: how a shrunk plan records it, and where a retest finds it for other plans."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from harness.campaigns.workers.transfer import code_hash
+from harness.errors import UserError
+from harness.plugins.registry import plugin_for
+from harness.runs.opened_files import opened_in
+from harness.runs.plan_file import plan_path
+from harness.runs.record.results import SHRUNK_PLAN, read_results
+from harness.runs.record.store import read_environment
+from harness.runs.variables import VARIABLES, variables_of_run
+from nemesis.plan import Plan
+from nemesis.reproducer import FailingBuild
+
+HASH_DIGITS = 16
+BUILT_IN = "the harness's own code"
+"""The only "file" of a system that is a part of the harness."""
+
+
+class RecordedBuild(NamedTuple):
+    build: FailingBuild
+    recorded_s: float
+    """When its record was written."""
+    has_variables: bool = True
+    """Earlier releases did not record them."""
+
+
+def build_of(plan: Plan, files: Mapping[str, str]) -> FailingBuild:
+    """The build that a run of the plan has just tested. ``files``: path -> hash of those that it opened."""
+    if plugin_for(plan).has_simulator:
+        return FailingBuild(_shortened({BUILT_IN: code_hash()}))
+    return FailingBuild(_shortened(files), variables_of_run(plan, files), str(Path.cwd()))
+
+
+def recorded_build(plan: Plan, target: Path) -> RecordedBuild | None:
+    """The build on which the plan from the file or bundle ``target`` failed; None if that is not known."""
+    file = plan_path(target)
+    # A run's own record comes first: its plan may have been shrunk on an earlier build.
+    if file.name == "plan.json" and (of_run := _build_of_failed_run(file.parent)):
+        return of_run
+    build = plan.reproducer.build if plan.reproducer else None
+    if build is not None and build.files:
+        return RecordedBuild(build, target.stat().st_mtime)
+    of_shrunk_run = _build_of_failed_run(file.with_suffix(""))  # as shrunk/ is the run of shrunk.json
+    if of_shrunk_run is None and file.name == SHRUNK_PLAN:
+        return _build_of_failed_run(file.parent)
+    return of_shrunk_run
+
+
+def _build_of_failed_run(run: Path) -> RecordedBuild | None:
+    with suppress(OSError, UserError, msgspec.DecodeError):
+        facts = read_environment(run)
+        files = _shortened(opened_in(facts))
+        if files and read_results(run).violations:
+            build = FailingBuild(files, facts.get(VARIABLES, {}))
+            return RecordedBuild(build, (run / "env.json").stat().st_mtime, has_variables=VARIABLES in facts)
+    return None
+
+
+def _shortened(files: Mapping[str, str]) -> dict[str, str]:
+    return {path: digest[:HASH_DIGITS] for path, digest in sorted(files.items())}

@@ -1,0 +1,204 @@
+"""Makes sure that a run has seen only the pinned build.
+
+A run uses the host's files as long as those are unchanged, which costs two ``stat`` calls for each. If one changes during
+a run, that run is discarded and repeated, and from then on all runs get the copy. Where that is impossible, runs wait
+for the file to come back, and then end the command.
+"""
+
+import os
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from harness.backends.restored_files import RESTORATION, Original, Restoration
+from harness.errors import BuildChanged, Disturbed
+from harness.failures.reproducing.pinning.hook_files import reading_pinned_files
+from harness.failures.reproducing.pinning.pins import PinList, Pins, changed_ns, stamp_of
+from harness.failures.reproducing.runner import Attempt, discard_record
+from harness.runs.opened_files import SOUGHT
+from harness.runs.record.results import Verdict
+
+TRIES = 5
+PATIENCE_S = 15.0
+"""How long a run waits for a file that cannot be restored."""
+POLL_S = 0.2
+MAX_NEIGHBOURS = 200
+MOUNT_TRIES = 2
+NO_MOUNTS = "runs cannot use its copy (that needs overlay mounts, and hooks that do not look for the file)"
+IMPORTED = "a hook imports it only when it is called"
+
+
+def pinned_attempt(pins: Pins, attempt: Callable[[], Attempt]) -> Attempt:
+    """Return the result of an attempt that no change has affected.
+
+    Raises Disturbed if files keep changing, and BuildChanged if one that cannot be restored stays changed.
+    """
+    failed_mounts = 0
+    for number in range(TRIES):
+        run = _GuardedRun(pins, can_mount=failed_mounts < MOUNT_TRIES)
+        result = None
+        try:
+            result = run.execute(attempt)
+        except Exception as error:  # such as a node that does not start, because it is half built
+            if isinstance(error, Disturbed) or not (changed := run.changed_files(is_doubtful=number == 0)):
+                raise
+        else:
+            changed = run.changed_files(is_doubtful=number == 0 and result.verdict is not Verdict.PASS)
+            if not changed:
+                return result
+        if result is not None:
+            discard_record(result.directory)
+        failed_mounts += run.has_failed_to_mount
+        if lost := [path for path in changed if run.obstacle(path)]:
+            await_originals(run.pins, {path: run.obstacle(path) for path in lost})
+            raise Disturbed(f"{lost[0]} changed during a run")
+    raise Disturbed(f"{changed[0]} changed during a run")
+
+
+def await_originals(pins: PinList, obstacles: Mapping[str, str]) -> None:
+    """Wait until the host has the original content of these files again. Raises BuildChanged."""
+    ends_s = time.monotonic() + PATIENCE_S
+    for path, obstacle in obstacles.items():
+        while pins.pins[path].differs_from(path):
+            if time.monotonic() >= ends_s:
+                raise _build_changed(path, obstacle)
+            time.sleep(POLL_S)
+
+
+def _build_changed(path: str, obstacle: str) -> BuildChanged:
+    return BuildChanged(
+        f"{path} has changed, and cannot be pinned because {obstacle}; to test the new build, run the command again "
+        "(a campaign with --continue), and leave that file alone meanwhile"
+    )
+
+
+class _GuardedRun:
+    def __init__(self, shared: Pins, *, can_mount: bool) -> None:
+        self._shared = shared
+        self.pins = shared.read()
+        self._can_mount = can_mount
+        self.has_failed_to_mount = False
+        self._sought: set[str] = set()
+        self._protected: set[str] = set()
+        """The files of which the run has seen the copies from start to end."""
+        self._imported: set[str] = set()
+        pins = self.pins.pins
+        self._stamps = {path: stamp_of(path) for path, pin in pins.items() if pin.is_used}
+        touched = [path for path, stamp in self._stamps.items() if not pins[path].matches(stamp)]
+        await_originals(self.pins, {path: self.obstacle(path) for path in touched if self.obstacle(path)})
+        self._stamps |= {path: stamp_of(path) for path in touched}
+        self._began_ns = time.time_ns()
+
+    def obstacle(self, path: str) -> str:
+        """Why the file cannot be restored, or ""."""
+        if path not in self.pins.pins:
+            return ""
+        return self.pins.pins[path].obstacle or ("" if self._can_mount else NO_MOUNTS)
+
+    def execute(self, attempt: Callable[[], Attempt]) -> Attempt:
+        files = self._files_to_restore()
+        modules = set(sys.modules)
+        with ExitStack() as stack:
+            stack.callback(self._note_imports, modules)
+            if files:
+                self._restore(files, stack)
+            stack.callback(SOUGHT.reset, SOUGHT.set(self._sought))
+            stack.enter_context(reading_pinned_files(self.pins, files, self._sought))
+            return attempt()
+
+    def _files_to_restore(self) -> dict[str, Original]:
+        pins = self.pins.pins
+        touched = [path for path, stamp in self._stamps.items() if stamp != pins[path].stamp]
+        touched = [path for path in touched if not self.obstacle(path)]
+        if not touched:
+            return {}
+        self._note_changes(touched)
+        originals = self.pins.originals()
+        if self.pins.changes:  # the new build may have changed spares too, and a run may be about to open one
+            touched += [path for path in originals if stamp_of(path) != pins[path].stamp]
+        # A build that is under way changes more files, which need not cost a run each.
+        directories = tuple(f"{directory}/" for directory in _directories_over(touched))
+        neighbours = [path for path in self._stamps if path in originals and path.startswith(directories)]
+        return {path: originals[path] for path in (*touched, *neighbours[:MAX_NEIGHBOURS])}
+
+    def _note_changes(self, paths: Iterable[str]) -> None:
+        pins = self.pins
+        new = [path for path in paths if path not in pins.changes and pins.pins[path].differs_from(path)]
+        if pins.note_changes(new):
+            with self._shared.updating() as latest:
+                latest.note_changes(new)
+
+    def _restore(self, files: dict[str, Original], stack: ExitStack) -> None:
+        """Have the backend restore the files. When the stack is closed, find out whether it has."""
+        directories = _directories_over(files)
+        try:
+            held = {directory: os.open(directory, os.O_PATH) for directory in directories}
+            ticket = Path(tempfile.mkdtemp(prefix="ticket-", dir=self.pins.directory))
+        except OSError as error:
+            raise Disturbed(f"the copy of {next(iter(files))} could not be prepared: {error}") from error
+        for fd in held.values():
+            stack.callback(os.close, fd)
+        stack.callback(self._note_protection, files, held, ticket)
+        stack.callback(RESTORATION.reset, RESTORATION.set(Restoration(files, directories, str(ticket))))
+
+    def _note_protection(self, files: Iterable[str], held: Mapping[str, int], ticket: Path) -> None:
+        """The kernel detaches an overlay when the host deletes its directory."""
+        if ticket.exists():
+            self.has_failed_to_mount = True
+            with suppress(OSError):
+                ticket.rmdir()
+            return
+        for directory, fd in held.items():
+            with suppress(OSError):
+                if os.path.samestat(os.fstat(fd), Path(directory).stat()):
+                    self._protected.update(path for path in files if Path(path).is_relative_to(directory))
+
+    def _note_imports(self, before: set[str]) -> None:
+        files = (getattr(sys.modules.get(name), "__dict__", {}).get("__file__") for name in set(sys.modules) - before)
+        self._imported = {os.path.realpath(file) for file in files if isinstance(file, str)}
+
+    def changed_files(self, *, is_doubtful: bool) -> list[str]:
+        """Pin what the run has opened, and return the files of which it may have seen another version.
+
+        ``is_doubtful``: also return the unknown files that were written during the run. The system may have done that.
+        """
+        unknown = [name for name in self._sought - self.pins.names if self._may_exist(name)]
+        if unknown:
+            with self._shared.updating() as self.pins:
+                self.pins.use(unknown, self._began_ns)
+        changed = [path for path, pin in self.pins.pins.items() if pin.is_used and self._was_exposed(path)]
+        self._note_changes(path for path in changed if not self.obstacle(path))
+        for path in self._imported.intersection(self.pins.changes):
+            raise _build_changed(path, IMPORTED)  # this process keeps the new module
+        if is_doubtful:
+            stamps = {name: stamp_of(name) for name in unknown if name not in self.pins.names}
+            changed += [name for name, stamp in stamps.items() if stamp and changed_ns(stamp) >= self._began_ns]
+        return changed
+
+    def _may_exist(self, name: str) -> bool:
+        """Programs search many directories in vain."""
+        return os.path.isfile(name) or os.path.realpath(name) in self.pins.pins  # noqa: PTH113
+
+    def _was_exposed(self, path: str) -> bool:
+        if path in self._protected:
+            return False
+        pin = self.pins.pins[path]
+        stamp = stamp_of(path)
+        if pin.matches(stamp):
+            return False
+        if stamp != self._stamps.get(path):
+            return True  # even if its content is the same again
+        return pin.differs_from(path)
+
+
+def _directories_over(paths: Iterable[str]) -> tuple[str, ...]:
+    """The fewest existing directories that contain these paths."""
+    nearest = {next(filter(_is_real_directory, Path(path).parents)) for path in paths}
+    return tuple(sorted(str(directory) for directory in nearest if nearest.isdisjoint(directory.parents)))
+
+
+def _is_real_directory(path: Path) -> bool:
+    return os.path.realpath(path) == str(path) and os.path.isdir(path)  # noqa: PTH112

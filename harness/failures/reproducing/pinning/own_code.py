@@ -1,0 +1,35 @@
+"""Notices changes to the harness and the built-in Paxos during in-memory runs, which are too short to check each one."""
+
+import time
+
+from harness.errors import Disturbed
+from harness.failures.reproducing.pinning.guard import await_originals
+from harness.failures.reproducing.pinning.pins import OWN_CODE, PinList, stamp_of
+from harness.runs.opened_files import OWN_PACKAGES
+
+INTERVAL_S = 1.0
+
+
+def watch_own_code(pins: PinList) -> None:
+    """This code cannot be pinned, because workers import it outside any namespace."""
+    pins.watch((str(path) for package in OWN_PACKAGES for path in package.rglob("*.py")), OWN_CODE)
+
+
+class OwnCodeWatch:
+    def __init__(self) -> None:
+        self._pins = PinList("", time.time_ns())
+        watch_own_code(self._pins)
+        self._due_s = time.monotonic() + INTERVAL_S
+
+    def check(self) -> None:
+        """Raises Disturbed if a file has changed and come back, and BuildChanged if it stays changed."""
+        if time.monotonic() < self._due_s:
+            return
+        pins = self._pins.pins
+        touched = [path for path, pin in pins.items() if stamp_of(path) != pin.stamp]
+        await_originals(self._pins, dict.fromkeys(touched, OWN_CODE))
+        self._due_s = time.monotonic() + INTERVAL_S
+        for path in touched:
+            pins[path].stamp = stamp_of(path)
+        if touched:
+            raise Disturbed(f"{touched[0]} changed during a run")

@@ -1,0 +1,202 @@
+"""Replay: run a plan again on a backend of its own system, and compare with what was recorded.
+
+On a deterministic backend a replay is exact: the same verdict and the same digest. In real time it may take several
+tries.
+"""
+
+import os
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import msgspec
+
+from harness.backends.registry import find_backend
+from harness.errors import HarnessFault, UserError
+from harness.failures.reproducing.backend_choice import search_backend
+from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.failures.reproducing.runner import Attempt, runner_for
+from harness.failures.reproducing.runner import Runner as BackendRunner
+from harness.runs.record.results import Verdict, Violation, read_results
+from harness.runs.record.store import environment, load_plan_or_run, read_environment
+from nemesis.plan import Plan
+
+REPLAY = "replay"
+"""The directory of the latest replay, below the run that was replayed."""
+
+
+class Try(msgspec.Struct, frozen=True):
+    rule: str
+    """The rule of the first violation; empty if there is none."""
+    sentence: str
+    """A description of the violation. If there is none, a remark about the run, or empty."""
+    digest: str
+    """Empty unless the backend is deterministic."""
+    rules: tuple[str, ...] = ()
+    inconclusive: bool = False
+
+
+class ReplayResult(msgspec.Struct, frozen=True):
+    plan: str
+    world: str
+    """The older name of ``backend``."""
+    tries: tuple[Try, ...]
+    """Each has the ``rule`` that it broke (or ""), a ``sentence`` and a ``digest``."""
+    recorded_rule: str | None
+    """The rule that the recorded run broke; "" if it passed; None for a plan without a record."""
+    recorded_digest: str | None
+    reproduced: int
+    """How many tries had the recorded outcome. For a plan without a record: how many broke a rule."""
+    deterministic: bool
+    """False if two tries on a deterministic backend had different digests."""
+    backend: str = ""
+    """The backend that ran it."""
+    changed_programs: tuple[str, ...] = ()
+    """Programs whose content differs from the recorded run's."""
+    mismatch: str = ""
+    """If digests differ: where the runs diverge, as far as the backend can tell."""
+    directory: str = ""
+    """The record of the last try, if one was kept."""
+    recorded_by: str = ""
+    """The commit or version of the harness that recorded the run, if it was another than this one."""
+
+    @property
+    def verdict(self) -> Verdict:
+        """FAIL if any try broke a rule."""
+        if any(one.rule for one in self.tries):
+            return Verdict.FAIL
+        return Verdict.INCONCLUSIVE if all(one.inconclusive for one in self.tries) else Verdict.PASS
+
+    @property
+    def violations(self) -> list[Violation]:
+        """The first violation of each try that had one."""
+        return [Violation(one.rule, one.sentence) for one in self.tries if one.rule]
+
+    @property
+    def exact(self) -> bool:
+        """Whether a try had the recorded digest."""
+        return any(one.digest == self.recorded_digest for one in self.tries)
+
+    @property
+    def exit_code(self) -> int:
+        """0: as recorded. 1: a plan without a record broke a rule. 3: not reproduced. 70: two tries differ."""
+        if not self.deterministic:
+            return 70
+        if self.recorded_rule is None:
+            return {Verdict.FAIL: 1, Verdict.INCONCLUSIVE: 3}.get(self.verdict, 0)
+        if self.verdict is Verdict.INCONCLUSIVE and self.recorded_digest is None:
+            return 3  # breaking no rule does not repeat a pass if too little was checked
+        return 0 if self.reproduced and (self.recorded_digest is None or self.exact) else 3
+
+
+Runner = Callable[[Plan], Try]
+
+
+def replay(path: Path, *, world: str | None = None, tries: int = 1) -> ReplayResult:
+    """Run the plan, or the plan of a run directory, ``tries`` times."""
+    plan, run = load_plan_or_run(path)
+    return replay_plan(plan, name=str(path), run=run, world=world, tries=tries)
+
+
+def replay_plan(
+    plan: Plan, *, name: str, run: Path | None = None, world: str | None = None, tries: int = 1
+) -> ReplayResult:
+    """``run``: the record to compare with.
+
+    ``world``: a backend. In real time it stops at the first reproduced failure.
+    """
+    if tries < 1:
+        raise UserError(f"--tries {tries}: at least one try is needed")
+    rule, digest = (None, None) if run is None else recorded(run)
+    backend = runner_for(search_backend(plan, run, world))
+    changed: tuple[str, ...] = ()
+    kept = ""
+    mismatch = ""
+    keep_record = run is not None and not backend.in_memory and os.access(run, os.W_OK)
+    with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keep_record else None) as scratch:
+        attempts = list(_attempts(backend, plan, Path(scratch), rule, tries))
+        last = attempts[-1]
+        if run is not None and last.directory:
+            changed = changed_programs(run, Path(last.directory))
+            if digest and last.digest not in ("", digest) and isinstance(backend, RecordedRunner):
+                mismatch = backend.difference(run, Path(last.directory))
+        if run is not None and keep_record:
+            shutil.rmtree(run / REPLAY, ignore_errors=True)
+            backend.keep(plan, last, run / REPLAY)
+            kept = str(run / REPLAY)
+    results = tuple(map(_try, attempts))
+    repeatable = len({one.digest for one in results}) == 1
+    return ReplayResult(
+        plan=name,
+        world=find_backend(plan, backend.backend).world,
+        tries=results,
+        recorded_rule=rule,
+        recorded_digest=digest if backend.deterministic else None,
+        reproduced=sum(as_recorded(one, rule, backend.same_failure) for one in results),
+        deterministic=repeatable,
+        backend=backend.backend,
+        changed_programs=changed,
+        mismatch=mismatch if repeatable else backend.explain_mismatch(plan),
+        directory=kept,
+        recorded_by="" if run is None else _other_harness(run),
+    )
+
+
+def _attempts(backend: BackendRunner, plan: Plan, scratch: Path, rule: str | None, tries: int) -> Iterator[Attempt]:
+    """Run the plan ``tries`` times, or in real time until the recorded failure has recurred."""
+    is_reproduced = False
+    for _ in range(tries):
+        attempt = _attempt(backend, plan, scratch, rule)
+        yield attempt
+        is_reproduced = is_reproduced or as_recorded(_try(attempt), rule, backend.same_failure)
+        if is_reproduced and attempt.rule and not backend.deterministic:
+            return
+
+
+def _attempt(backend: BackendRunner, plan: Plan, scratch: Path | None, recorded_rule: str | None) -> Attempt:
+    attempt = backend.guarded_attempt(plan, recorded_rule) or backend.attempt(plan, scratch)
+    if attempt.verdict is Verdict.ERROR:
+        raise HarnessFault(attempt.sentence)
+    return attempt
+
+
+def _try(attempt: Attempt) -> Try:
+    return Try(attempt.rule, attempt.sentence, attempt.digest, attempt.rules, attempt.verdict is Verdict.INCONCLUSIVE)
+
+
+def changed_programs(recorded_run: Path, replayed_run: Path) -> tuple[str, ...]:
+    before, now = (read_environment(run).get("programs", {}) for run in (recorded_run, replayed_run))
+    return tuple(sorted(path for path in before if now.get(path, before[path]) != before[path]))
+
+
+def _other_harness(run: Path) -> str:
+    before, now = read_environment(run), environment()
+    key = "commit" if before.get("commit") and now["commit"] else "version"
+    return "" if before.get(key, now[key]) == now[key] else f"{key} {before[key]}"
+
+
+def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = str.__eq__) -> bool:
+    """Whether a try broke the recorded rule, or no rule after a recorded pass.
+
+    Without a record: whether it broke any.
+    """
+    if rule is None:
+        return bool(one.rules)
+    if rule == "harness/worker" and "crash/exit" in one.rules:
+        return True  # a bug that kills the simulator's worker kills only one node's process in lockstep
+    return any(same(rule, other) for other in one.rules) if rule else not one.rules
+
+
+def runner(world: str) -> Runner:
+    """A function that runs a plan once on that backend."""
+    return lambda plan: _try(_attempt(runner_for(search_backend(plan, None, world)), plan, None, ""))
+
+
+def recorded(run: Path) -> tuple[str | None, str | None]:
+    """The first rule that the run broke ("" if none, None if it was never checked), and its digest."""
+    facts = read_environment(run)
+    rule, digest = facts.get("rule"), facts.get("digest")
+    if rule is None and (run / "results.json").is_file():
+        rule = next((one.rule for one in read_results(run).violations), "")
+    return rule, digest

@@ -1,0 +1,326 @@
+"""Retesting: run variations of a plan against today's build, until a pass can no longer be luck.
+
+Only a run that reached the plan's sites, and whose checks were conclusive, counts towards a pass.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from math import ceil
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.failures.findings.signature import Signature
+from harness.failures.findings.symptoms import Failure, are_wrong_data, is_similar, title
+from harness.failures.reproducing import odds
+from harness.failures.reproducing.causes import suspected_cause
+from harness.failures.reproducing.changes import Changes, Tested
+from harness.failures.reproducing.odds import HIGHEST_CHANCE, LEAST_REACHED, Runs, chance_of_passing
+from harness.failures.reproducing.packing import Pack, can_pack, pack_of
+from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
+from harness.failures.reproducing.trials import Trials, missed_faults
+from harness.runs.record.results import EXIT_CODES, Verdict, worst
+from nemesis.plan import Plan
+from nemesis.reproducer import Reproducer, Symptom
+from nemesis.triggers import FAULT, event_of
+from reports.wording import count
+
+MAX_RUNS = 100
+MAX_IN_MEMORY_RUNS = 2000
+MAX_ERRORS = 3
+MAX_MISSED_PACKS = 2
+"""If so many packs do not count, and these are the majority, the retest goes on with single variations."""
+
+
+class PlanRetest(msgspec.Struct):
+    """The retest of one plan."""
+
+    plan: str
+    """The plan's file."""
+    verdict: Verdict = Verdict.INCONCLUSIVE
+    """FAIL if a variation failed in the same way; PASS if enough reached the plan's sites and none failed."""
+    sentence: str = ""
+    """The verdict in one sentence."""
+    variations: int = 0
+    """How many variations were run."""
+    reached: int = 0
+    """How many of them reached all of the plan's sites, and were checked."""
+    failed: int = 0
+    """How many failed in the same way."""
+    failed_otherwise: int = 0
+    """How many failed in another way that is not known."""
+    not_reached: dict[str, int] = {}
+    """Site or fault -> the number of variations that missed it."""
+    chance: float | None = None
+    """The probability that an unfixed bug passes this many variations; None if the plan has no measured failure
+    rate."""
+    run: str = ""
+    """The directory of a variation that failed."""
+    runs: int = 0
+    """How many runs held the variations."""
+    tested: Tested | None = None
+    """What was run, and how that differs from the failing run."""
+
+
+class RetestResult(msgspec.Struct, frozen=True):
+    """The outcome of a retest."""
+
+    plans: tuple[PlanRetest, ...]
+    """The result for each plan."""
+
+    @property
+    def verdict(self) -> Verdict:
+        """The worst of their verdicts."""
+        return worst([one.verdict for one in self.plans])
+
+    @property
+    def sentence(self) -> str:
+        """The verdict in one sentence."""
+        if len(self.plans) == 1:
+            return self.plans[0].sentence
+        verdicts = Counter(one.verdict for one in self.plans)
+        return f"{len(self.plans)} plans: " + ", ".join(f"{number} {name}" for name, number in verdicts.items())
+
+    @property
+    def exit_code(self) -> int:
+        return EXIT_CODES[self.verdict]
+
+
+class Retest:
+    """``keep`` stores a failed run and returns its directory. ``known``: other bugs, whose failures are skipped.
+
+    ``changes`` compares the runs with the failing one; without it, the caller must know that the build has changed.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        plan: Plan,
+        known: Sequence[Signature],
+        keep: Callable[[Plan, Attempt], str],
+        changes: Changes | None = None,
+    ) -> None:
+        self.result = PlanRetest(name, tested=changes.tested if changes else None)
+        # A site that is gone is an error in a fault that the user wrote. A ``scenario`` marks the fault as generated,
+        # so that its site merely counts as not reached.
+        self._plan = replace(plan, faults=tuple(replace(one, scenario=one.scenario or "retest") for one in plan.faults))
+        self._measured = plan.reproducer or Reproducer(symptoms=(), backend="")
+        if self._measured.packs and not can_pack(plan, self._measured.backend):
+            self._measured = replace(self._measured, packs=None)
+        self._known = known
+        self._keep = keep
+        self._changes = changes
+        self._failure = ""
+        self._errors: list[str] = []
+        self._passed = Runs()
+        """The runs that count towards a pass."""
+        self._missed_packs = 0
+
+    def run(self, trials: Trials, tactics: Tactics, most: int, progress: Callable[[PlanRetest], None]) -> PlanRetest:
+        progress(self.result)
+        while not self._is_decided() and (batch := self._next_batch(tactics, trials.jobs, most)):
+            attempts = trials.run([one.plan for one in batch], forgiving=self.result.variations > 0)
+            for pack, attempt in zip(batch, attempts, strict=True):
+                if self._changes is not None and attempt.verdict is not Verdict.ERROR:
+                    self._changes.add(attempt.programs)
+                self._count(pack, attempt)
+                discard_record(attempt.directory)
+            progress(self.result)
+        self.result.verdict, self.result.sentence = self._conclusion()
+        return self.result
+
+    def forecast(self, most: int) -> str:
+        """What a pass will take, or why there can be none."""
+        measured = self._measured
+        packed = odds.prefers_packs(measured, most)
+        runs = odds.expected_runs(measured, packed=packed, most=most)
+        size = count(odds.variations_in(measured, runs), "variation")
+        if packed:
+            size += f" in {sum(runs)} runs"
+        if not measured.variations:
+            return f"{odds.UNMEASURED_REACHED} variations that reach the sites; the plan has no measured failure rate"
+        rate = f"{measured.failed} of {count(measured.variations, 'variation')}"
+        chance = odds.expected_chance(measured, runs)
+        if chance <= HIGHEST_CHANCE:
+            return f"about {size}, for odds of 1 in {odds.one_in(chance)}; on the failing build, {rate} failed"
+        enough = odds.expected_runs(measured, packed=packed, most=odds.MAX_TRIALS, chance=HIGHEST_CHANCE)
+        return (
+            f"--runs {odds.variations_in(measured, enough)} or more: the plan fails too rarely ({rate}) for {size} to "
+            "show a fix, although they can show the bug"
+        )
+
+    def expected_runs(self, most: int) -> int:
+        """How many variations a passing retest will probably have run in the end."""
+        result = self.result
+        packed = self._packs_next(most, result.variations)
+        more = odds.needed(self._measured, self._passed, packed=packed)
+        variations = odds.variations_in(self._measured, Runs(packs=more) if packed else Runs(more))
+        runs_per_visit = (result.runs + 1) / (sum(self._passed) + 1)
+        return min(most, result.variations + ceil(variations * runs_per_visit))
+
+    def interrupted(self) -> PlanRetest:
+        """The result so far."""
+        result = self.result
+        if result.failed:
+            result.verdict, result.sentence = self._conclusion()
+            return result
+        result.sentence = f"Interrupted: {self._tally()}"
+        if result.failed_otherwise:
+            result.sentence += f" {result.failed_otherwise} failed in another way."
+        return result
+
+    # -- choosing the runs
+
+    def _next_batch(self, tactics: Tactics, jobs: int, most: int) -> list[Pack]:
+        """The stored plan comes first. A batch has no more runs than a pass needs, even if jobs stay idle."""
+        batch: list[Pack] = []
+        variations = self.result.variations
+        hoped = self._passed
+        while len(batch) < jobs and variations < most and not self._suffices(hoped):
+            number = self.result.runs + len(batch)
+            if number and self._measured.packs and self._packs_next(most, variations):
+                batch.append(pack_of(self._plan, tactics, number, self._measured.packs.size))
+                hoped = Runs(hoped.single, hoped.packs + 1)
+            else:
+                plan = tactics.variation(self._plan, number) if number else self._plan
+                batch.append(Pack(plan, (range(len(plan.faults)),)))
+                hoped = Runs(hoped.single + 1, hoped.packs)
+            variations += len(batch[-1].episodes)
+        return batch
+
+    def _packs_next(self, most: int, variations: int) -> bool:
+        packs = self._measured.packs
+        if packs is None or variations + packs.size > most:
+            return False
+        have_missed = self._missed_packs >= MAX_MISSED_PACKS and self._missed_packs > self._passed.packs
+        return not have_missed and odds.prefers_packs(self._measured, most)
+
+    def _suffices(self, passed: Runs) -> bool:
+        return odds.needed(self._measured, passed, packed=False) == 0
+
+    # -- counting them
+
+    def _count(self, pack: Pack, attempt: Attempt) -> None:
+        result, plan = self.result, pack.plan
+        result.runs += 1
+        result.variations += pack.begun_episodes(attempt) if attempt.rule else len(pack.episodes)
+        same = [one for one in attempt.failures if self._is_the_bug(one.symptom)]
+        others = [one for one in attempt.failures if not self._is_known(plan, attempt, one)]
+        if same:
+            if not result.failed:  # this replaces an example of another failure
+                self._keep_example(plan, attempt, same[0])
+            result.failed += 1
+        elif others:
+            if not result.failed and not result.failed_otherwise:
+                self._keep_example(plan, attempt, others[0])
+            result.failed_otherwise += 1
+        elif attempt.verdict is Verdict.ERROR:
+            self._errors.append(attempt.sentence)
+        elif len(pack.episodes) > 1:
+            self._count_pack(pack, attempt)
+        else:
+            self._count_single(plan, attempt)
+        if self._measured.variations:
+            result.chance = chance_of_passing(self._measured, *self._passed)
+
+    def _count_single(self, plan: Plan, attempt: Attempt) -> None:
+        missed = _not_reached(plan, attempt)
+        self._note_missed(missed)
+        if not missed:
+            self.result.reached += 1
+            self._passed = Runs(self._passed.single + 1, self._passed.packs)
+
+    def _count_pack(self, pack: Pack, attempt: Attempt) -> None:
+        self._note_missed(_not_reached(pack.plan, attempt))
+        if pack.counts(attempt, self._measured) and not attempt.unchecked:
+            self.result.reached += pack.reached_episodes(attempt)
+            self._passed = Runs(self._passed.single, self._passed.packs + 1)
+        else:
+            self._missed_packs += 1
+
+    def _note_missed(self, missed: list[str]) -> None:
+        for what in missed:
+            self.result.not_reached[what] = self.result.not_reached.get(what, 0) + 1
+
+    def _keep_example(self, plan: Plan, attempt: Attempt, failure: Failure) -> None:
+        self._failure = failure.sentence
+        self.result.run = self._keep(plan, attempt)
+
+    def _is_the_bug(self, symptom: Symptom) -> bool:
+        """Without a recorded symptom, any failure is."""
+        if not self._measured.symptoms:
+            return True
+        recorded = self._measured.symptoms[0]
+        return is_similar(recorded, symptom) or are_wrong_data(recorded, symptom)
+
+    def _is_known(self, plan: Plan, attempt: Attempt, failure: Failure) -> bool:
+        before = suspected_cause(plan, attempt.showing(failure.symptom) or attempt)
+        return any(one.explains(failure.symptom, before) for one in self._known)
+
+    def _is_decided(self) -> bool:
+        result = self.result
+        if result.failed or len(self._errors) >= MAX_ERRORS or result.failed_otherwise >= LEAST_REACHED:
+            return True
+        runs_per_visit = (self._measured.variations + 1) / (self._measured.reached + 1)
+        if not result.reached:  # give up when the sites should have been reached many times
+            return result.variations >= ceil(LEAST_REACHED * runs_per_visit)
+        return self._suffices(self._passed)
+
+    # -- the verdict
+
+    def _tally(self) -> str:
+        result = self.result
+        packed = f" in {result.runs} runs" if result.runs < result.variations else ""
+        return f"0 of {count(result.variations, 'variation')}{packed} failed; {result.reached} reached the same sites."
+
+    def _passing_conclusion(self) -> tuple[Verdict, str]:
+        changes = self._changes
+        if changes is None:
+            return Verdict.PASS, f"{self._tally()} {_odds(self.result.chance)}"
+        if objection := changes.objection():
+            return Verdict.INCONCLUSIVE, f"{self._tally()} {objection}"
+        bug = "If the configuration made no difference, an unfixed bug" if changes.has_other_configuration else None
+        return Verdict.PASS, f"{self._tally()} {_odds(self.result.chance, bug)} {changes.summary()}"
+
+    def _conclusion(self) -> tuple[Verdict, str]:
+        result = self.result
+        variations = count(result.variations, "variation")
+        if result.failed:
+            return Verdict.FAIL, f"{result.failed} of {variations} failed. {self._failure}"
+        if self._errors:
+            return Verdict.ERROR, f"{len(self._errors)} of {variations} ended in an error. {self._errors[0]}"
+        if result.failed_otherwise:
+            text = f"{title(self._measured.symptoms[0])} did not recur, but {result.failed_otherwise} of {variations}"
+            return Verdict.INCONCLUSIVE, f"{text} failed in another way. {self._failure}"
+        if odds.is_enough(self._measured, self._passed, HIGHEST_CHANCE):
+            return self._passing_conclusion()
+        text = self._tally()
+        if 2 * result.reached > result.variations:
+            advice = "That could be luck: raise --runs, or shrink the plan again so that it fails more often."
+            return Verdict.INCONCLUSIVE, f"{text} {advice}"
+        missed = "; ".join(f"{what} ({runs})" for what, runs in Counter(result.not_reached).most_common(3))
+        advice = "" if self._measured.variations else " A plan from `torture shrink` has fewer sites to reach."
+        return Verdict.INCONCLUSIVE, f"{text} Not reached: {missed}.{advice}"
+
+
+def _not_reached(plan: Plan, attempt: Attempt) -> list[str]:
+    """Why a run without a new failure says nothing about the bug; empty if it does."""
+    if attempt.rule:
+        return ["the end of the run, because of a known finding"]
+    missed = []
+    for index in missed_faults(plan, attempt):
+        fault = plan.faults[index]
+        event = event_of(fault.trigger)
+        if index in attempt.begun or not event:
+            missed.append(f"an effect of fault {index}, {fault.params.get('name', fault.kind)}")
+        elif not missed or not event.startswith(FAULT):  # do not list a fault that only waited for a missed one
+            missed.append(f"`{event}`")
+    if attempt.unchecked and not missed:
+        return [f"a verdict of the check {attempt.unchecked}"]
+    return list(dict.fromkeys(missed))
+
+
+def _odds(chance: float | None, bug: str | None = None) -> str:
+    if chance is None:
+        return "The plan has no measured failure rate, so a rare bug could pass this; `torture shrink` measures it."
+    return f"{bug or 'An unfixed bug'} would pass this less than once in {odds.one_in(chance)}."

@@ -1,0 +1,250 @@
+"""Runners: how campaigns, replay and shrinking run a plan on one backend.
+
+Any registered backend is served by ``RecordedRunner``, which records a run and checks the record. A backend that can do
+better, such as a simulator that checks in memory, gets its own runner from its plug-in.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Protocol
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.backends.registry import BACKENDS
+from harness.failures.findings.signature import Signature
+from harness.failures.findings.symptoms import Failure, is_same, is_similar
+from harness.plugins.registry import plugin_deployed_as
+from harness.runs.record.excuses import Excuse
+from harness.runs.record.log_warnings import LogWarnings
+from harness.runs.record.results import Results, Verdict, Violation
+from nemesis.plan import Plan
+from nemesis.reproducer import SourceLine, Symptom
+
+HANG_S = 60.0
+"""An in-memory run that takes longer than this in real time is considered hung."""
+Wanted = Callable[[Results, Path], Sequence[Violation]]
+"""Selects the violations that count, given a run's results and directory."""
+
+
+class Anchor(msgspec.Struct, frozen=True):
+    """A site that a node passed ``delay_ns`` before a fault began."""
+
+    node: str
+    site: str
+    delay_ns: int
+    previous_ns: int
+    """When the node had passed it the time before; 0 if never."""
+
+
+class Begun(msgspec.Struct, frozen=True):
+    """When a fault began in a run, and which nodes it hit."""
+
+    time_ns: int
+    targets: tuple[str, ...]
+    leader: str
+    """The leader when the fault began; empty if there was none or it is unknown."""
+    end_ns: int | None = None
+    """When the fault ended, if that is known."""
+    landed: bool = True
+    """Whether it took effect."""
+    triggered_by: str = ""
+    anchors: tuple[Anchor, ...] = ()
+    places: tuple[str, ...] = ()
+    """Where the fault ``interleave`` has held threads, the rarest places first."""
+
+
+class Attempt(msgspec.Struct, frozen=True):
+    """The outcome of one run of a plan. Times count from the start of the load."""
+
+    rule: str
+    """The rule of the first violation; empty if there is none."""
+    sentence: str
+    time_ns: int = 0
+    """When the first violation became detectable; 0 if unknown."""
+    healed_ns: int = 0
+    operations: int = 0
+    begun: dict[int, Begun] = {}
+    """The faults that began, by their index in the plan."""
+    violations: tuple[Violation, ...] = ()
+    """The first violation of each rule, without its proof."""
+    verdict: Verdict = Verdict.PASS
+    digest: str = ""
+    """A hash of everything that happened; empty unless the backend is deterministic."""
+    events: int = 0
+    reached: dict[str, int] = {}
+    """Coverage point -> how often the run reached it."""
+    untested: tuple[str, ...] = ()
+    cause_ns: int = 0
+    """When the earliest operation in the first violation's proof ended. The cause is usually near."""
+    plan: Plan | None = None
+    """The plan as it was run, if the scheduler can add faults during the run."""
+    directory: str = ""
+    """The run's record, if there is one. The caller keeps or discards it."""
+    backend_processor_s: float = 0.0
+    """The processor time of the run's processes that are not children of the caller."""
+    by_role: dict[str, int] | None = None
+    """Number of effective faults, keyed by "<fault kind> <node role>". None if the roles are not known."""
+    symptoms: tuple[Failure, ...] = ()
+    """The distinct failures, the earliest first. Empty if the runner tells failures apart by their rule alone."""
+    final_cut_ns: int | None = 0
+    """When the final power cut began; None if it never did, and 0 if that is unknown."""
+    unchecked: str = ""
+    """Why a check of the system's behaviour was inconclusive, if one was."""
+    lines: tuple[SourceLine, ...] = ()
+    """The source lines that the plan's triggers name."""
+    warnings: LogWarnings | None = None
+    concurrent_sites: dict[int, tuple[str, ...]] = {}
+    """The time of each failure's earliest evidence -> sites of the background work that was going on then."""
+    runtime_notes: tuple[str, ...] = ()
+    programs: dict[str, str] = {}
+    """Path -> SHA-256 of the programs that the run executed, and of the files that they loaded."""
+    excused: tuple[Excuse, ...] = ()
+    not_tried: tuple[str, ...] | None = None
+    """None if the run was not recorded."""
+    refused_calls: tuple[str, ...] = ()
+
+    @property
+    def failures(self) -> tuple[Failure, ...]:
+        if self.symptoms or not self.rule:
+            return self.symptoms
+        violations = self.violations or (Violation(self.rule, self.sentence, self.time_ns),)
+        return tuple(Failure(Symptom(one.rule, one.rule), one.sentence, one.time_ns) for one in violations)
+
+    def showing(self, symptom: Symptom) -> Attempt | None:
+        """The attempt reduced to its failure with that symptom, or else a similar one; None if it has neither."""
+        similar = [one for one in self.failures if is_similar(symptom, one.symptom)]
+        similar = similar or [
+            one for one in self.failures if any(is_same(symptom, later) for later in one.consequences)
+        ]
+        if not similar:
+            return None
+        failure = next((one for one in similar if one.symptom == symptom), similar[0])
+        return replace(
+            self,
+            rule=failure.symptom.rule,
+            sentence=failure.sentence,
+            time_ns=failure.time_ns,
+            cause_ns=failure.since_ns,
+            symptoms=(failure,),
+        )
+
+    @property
+    def rules(self) -> tuple[str, ...]:
+        return tuple(one.rule for one in self.violations) or ((self.rule,) if self.rule else ())
+
+
+class Runner(Protocol):
+    """Runs plans on one backend. A runner is picklable, so that workers can use it."""
+
+    backend: str
+    deterministic: bool
+    in_memory: bool
+    """Whether runs take milliseconds, start no programs and leave no record."""
+    coverage_points: dict[str, str]
+    """Name -> description, for the coverage points that are known before any run."""
+
+    def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
+        """Run the plan. A record goes into a new directory below ``scratch``; with None it is discarded. ``generated``:
+        the scheduler may adapt the plan. ``limit_s`` bounds in-memory runs; others have a watchdog."""
+
+    def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
+        """If running the plan could hang or kill this process, run it in a separate one. Otherwise return None."""
+
+    def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
+        """Store the attempt's record and check results in ``directory``, which must not exist yet."""
+
+    def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
+        """Describe where two runs of the plan diverge, after their digests differed. ``record``: one of them, if it was
+        kept."""
+
+    def same_failure(self, rule: str, other: str) -> bool:
+        """Whether a violation of ``other`` counts as a reproduction of a violation of ``rule``."""
+
+    def tactics(self, *, as_recorded: bool = False) -> Tactics:
+        """How to shrink plans on this backend. ``as_recorded``: count only violations that a run's record shows."""
+
+
+Move = tuple[str, Plan]
+"""A shrinking step: (name, candidate plan).
+
+The name identifies the step across plans, so a failed step is not retried.
+"""
+
+
+class Best(Protocol):
+    """The smallest failing plan so far, and its run."""
+
+    plan: Plan
+    last: Attempt
+    replays: int
+    older_findings: Sequence[Signature]
+    """In a campaign, the findings that the failure may turn out to belong to."""
+
+    @property
+    def jobs(self) -> int:
+        """How many candidates run side by side."""
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether only a few runs of the original plan are affordable."""
+
+    def count_replay(self) -> None:
+        """Charge an extra run to the budget."""
+
+    def take_first(self, candidates: Iterable[Plan]) -> int | None:
+        """Make the first candidate that still fails the best plan. Returns its position, or None if all pass."""
+
+    def failing(self, plans: Sequence[Plan]) -> list[tuple[Plan, Attempt]]:
+        """Run the plans, and return those that fail in the same way. The best plan stays as it is."""
+
+    def adopt(self, plan: Plan, attempt: Attempt) -> None:
+        """Make a plan that has failed the best one."""
+
+
+Moves = Callable[[Best], Iterator[Move]]
+
+
+class Tactics(Protocol):
+    tries: int
+    """How often a candidate is run before it is rejected."""
+    final_runs: int
+    """How often the result is run again, to see how reliably it fails."""
+    measured_runs: int
+    """The least number of variations from which the result's failure rate is measured."""
+
+    def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
+        """Run a candidate. May be called in a worker process."""
+
+    def confirms(self, best: Best, candidate: Plan) -> bool:
+        """Whether to accept a candidate that has reproduced the failure."""
+
+    def reduce(self, best: Best) -> None:
+        """Offer ever smaller plans to ``best``, which raises an exception when its budget ends."""
+
+    def variation(self, plan: Plan, number: int) -> Plan:
+        """A variation of a shrunk plan.
+
+        Measuring and retesting use the same kind, so that the measured rate applies.
+        """
+
+
+def runner_for(backend: str) -> Runner:
+    runner: Runner = plugin_deployed_as(BACKENDS[backend].deployments[0]).runner(backend)
+    return runner
+
+
+def first_of_each_rule(violations: Iterable[Violation]) -> tuple[Violation, ...]:
+    first: dict[str, Violation] = {}
+    for one in violations:
+        first.setdefault(one.rule, Violation(one.rule, one.sentence, one.time_ns))
+    return tuple(first.values())
+
+
+def discard_record(directory: str) -> None:
+    """Delete a run's record. An empty ``directory`` means that the run has none."""
+    if directory:
+        shutil.rmtree(directory, ignore_errors=True)

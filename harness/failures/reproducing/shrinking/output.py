@@ -1,0 +1,77 @@
+"""Writes the results of shrinking: the plan, a pytest test that fails while the bug exists, and the plan's run."""
+
+import shutil
+from pathlib import Path
+
+import msgspec
+
+from harness.failures.reproducing.runner import Attempt, runner_for
+from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
+from harness.files import write_atomically
+from harness.runs.record.results import SHRINK_FACTS, SHRUNK_PLAN, SHRUNK_RUN, ShrinkFacts
+from nemesis.plan import Plan, encode_plan
+
+
+def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
+    """Write the plan atomically, since it is rewritten after every improvement."""
+    write_atomically(path := directory / SHRUNK_PLAN, encode_plan(plan), sync=True)
+    return path
+
+
+def write_shrunk(result: ShrinkResult, directory: Path) -> tuple[Path, Path]:
+    """Store the plan and the test in ``directory``; returns their paths."""
+    plan_path = write_shrunk_plan(result.plan, directory)
+    test_path = directory / "test_shrunk.py"
+    test_path.write_text(regression_test(result, plan_path.name), encoding="utf-8")
+    return plan_path, test_path
+
+
+def write_shrunk_run(result: ShrinkResult, directory: Path, attempt: Attempt | None = None) -> Path:
+    """Store the shrunk plan's run, ``attempt`` or a new one, as ``directory/shrunk/``. An older one is replaced."""
+    runner = runner_for(result.backend)
+    run = directory / SHRUNK_RUN
+    if run.is_dir():
+        shutil.rmtree(run)
+    runner.keep(result.plan, attempt or runner.attempt(result.plan, directory), run)
+    write_shrink_facts(result, run)
+    return run
+
+
+def write_shrink_facts(result: ShrinkResult, run: Path) -> None:
+    facts = ShrinkFacts(
+        result.rule or "",
+        result.faults_before,
+        result.faults_after,
+        result.replays,
+        result.minimal,
+        result.sentences,
+        f"{result.shown} of {result.share_runs}" if result.share_runs else "",
+        result.confirmation,
+        result.summary,
+    )
+    (run / SHRINK_FACTS).write_bytes(msgspec.json.format(msgspec.json.encode(facts), indent=2))
+
+
+def regression_test(result: ShrinkResult, plan_name: str) -> str:
+    faults = "\n".join(f"    * {sentence}" for sentence in result.sentences) or "    * no fault is needed"
+    return f'''"""Fails as long as a variation of this plan breaks {_in_docstring(result.rule or "")}.
+
+{_in_docstring(result.sentence)}
+"""
+
+from pathlib import Path
+
+from harness import retest
+
+
+def test_plan_breaks_no_rule() -> None:
+    """
+{_in_docstring(faults)}
+    """
+    result = retest(Path(__file__).with_name("{plan_name}"), backend="{result.backend}")
+    assert result.verdict == "PASS", result.sentence
+'''
+
+
+def _in_docstring(text: str) -> str:
+    return text.replace("\\", "\\\\").replace('"""', "'''").replace("\0", "\\0")

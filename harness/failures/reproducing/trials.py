@@ -1,0 +1,139 @@
+"""Runs candidates and variations of a plan side by side, for shrinking and retesting."""
+
+import functools
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import Executor
+from pathlib import Path
+from typing import Self, TypeVar
+
+from msgspec.structs import replace
+
+from harness.campaigns.workers.dask_cluster import DaskExecutor
+from harness.campaigns.workers.own_process import call_in_own_process
+from harness.campaigns.workers.pool import Pool, WorkerDied, local_executor
+from harness.campaigns.workers.transfer import archived, code_hash, extracted, must_have_code
+from harness.errors import Disturbed, UserError
+from harness.failures.reproducing.runner import Attempt, Runner, Tactics
+from harness.runs.record.results import Verdict
+from harness.temporary import TemporaryDirectory
+from nemesis.faults import KINDS, Fault
+from nemesis.faults.verify import VERIFY
+from nemesis.plan import Plan
+
+MAX_REPEATS = 3
+"""How often a run is repeated whose worker died, or that was disturbed from outside."""
+WAIT_S = 1.0
+T = TypeVar("T")
+
+
+class Trials:
+    """Use it as a context manager. Runs are recorded below ``scratch``. ``cluster``: a Dask scheduler's address.
+
+    ``isolated``: even a single job runs in a worker, which a deadline can end. ``on_wait`` is called about once a
+    second while workers run.
+    """
+
+    def __init__(
+        self,
+        runner: Runner,
+        tactics: Tactics,
+        jobs: int,
+        scratch: Path,
+        cluster: str | None = None,
+        *,
+        isolated: bool = False,
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._isolated = isolated
+        self._on_wait = on_wait
+        self.jobs = 1 if runner.in_memory and cluster is None else jobs
+        self._cluster = cluster
+        self._runner = runner
+        self._tactics = tactics
+        self._scratch = scratch
+        self._pool: Pool[int] = Pool(self._executor)
+
+    def _executor(self) -> Executor:
+        return local_executor(self.jobs, worker_bytes=None) if self._cluster is None else DaskExecutor(self._cluster)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._pool.__exit__(kind)
+
+    def run(self, plans: Sequence[Plan], *, forgiving: bool = False) -> list[Attempt]:
+        """Return the attempts in order. If ``forgiving``, a plan that cannot be run gets the verdict ERROR."""
+        results = self._start(plans)
+        repeated = [functools.partial(self._repeating, *pair) for pair in zip(plans, results, strict=True)]
+        return [_outcome(result, forgiving) for result in repeated]
+
+    def _start(self, plans: Sequence[Plan]) -> Sequence[Callable[[], Attempt]]:
+        """A function for each plan that returns its attempt. Without workers, that function runs the plan."""
+        if self._cluster is not None:
+            return self._on_cluster(plans)
+        calls = [functools.partial(self._tactics.attempt, self._runner, plan, self._scratch) for plan in plans]
+        return self._in_workers(calls) if self.jobs > 1 or self._isolated else calls
+
+    def _repeating(self, plan: Plan, result: Callable[[], Attempt]) -> Attempt:
+        for _ in range(MAX_REPEATS):
+            try:
+                return result()
+            except (WorkerDied, Disturbed):
+                (result,) = self._start([plan])
+        return result()
+
+    def _on_cluster(self, plans: Sequence[Plan]) -> Sequence[Callable[[], Attempt]]:
+        calls = [functools.partial(_remote_attempt, self._runner, self._tactics, plan, code_hash()) for plan in plans]
+        return [functools.partial(self._fetched, result) for result in self._in_workers(calls)]
+
+    def _in_workers(self, calls: Sequence[Callable[[], T]]) -> Sequence[Callable[[], T]]:
+        """Run all calls in the pool. Returns a function for each, which returns its result or raises its error."""
+        for index, call in enumerate(calls):
+            self._pool.submit(index, call)
+        results: dict[int, Callable[[], T]] = {}
+        while len(self._pool):
+            results.update(self._pool.collect(WAIT_S))
+            self._on_wait()
+        return [results[index] for index in range(len(calls))]
+
+    def _fetched(self, result: Callable[[], tuple[Attempt, bytes]]) -> Attempt:
+        attempt, archive = result()
+        return replace(attempt, directory=extracted(archive, self._scratch) if archive else "")
+
+
+def _remote_attempt(runner: Runner, tactics: Tactics, plan: Plan, code: str) -> tuple[Attempt, bytes]:
+    """Run a plan on a Dask worker. Returns the record too, if the run failed."""
+    must_have_code(code)
+    if not runner.in_memory and threading.current_thread() is not threading.main_thread():
+        outcome: tuple[Attempt, bytes] = call_in_own_process(_remote_attempt, runner, tactics, plan, code)
+        return outcome
+    with TemporaryDirectory() as scratch:
+        attempt = tactics.attempt(runner, plan, scratch)
+        return attempt, archived(Path(attempt.directory)) if attempt.rule and attempt.directory else b""
+
+
+def _outcome(result: Callable[[], Attempt], forgiving: bool) -> Attempt:
+    try:
+        return result()
+    except (WorkerDied, UserError) as error:
+        if isinstance(error, UserError) and not forgiving:
+            raise
+        return Attempt("", str(error) or "a worker process died", verdict=Verdict.ERROR)
+
+
+def missed_faults(plan: Plan, attempt: Attempt) -> list[int]:
+    """The indexes of the faults whose sites the run did not reach."""
+    return [index for index, fault in enumerate(plan.faults) if not _was_reached(fault, index, attempt)]
+
+
+def _was_reached(fault: Fault, index: int, attempt: Attempt) -> bool:
+    if fault.kind == VERIFY:
+        return True
+    if index not in attempt.begun:
+        return False
+    # A failing disk tests nothing until the node uses it, and neither does an action that the system refuses,
+    # or an interleaving whose places do not run.
+    needs_effect = KINDS[fault.kind].device == "disk" or fault.kind in ("action", "interleave")
+    return attempt.begun[index].landed or not needs_effect

@@ -1,0 +1,178 @@
+"""Builds the commits of a user's system, and runs a plan or a measurement on them."""
+
+import io
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, ExitStack, redirect_stderr
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.api.listener import Listener
+from harness.api.retest_subject import subject_of
+from harness.campaigns.workers.pool import WorkerDied
+from harness.errors import HarnessFault, UserError, is_users_mistake
+from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.failures.reproducing.runner import Attempt, discard_record, runner_for
+from harness.failures.reproducing.trials import missed_faults
+from harness.regression.bisecting.bisection import Target
+from harness.regression.bisecting.journal import Trial
+from harness.regression.bisecting.metrics import Metric, find_metric
+from harness.regression.bisecting.search import Untestable
+from harness.regression.builds import BuildFailed, BuildWorkers, OtherBuildRan, Place, PrivateTree
+from harness.regression.repository import Commit, Repository
+from harness.regression.system import costs
+from harness.regression.system.recovery import measure_plan
+from harness.runs.current_system import current_system
+from harness.runs.record.results import Verdict
+from harness.runs.system_plan import PlanOptions
+from harness.systems.find import named
+from harness.temporary import TemporaryDirectory
+from nemesis.plan import Plan, SystemUsed
+from nemesis.reproducer import Reproducer, Symptom
+
+MAX_RUNS = 200
+RunTrial = Callable[[Place, str, int], Trial]
+"""It is called in a worker, with the build, its ``--system`` and the number of the trial."""
+
+
+def finding_target(
+    file: Path, stored: SystemUsed, measured: Reproducer, asked: PlanOptions, build: str | None, jobs: int
+) -> Target:
+    """``stored`` is the system of the plan in ``file``. ``asked.system`` is empty unless the user has named one."""
+    used = _system_of_plan(file, stored, str(asked.system))
+    run = partial(_run_variation, file.absolute(), asked.settings)
+    identity = (file.read_bytes(), asked.settings)
+    return _target(measured, run, identity, used, build, jobs if measured.backend in ("", "virtual") else 1)
+
+
+def slowdown_target(words: str, asked: PlanOptions, build: str | None, jobs: int) -> Target:
+    metric = find_metric(words, costs.COSTS, list(costs.SCENARIOS))
+    return _target(metric, partial(_measure, metric, asked), (metric, asked), named(str(asked.system)), build, jobs)
+
+
+def _target(
+    wanted: Reproducer | Metric, run: RunTrial, identity: object, used: SystemUsed, build: str | None, jobs: int
+) -> Target:
+    repository = Repository.around(Path.cwd())
+    if repository is None:
+        raise UserError(f"{Path.cwd()} is not in a git repository; run this in the project that you want to bisect")
+    open_subject = partial(SystemSubject, repository, build, used, run, jobs)
+    return Target(repository, wanted, open_subject, (identity, used, build), MAX_RUNS)
+
+
+def _system_of_plan(file: Path, stored: SystemUsed, asked: str) -> SystemUsed:
+    if asked:
+        used = named(asked)
+        return used if used.arguments else replace(used, arguments=stored.arguments)
+    if stored.text is None and not stored.pickled:
+        return _named_like(stored)
+    current = None if stored.pickled else current_system(stored, file)
+    if current is None:
+        raise UserError(f"the system file of {file} was not found; name yours with --system")
+    return named(current)
+
+
+def _named_like(stored: SystemUsed) -> SystemUsed:
+    """A bundled system, or the file that a handwritten plan names."""
+    return replace(named(stored.name), arguments=stored.arguments)
+
+
+class SystemSubject(AbstractContextManager["SystemSubject"]):
+    def __init__(
+        self, repository: Repository, build: str | None, used: SystemUsed, run: RunTrial, jobs: int, logs: Path
+    ) -> None:
+        self.batch = jobs
+        self._tree = PrivateTree(repository, build, used)
+        self._run = partial(_guarded, run, self._tree.place, self._tree.place.system(used))
+        self._logs = logs
+        self._running = ExitStack()
+        self._workers: BuildWorkers | None = None
+
+    def __exit__(self, *error: object) -> None:
+        with self._tree:
+            self._running.__exit__(*error)  # type: ignore[arg-type]
+
+    def build(self, commit: Commit) -> None:
+        self._running.close()
+        try:
+            self._tree.build(commit, self._logs / f"build-{commit.short}.log")
+        except BuildFailed as failure:
+            raise Untestable(str(failure)) from failure
+        self._workers = self._running.enter_context(BuildWorkers(self._tree.place, self.batch))
+
+    def run(self, numbers: Sequence[int]) -> list[Trial]:
+        assert self._workers is not None
+        try:
+            return self._workers.map(self._run, numbers)
+        except WorkerDied as error:
+            return [Trial(obstacle=f"a worker died ({error})")] * len(numbers)
+
+
+def _guarded(run: RunTrial, place: Place, system: str, number: int) -> Trial:
+    try:
+        with redirect_stderr(io.StringIO()):  # the notes about the plan would repeat for every run
+            return run(place, system, number)
+    except OtherBuildRan:
+        raise
+    except HarnessFault as error:
+        return Trial(obstacle=f"its runs end in an error: {error}")
+    except Exception as error:
+        if isinstance(error, UserError) or is_users_mistake(error):
+            raise Untestable(f"it cannot be run: {error}") from error
+        raise
+
+
+def _run_variation(file: Path, settings: Sequence[str], place: Place, system: str, number: int) -> Trial:
+    stored = subject_of(file, system, settings, None, Listener()).plan
+    # A ``scenario`` marks a fault as generated, so that a site which is gone merely counts as not reached.
+    stored = replace(stored, faults=tuple(replace(one, scenario=one.scenario or "bisect") for one in stored.faults))
+    runner = runner_for(stored.reproducer.backend if stored.reproducer else deterministic_backend(stored))
+    tactics = runner.tactics()
+
+    def attempt(plan: Plan) -> Attempt:
+        with TemporaryDirectory() as scratch:
+            done = tactics.attempt(runner, plan, scratch)
+            discard_record(done.directory)
+        place.must_have_run_own_build(done.programs)
+        return done
+
+    plan = tactics.variation(stored, number) if number else stored
+    done = attempt(plan)
+    if not done.failures:
+        return Trial(obstacle=_obstacle(plan, done))
+    control = without_faults(plan)
+    control_symptoms = _symptoms(done if control == plan else attempt(control))
+    return Trial(_symptoms(done), done.failures[0].sentence, control_symptoms)
+
+
+def without_faults(plan: Plan) -> Plan:
+    return replace(plan, faults=(), storm=None, final_power_cut=False)
+
+
+def _symptoms(attempt: Attempt) -> tuple[Symptom, ...]:
+    return tuple(failure.symptom for failure in attempt.failures)
+
+
+def _obstacle(plan: Plan, attempt: Attempt) -> str:
+    if attempt.verdict is Verdict.ERROR:
+        return f"its runs end in an error: {attempt.sentence}"
+    if missed := missed_faults(plan, attempt):
+        fault = plan.faults[missed[0]]
+        return f"its runs do not reach `{fault.trigger}`" if fault.trigger else f"the {fault.kind} has no effect on it"
+    return f"its runs cannot be checked: {attempt.unchecked}" if attempt.unchecked else ""
+
+
+def _measure(metric: Metric, asked: PlanOptions, place: Place, system: str, number: int) -> Trial:
+    asked = replace(asked, system=system)
+    if metric.scenario:
+        run = costs.measure_costs(place, asked, None, (metric.scenario, number + 1))
+        value = sum(run.sample[metric.name].values()) if metric.name in run.sample else None
+        problem = run.sentence
+    else:
+        measured = measure_plan(asked, number)
+        value = None if measured.rule else metric.of_figures(measured.figures)
+        problem = measured.sentence
+    if value is None:
+        return Trial(obstacle=f"its runs do not give the metric: {problem}" if problem else "it lacks the metric")
+    return Trial(value=value)

@@ -1,0 +1,52 @@
+"""Sends single requests beside the load, to whichever node serves them."""
+
+import time
+
+from harness.runs.clients.black_box import BlackBoxClients
+from harness.runs.clients.caller import close
+from harness.runs.clients.client import Client, Outcome
+from harness.workloads.workload import Request
+
+
+class Courier:
+    """It runs in the caller's thread, and keeps a probe client for each node that it has used."""
+
+    def __init__(self, clients: BlackBoxClients) -> None:
+        self._clients = clients
+        self._position = 0
+        self._probes: dict[int, Client] = {}
+
+    def ask(self, request: Request) -> Outcome:
+        """Try the nodes in turn while they refuse the request, beginning with the one that last served.
+
+        A request with an unknown outcome is never repeated, because it would then be in the history twice.
+        """
+        for _ in self._clients.numbers:
+            outcome = self._clients.ask(self._probe(), request, time.monotonic_ns())
+            if outcome.type != "ok":
+                self.move_on()
+            if outcome.type != "fail":
+                break
+        return outcome
+
+    def move_on(self) -> None:
+        """Send the next request to the next node."""
+        self._position = (self._position + 1) % len(self._clients.numbers)
+
+    def close(self) -> None:
+        for probe in self._probes.values():
+            _dismiss(probe)
+
+    def _probe(self) -> Client:
+        probe = self._probes.get(self._position)
+        if probe is not None and not probe.timed_out:
+            return probe
+        if probe is not None:
+            _dismiss(probe)
+        self._probes[self._position] = self._clients.probe_client(self._position)
+        return self._probes[self._position]
+
+
+def _dismiss(probe: Client) -> None:
+    probe.replaced = True
+    close(probe.connection)

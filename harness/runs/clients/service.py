@@ -1,0 +1,148 @@
+"""Learns which node serves which kind of operation, and from that what the system must serve to count as recovered.
+
+* If all nodes have served a kind of operation concurrently, every node must serve that kind again.
+* Otherwise the kind may be tied to a role such as leader, which faults can move. Some node must serve it, and the
+  others must serve or decline it. If followers have never declined it, they may also leave it unanswered.
+* Every node that has ever answered must answer at least one operation again.
+
+A node *serves* an operation that succeeds, and *declines* one that it refuses as a healthy follower would
+(``follower_errors.py``). ``healthy_until_ns`` is the time of the first fault.
+"""
+
+from collections.abc import Collection, Iterator
+
+import msgspec
+
+from harness.runs.record.availability import READS
+
+ANYWHERE = -1
+"""In place of a node: it does not matter which one."""
+_NEVER = -1
+"""In place of a time."""
+Pair = tuple[str, int]
+"""(kind of operation, node)"""
+
+
+class _Streak(msgspec.Struct):
+    """The time for which a node has certainly been serving one kind of operation, without a failure."""
+
+    from_ns: int
+    """The end of its first success."""
+    until_ns: int
+    """The start of its latest success."""
+
+
+class Service:
+    def __init__(self, nodes: int) -> None:
+        self._node_count = nodes
+        self._first_served_ns: dict[Pair, int] = {}
+        self._first_declined_ns: dict[Pair, int] = {}
+        self._last_served_ns: dict[Pair, int] = {}
+        """When the latest successful operation started."""
+        self._last_declined_ns: dict[Pair, int] = {}
+        self._streaks: dict[str, dict[int, _Streak]] = {}
+        """By kind and node."""
+        self._max_concurrent: dict[str, int] = {}
+        """For each kind of operation, the largest number of nodes that have served it concurrently."""
+
+    def observe(self, kind: str, node: int, ok: bool, declined: bool, start_ns: int, end_ns: int) -> None:
+        streaks = self._streaks.setdefault(kind, {})
+        pair = (kind, node)
+        if not ok:
+            streaks.pop(node, None)
+            if declined:
+                self._first_declined_ns.setdefault(pair, end_ns)
+                self._last_declined_ns[pair] = max(start_ns, self._last_declined_ns.get(pair, 0))
+            return
+        self._first_served_ns.setdefault(pair, end_ns)
+        self._last_served_ns[pair] = max(start_ns, self._last_served_ns.get(pair, 0))
+        if node in streaks:
+            streaks[node].until_ns = start_ns
+        else:
+            streaks[node] = _Streak(from_ns=end_ns, until_ns=start_ns)
+        so_far = self._max_concurrent.get(kind, 0)
+        if so_far < self._node_count:
+            self._max_concurrent[kind] = max(1, so_far, _most_at_once(streaks.values()))
+
+    def kinds(self) -> list[str]:
+        """Return the kinds of operation that have succeeded, reads first."""
+        return sorted(self._max_concurrent, key=lambda kind: (kind not in READS, kind))
+
+    def served_since(self, kind: str, since_ns: int) -> bool:
+        return any(
+            served_kind == kind and time_ns >= since_ns for (served_kind, _), time_ns in self._last_served_ns.items()
+        )
+
+    def missing(
+        self,
+        served_again_ns: dict[str, int | None],
+        nodes: Collection[int],
+        since_ns: int,
+        healthy_until_ns: int,
+        may_decline: Collection[int] = (),
+    ) -> Iterator[Pair]:
+        """Yield each required (kind, node) without a success since ``since_ns``, by the rules at the top.
+
+        ``served_again_ns`` maps each kind to when any node first served it again, or to None. Refusals before that time
+        do not count as answers, because there may have been no leader. ``may_decline``: nodes that have handed their
+        keys over to others (``shards.py``).
+        """
+        accounted_for: set[int] = set()  # the nodes to which the last rule adds nothing
+        for kind, again_ns in served_again_ns.items():
+            if again_ns is None:
+                yield kind, ANYWHERE
+                accounted_for.update(nodes)  # no single node is to blame while the whole system is down
+                continue
+            followers_decline = self._depends_on_role(kind, healthy_until_ns)
+            all_have_served = not followers_decline and self._max_concurrent[kind] == self._node_count
+            # If one node served at a time and none declined, a deposed leader's silence is normal.
+            silence_is_normal = not followers_decline and self._max_concurrent[kind] == 1
+            for node in nodes:
+                pair = kind, node
+                served = self._last_served_ns.get(pair, _NEVER) >= since_ns
+                declined = self._last_declined_ns.get(pair, _NEVER) >= again_ns
+                declining_suffices = not all_have_served or node in may_decline
+                if served or (declined and declining_suffices):
+                    accounted_for.add(node)
+                elif pair in self._last_served_ns and not silence_is_normal:
+                    accounted_for.add(node)
+                    yield pair
+        # The last rule. An answer of any kind will do, so all kinds are missing until one comes.
+        ever_answered = {node for _, node in (*self._last_served_ns, *self._last_declined_ns) if node in nodes}
+        for node in sorted(ever_answered - accounted_for):
+            yield from ((kind, node) for kind in served_again_ns)
+
+    def never_served(self, nodes: Collection[int]) -> list[int]:
+        served = {node for _, node in self._last_served_ns}
+        return [node for node in nodes if node not in served]
+
+    def lapsed(self, nodes: Collection[int], since_ns: int, healthy_until_ns: int) -> Iterator[Pair]:
+        """Like ``missing``, for a workload with locks, in which refusals are normal.
+
+        If all nodes served before the first fault, each must serve again.
+        """
+        first_kinds: dict[int, str] = {}
+        for (kind, node), time_ns in self._first_served_ns.items():
+            if time_ns < healthy_until_ns:
+                first_kinds.setdefault(node, kind)
+        if len(first_kinds) == self._node_count:
+            pairs = ((first_kinds[node], node) for node in nodes)
+            yield from (pair for pair in pairs if self._last_served_ns[pair] < since_ns)
+
+    def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
+        """Whether some node only ever declined such operations before the first fault.
+
+        All operations of this kind's class (reads or updates) count.
+        """
+
+        def nodes(times_ns: dict[Pair, int]) -> set[int]:
+            early = (pair for pair, time_ns in times_ns.items() if time_ns < healthy_until_ns)
+            return {node for other_kind, node in early if (other_kind in READS) == (kind in READS)}
+
+        return bool(nodes(self._first_declined_ns) - nodes(self._first_served_ns))
+
+
+def _most_at_once(streaks: Collection[_Streak]) -> int:
+    """Intervals that overlap all contain the earliest of their ends, so it is enough to count at each end."""
+    ends_ns = [streak.until_ns for streak in streaks]
+    return max(sum(streak.from_ns <= end_ns <= streak.until_ns for streak in streaks) for end_ns in ends_ns)

@@ -1,0 +1,226 @@
+"""Messages are decoded without a schema, or else left as bytes."""
+
+import base64
+import json
+import pickle
+import random
+import re
+import zlib
+
+import cbor2
+import hpack
+import msgpack
+import pytest
+from hyperframe.frame import DataFrame, HeadersFrame, PingFrame, SettingsFrame
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from harness.failures.explaining.decoding import http
+from harness.failures.explaining.decoding.framing import Marker, decode
+from harness.failures.explaining.decoding.kinds import kind_of_values
+from harness.failures.explaining.decoding.rendering import render
+from harness.failures.explaining.evidence import Evidence
+from harness.failures.explaining.payloads import Payloads
+from harness.masking import Mask
+from harness.runs.record.observations import Message, Secrets
+
+SECRET = "k9/Zx7é-Qw3pL0vB2nM"
+SEEDED = settings(derandomize=True, max_examples=25, deadline=None)
+NAMES = st.text("abcdefXYZ_", min_size=2, max_size=8)
+SCALARS = st.none() | st.booleans() | st.integers(-(2**40), 2**40) | st.text(max_size=12)
+RECORDS = st.dictionaries(NAMES, SCALARS | st.lists(SCALARS, max_size=3), min_size=1, max_size=5)
+ENCODERS = st.sampled_from([lambda value: json.dumps(value).encode(), msgpack.packb, cbor2.dumps])
+
+
+def varint(number):
+    return bytes([number]) if number < 0x80 else bytes([number & 0x7F | 0x80]) + varint(number >> 7)
+
+
+def protobuf(fields):
+    data = b""
+    for number, value in sorted(fields.items()):
+        if isinstance(value, int):
+            data += varint(number << 3) + varint(value)
+        else:
+            inner = protobuf(value) if isinstance(value, dict) else value
+            data += varint(number << 3 | 2) + varint(len(inner)) + inner
+    return data
+
+
+def grpc(body):
+    return b"\0" + len(body).to_bytes(4, "big") + body
+
+
+FRAMINGS = [
+    lambda body: len(body).to_bytes(4, "big") + body,
+    lambda body: len(body).to_bytes(4, "little") + body,
+    lambda body: len(body).to_bytes(8, "big") + body,
+    lambda body: len(body).to_bytes(4, "big") + zlib.crc32(body).to_bytes(4, "big") + body,
+    lambda body: zlib.crc32(body).to_bytes(4, "big") + len(body).to_bytes(4, "little") + body,
+    grpc,
+]
+
+
+def shown(data, limit=200, wanted=(), secrets=None):
+    return render(decode(data), Mask(secrets or {}), limit, wanted)
+
+
+def quotes(*sends, secrets=None):
+    """How the sends of one connection appear in an explanation."""
+    messages = [
+        Message("n2", 1, len(data), b"preview", content=data, number=number, time_ns=number, node="n1")
+        for number, data in enumerate(sends, 1)
+    ]
+    names = {value.encode(): name.encode() for value, name in (secrets or {}).items()}
+    evidence = Evidence([Secrets(names), *messages], until_ns=len(sends))
+    return [Payloads(evidence, ()).quoted(message).strip(": `") for message in evidence.messages]
+
+
+@SEEDED
+@given(RECORDS, ENCODERS)
+def test_record_with_names_is_decoded(record, encode):
+    assert decode(encode(record)) == [record]
+
+
+@SEEDED
+@given(st.lists(RECORDS, min_size=1, max_size=3), ENCODERS, st.sampled_from(FRAMINGS))
+def test_records_are_found_behind_length_prefixes(records, encode, frame):
+    decoded = decode(b"".join(frame(encode(record)) for record in records))
+    assert [value for value in decoded if isinstance(value, dict)] == records
+
+
+@SEEDED
+@given(st.integers(1, 30), st.integers(1, 2**40), NAMES, st.sampled_from([bytes, *FRAMINGS]))
+def test_protobuf_is_decoded_without_a_schema(kind, index, key, frame):
+    fields = {1: kind, 4: index, 7: {2: index, 3: key.encode()}}
+    assert decode(frame(protobuf(fields | {9: 0}))) == [fields]
+
+
+def test_type_before_a_record_is_kept():
+    record = {"Term": 2}
+    assert shown(b"\x01" + msgpack.packb(record)) == "1 {Term:2}"
+    framed = decode(b"\x07" + (7).to_bytes(4, "big") + msgpack.packb(record))
+    assert framed == [7, record]
+    assert isinstance(framed[0], Marker)
+
+
+def test_random_bytes_are_hardly_ever_decoded():
+    draw = random.Random(1)
+    decoded = [data for _ in range(600) if decode(data := draw.randbytes(draw.randrange(8, 80))) is not None]
+    assert len(decoded) <= 1
+
+
+def test_damaged_records_never_raise_and_stay_short():
+    draw = random.Random(2)
+    record = {"type": "append", "entries": [[1, b"\xff\0", {"key": "r1"}]] * 3, "term": 7}
+    samples = [msgpack.packb(record), cbor2.dumps(record), grpc(protobuf({1: 3, 7: {2: 9, 4: b"W r1"}}))]
+    for _ in range(400):
+        data = bytearray(draw.choice(samples))
+        data[draw.randrange(len(data))] = draw.randrange(256)
+        if values := decode(bytes(data[: draw.choice([len(data), draw.randrange(1, len(data))])])):
+            text = render(values, Mask({}), 60)
+            assert len(text) <= 60
+            assert text.isprintable()
+            kind_of_values(values)
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        pickle.dumps({"term": 2, "entries": [1, 2]}),
+        b"[" * 60_000,
+        b"\x91" * 60_000 + b"\x01",
+        b"\x81" * 60_000 + b"\x01",
+        b"\xdd\xff\xff\xff\xff\x01",
+        b"\x9b" + b"\x7f" * 8,
+        json.dumps({"large": "x" * 70_000}).encode(),
+        b"hello, world\n",
+    ],
+    ids=["pickle", "deep JSON", "deep MessagePack", "deep CBOR", "huge array", "huge CBOR array", "too long", "text"],
+)
+def test_other_data_is_left_as_bytes(data):
+    assert decode(data) is None
+
+
+def test_cbor_tags_are_not_interpreted():
+    assert shown(cbor2.dumps({"pattern": re.compile("(a+)+$")})) == "{pattern:tag35((a+)+$)}"
+    cycle = []
+    cycle.append(cycle)
+    assert "tag29(" in shown(cbor2.dumps({"cycle": cycle}, value_sharing=True).removeprefix(b"\xd8\x1c"))
+
+
+def test_short_quote_keeps_the_outer_fields_and_the_wanted_entry():
+    entries = [{"index": number, "value": f"v{number:04}"} for number in range(40)]
+    data = json.dumps({"prev": 3, "entries": entries, "commit": 44}).encode()
+    assert shown(data, 80, ["v0017"]) == "{prev:3, entries:[…, {index:17, value:v0017}, … 40 in all], commit:44}"
+
+
+def test_kind_ignores_numbers_but_not_words_and_flags():
+    def kind(**fields):
+        return kind_of_values([fields])
+
+    assert kind(type="voted", granted=True, term=2) == kind(type="voted", granted=True, term=31)
+    assert kind(type="voted", granted=True) != kind(type="voted", granted=False) != kind(type="ack", granted=False)
+
+
+def test_http_bodies_are_decoded_without_the_headers():
+    request = b"POST /append?key=hidden HTTP/1.1\r\nHost: n2\r\nAuthorization: hidden\r\nContent-Length: 11\r\n\r\n"
+    assert quotes(request + b'{"term": 2}', request, b'{"term": 3}') == [
+        "POST /append {term:2}",
+        "POST /append",
+        "{term:3}",
+    ]
+    body = protobuf({1: 3, 2: 500})
+    assert quotes(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", b"5\r\n" + body + b"\r\n") == [
+        "200",
+        "{1:3, 2:500}",
+    ]
+
+
+def test_grpc_is_decoded_with_compressed_headers():
+    encoder = hpack.Encoder()
+
+    def call(stream, term):
+        headers = encoder.encode([(":method", "POST"), (":path", "/Raft/Vote"), ("authorization", "hidden")])
+        frames = [
+            HeadersFrame(stream, headers, flags=["END_HEADERS"]),
+            DataFrame(stream, grpc(protobuf({1: term, 2: 9}))),
+        ]
+        return b"".join(frame.serialize() for frame in frames)
+
+    opening = http.PREFACE + SettingsFrame(0).serialize()
+    sends = [opening, call(1, 4), PingFrame(0).serialize(), call(3, 5)]
+    assert quotes(*sends) == ["POST /Raft/Vote {1:4, 2:9}", "POST /Raft/Vote {1:5, 2:9}"]
+
+
+@SEEDED
+@given(st.sampled_from([http.PREFACE, b"GET / HTTP/1.1\r\n", b"HTTP/1.1 200 OK\r\n"]), st.lists(st.binary(max_size=30)))
+def test_broken_http_never_raises(opening, sends):
+    assert all(text.isprintable() for text in quotes(opening, *sends))
+
+
+def test_header_that_is_sent_by_itself_joins_its_body():
+    body = msgpack.packb({"term": 2, "candidate": "n1"})
+    assert quotes(len(body).to_bytes(4, "big"), body) == ["{term:2, candidate:n1}"]
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        json.dumps({"note": SECRET}).replace("/", "\\/").encode(),
+        json.dumps({"note": base64.b64encode(f"login {SECRET}".encode()).decode()}).encode(),
+        json.dumps({"note": "x" * 95 + SECRET}).encode(),
+        json.dumps({SECRET: 1, "inner": json.dumps({"note": SECRET})}).encode(),
+        msgpack.packb({"note": SECRET}),
+        grpc(protobuf({1: 1, 2: SECRET.encode()})),
+    ],
+    ids=["escaped", "base64", "at the cut", "nested", "MessagePack", "protobuf"],
+)
+def test_secrets_are_masked_after_decoding(data):
+    (text,) = quotes(data, secrets={SECRET: "TOKEN"})
+    assert "${se" in text or text.startswith("preview")
+    assert not any(SECRET[start : start + 4] in text for start in range(len(SECRET) - 3))
+
+
+def test_field_with_a_secret_name_is_masked():
+    assert shown(msgpack.packb({"password": "correct horse", "term": 2})) == "{password:${secret:password}, term:2}"

@@ -1,0 +1,184 @@
+"""The walk and its roots, on made-up observations."""
+
+import json
+from types import SimpleNamespace
+
+from harness.checkers.recording import InjectedFault, Op
+from harness.failures.explaining.clues import CERTAIN, DIRECT, POSSIBLE, STRONG, WEAK, Clue, Clues, State
+from harness.failures.explaining.differences import describe_differences, differences_in
+from harness.failures.explaining.evidence import Evidence
+from harness.failures.explaining.faults import suspects
+from harness.failures.explaining.links import examine_links
+from harness.failures.explaining.proof import add_triggers
+from harness.failures.explaining.scene import Scene
+from harness.failures.explaining.selection import SHOWN_WEIGHT, select
+from harness.failures.explaining.trail import follow_values
+from harness.failures.explaining.walk import walk
+from harness.runs.record.explanation import Event
+from harness.runs.record.log_lines import LogLine
+from harness.runs.record.observations import Copy, CopyChange, FileCall, FileUndone, Message
+
+MS = 1_000_000
+NODES = ("n1", "n2", "n3")
+
+
+def message(ms, sender, receiver, took_ms=1, connection=0, **fields):
+    data = json.dumps(fields).encode()
+    sent_ns = int(ms * MS)
+    arrived_ns = sent_ns + int(took_ms * MS)
+    return Message(receiver, connection, len(data), data, (), data, arrived_ns, time_ns=sent_ns, node=sender)
+
+
+def on_disk(ms, kind, *arguments, **fields):
+    return kind(*arguments, time_ns=ms * MS, node="n1", **fields)
+
+
+def op(f, node, start_ms, value=None, result=None, key="r1"):
+    return Op(f, key, value, result, "ok", node, start_ms * MS, (start_ms + 5) * MS, None, 1, start_ms)
+
+
+def scene_of(observations, logs=(), history=(), faults=(), **fields):
+    ordered = sorted(observations, key=lambda one: one.time_ns)
+    for number, observation in enumerate(ordered, 1):
+        observation.number = number
+    run = SimpleNamespace(nodes=NODES, logs=list(logs), history=list(history), faults=list(faults), grep=lambda _: [])
+    usual = {"until_ns": 10_000 * MS, "since_ns": 0, "healthy_ns": 0, "nodes": [], "proof": [], "operations": []}
+    usual |= {"values": {}, "writes": {}, "older_value": None, "answer": None, "differences": [], "endangered": ()}
+    usual |= {"log_events": ("elected",), "is_crash": False, "is_outage": False}
+    subject = SimpleNamespace(run=run, **usual | fields)
+    return Scene(subject, Evidence(ordered, until_ns=subject.until_ns))
+
+
+def shown(clues):
+    return [(clue.event.node, clue.event.text) for clue in select(clues, 15, 30).shown]
+
+
+def heartbeats(sender, receiver, from_ms=0, until_ms=10_000):
+    return [message(ms, sender, receiver, type="beat", round=ms) for ms in range(from_ms + 50, until_ms, 100)]
+
+
+def test_file_is_followed_through_a_rename_and_other_files_are_left_out():
+    read = on_disk(900, FileCall, "read", "b", size=10, asked=20, file_size=10)
+    scene = scene_of(
+        [
+            on_disk(100, FileCall, "write", "a", offset=10, size=5, asked=5, file_size=10),
+            on_disk(200, FileCall, "rename", "a", "b"),
+            on_disk(300, FileCall, "write", "a", size=7, asked=7),
+            on_disk(800, FileUndone, "power", "b", "b", 15, 10, ((10, 5),)),
+            read,
+        ]
+    )
+    assert [text for _, text in shown(walk(scene, Clues([scene.clue(CERTAIN, read)])))] == [
+        "appended 5 bytes to a at offset 10",
+        "renamed a to b, with 5 bytes of it not synced",
+        "the power cut undid all or part of the unsynced 5 bytes at 10 of b; took it from 15 to 10 bytes",
+        "read 10 bytes of b at offset 0",
+    ]
+
+
+def test_logged_change_brings_the_exchange_that_caused_it_but_no_routine_traffic():
+    exchange = [message(510, "n1", "n2", type="ask", last=3), message(511, "n2", "n1", type="grant")]
+    other = [message(7010, "n3", "n2", type="hello")]
+    logs = [LogLine(512 * MS, "n1", "elected in round 4"), LogLine(7011 * MS, "n2", "greeted")]
+    scene = scene_of([*exchange, *other, *heartbeats("n1", "n2")], logs)
+    assert shown(walk(scene, Clues(states=[State(CERTAIN, "n1", 9000 * MS)]))) == [
+        ("n1", "sent to n2: `{type:ask, last:3}`"),
+        ("n2", "sent to n1: `{type:grant}`"),
+        ("n1", "logged `elected in round 4`"),
+    ]
+
+
+def test_reply_that_is_older_than_the_read_is_found_by_its_identifier():
+    read = op("read", "n1", 1000, result="v0001")
+    observations = [
+        message(900, "n1", "n2", type="index", id="abc/17"),
+        message(901, "n2", "n1", took_ms=102, type="answer", id="abc/17"),
+        message(902, "n2", "n1", took_ms=101.5, type="beat"),
+        message(1003.6, "n1", "clients", ok="v0001"),
+    ]
+    scene = scene_of(observations, answer=read)
+    clues = Clues()
+    add_triggers(scene, clues)
+    assert "n2 had sent before the read began" in clues.summary[0]
+    assert [text.partition(": ")[2] for _, text in shown(clues.lines)] == [
+        "`{type:index, id:abc/17}`",
+        "`{type:answer, id:abc/17}`",
+    ]
+
+
+def test_node_that_stays_behind_shows_what_it_is_no_longer_sent():
+    def lines(until_ms):
+        acks = [message(one.arrived_ns / MS, "n2", "n1", type="ack") for one in heartbeats("n1", "n2")]
+        scene = scene_of([*heartbeats("n1", "n2"), *acks, *heartbeats("n1", "n3", until_ms=until_ms)], nodes=["n3"])
+        clues = Clues()
+        examine_links(scene, 10_000 * MS, clues)
+        return [clue.event.text for clue in clues.lines if clue.event.is_key]
+
+    assert lines(until_ms=4000) == [
+        "keeps sending this kind of message to n2, but has sent none to n3 since 3.950 s: `{type:beat, round:9950}`"
+    ]
+    assert lines(until_ms=10_000) == []
+
+
+def test_diverged_replicas_are_described_by_key_value_and_first_missing_write():
+    writes = {value: op("write", "n1", ms, value) for value, ms in (("v1", 100), ("v2", 200), ("v3", 300))}
+    reads = [op("read", node, 900, result=value) for node, value in zip(NODES, ("v3", "v3", "v1"), strict=True)]
+    equal = [op("read", node, 950, key="r2") for node in NODES]
+    differences = differences_in([*writes.values(), *reads, *equal], writes, 1000 * MS)
+    assert describe_differences(differences) == [
+        "Reads differ for 1 key: r1 is v3 on n1 and n2, but v1 on n3.",
+        "The oldest write that a node does not reflect is v2 to r1, requested at 0.200 s.",
+    ]
+
+
+def test_reads_with_a_write_between_them_are_no_difference():
+    write = op("write", "n1", 200, "v2")
+    history = [op("read", "n1", 100, result="v1"), write, op("read", "n2", 300, result="v2")]
+    assert differences_in(history, {"v2": write}, 1000 * MS) == []
+
+
+def test_value_that_a_later_write_has_replaced_is_not_called_lost():
+    def trail(*later):
+        first = op("write", "n1", 100, "v0001")
+        observations = [
+            on_disk(101, FileCall, "write", "db", size=5, asked=5),
+            on_disk(101, CopyChange, "v0001", Copy.SYNCED, "db", 1),
+            on_disk(301, FileCall, "write", "db", size=5, asked=5),
+            on_disk(301, CopyChange, "v0001", Copy.ABSENT, "db", 3),
+        ]
+        writes = {one.value: one for one in (first, *later)}
+        clues = Clues()
+        follow_values(scene_of(observations, values={"v0001": first}, writes=writes), clues)
+        return " ".join([*clues.summary, *(clue.event.text for clue in clues.lines)])
+
+    replaced = trail(op("write", "n1", 300, "v0002"))
+    assert "may rightly have replaced it" in replaced
+    assert "overwrote" not in replaced
+    assert "not found on any disk" not in replaced
+    assert "overwrote v0001 in db" in trail()
+
+
+def test_fault_counts_by_what_it_has_acted_on_not_by_its_age():
+    delay = InjectedFault("delay", ("n2",), 100 * MS, 300 * MS, 0)
+    pause = InjectedFault("pause", ("n1",), 9000 * MS, 9020 * MS, 1)
+    late = message(200, "n1", "n2", took_ms=9500, type="old")
+    scene = scene_of([late], faults=[delay, pause])
+    weighted = suspects(scene.subject, [scene.clue(DIRECT, late)], [State(CERTAIN, "n1", 9900 * MS)])
+    assert [one.fault for one in weighted if one.weight >= SHOWN_WEIGHT] == [delay]
+
+
+def test_same_event_is_folded_and_the_rest_is_kept_for_the_report():
+    same = [Clue(STRONG, Event(number * MS, node, "wrote v1")) for number, node in enumerate(NODES)]
+    repeated = [Clue(STRONG, Event((100 + number) * MS, "n1", "retried")) for number in range(3)]
+    others = [Clue(POSSIBLE, Event(500 * MS, "n2", "slept")), Clue(WEAK, Event(600 * MS, "n2", "woke"))]
+    selection = select([*same, *repeated, *others], usual=2, most=30)
+    assert [clue.event.text for clue in selection.shown] == [
+        "wrote v1 (also n2 and n3, by 0.002 s)",
+        "retried (one of 3 like it, from 0.100 s to 0.102 s)",
+    ]
+    assert [clue.event.text for clue in selection.more] == ["slept", "woke"]
+
+
+def test_direct_dependences_are_shown_beyond_the_usual_length():
+    clues = [Clue(DIRECT, Event(number * 1000 * MS, "", f"fault {number}", "fault")) for number in range(5)]
+    assert len(select(clues, usual=2, most=30).shown) == 5

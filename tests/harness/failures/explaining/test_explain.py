@@ -1,0 +1,141 @@
+"""Explanations of real runs in virtual time, and of the built-in Paxos."""
+
+import json
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+
+import harness
+from harness.errors import UserError
+from harness.runs.record.explanation import read_explanation
+from reports.explanation import explanation_text
+
+MIRROR = Path(__file__).with_name("mirror.py")
+SLOW_DISK = {"kind": "slow_sync", "target": "agent:n1", "at": "300ms", "duration": "1s", "params": {"delay": "900ms"}}
+KILL = {"kind": "kill", "target": "agent:n1", "at": "900ms", "duration": "100ms"}
+SYNC_ERROR = {"kind": "sync_error", "target": "agent:n2", "at": "300ms", "duration": "500ms"}
+TOKEN = "s3cr3t-9f8e7d6c5b4a"
+
+
+def run(tmp_path, flaw, *faults, backend="virtual"):
+    plan = tmp_path / "plan.json"
+    workload = {"rate": 20, "clients": 2, "generation": 3}
+    plan.write_text(json.dumps({"duration": "1500ms", "workload": workload, "faults": faults}))
+    return harness.run(f"{MIRROR} {flaw}", plan=plan, backend=backend, seed=1, store=tmp_path / "store")
+
+
+def texts(explanation, node):
+    return [
+        event.text
+        for event in explanation.events
+        if event.node == node or (event.lane == "disk" and node in event.nodes)
+    ]
+
+
+def in_order(lines, *beginnings):
+    remaining = iter(lines)
+    return all(any(line.startswith(beginning) for line in remaining) for beginning in beginnings)
+
+
+@pytest.fixture(autouse=True)
+def _without_pictures(monkeypatch):
+    monkeypatch.setenv("TORTURE_PICTURES", "0")
+
+
+@pytest.mark.slow
+def test_lost_write_is_followed_from_the_client_to_the_power_cut(tmp_path):
+    failed = run(tmp_path, "late-sync")
+    explanation = harness.explain(failed.directory)
+    value = explanation.summary[0].split()[1]
+    assert explanation.exact
+    assert f"= {value}`" in explanation.headline
+    assert "acknowledged, it was written but not synced on both nodes" in explanation.summary[0]
+    assert in_order(texts(explanation, "n1"), f"wrote {value} to log", "sent to n2", "answered")
+    assert in_order(
+        texts(explanation, "n2"),
+        f"wrote {value} to log",
+        f"sent to n1, with {value} written but not synced",
+        f"lost {value} from log in the power cut",
+    )
+    assert len(explanation_text(explanation).splitlines()) <= 14
+    assert read_explanation(failed.directory) == explanation
+
+
+@pytest.mark.slow
+def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(tmp_path):
+    failed = run(tmp_path, "count-first", SLOW_DISK, KILL)
+    explanation = harness.explain(failed.directory)
+    assert in_order(
+        texts(explanation, "n1"),
+        "wrote 32 bytes to log at offset 0",
+        "began a sync of log that did not finish",
+        "read 0 of 32 bytes of log at offset",
+    )
+    log = (failed.directory / "data/n1.at-failing-start/log").read_bytes()
+    assert int(log[:32]) == len(log) // 32  # it counts one record more than it has
+
+
+@pytest.mark.slow
+def test_pread_leads_to_the_failed_write_and_harmless_faults_are_left_out(tmp_path):
+    error = {"kind": "io_error", "target": "agent:n1", "at": "300ms", "duration": "300ms", "params": {"operations": 1}}
+    pause = {"kind": "pause", "target": "agent:n1", "at": "850ms", "duration": "40ms"}
+    failed = run(tmp_path, "skip-error", error, pause, KILL)
+    (failed.directory / "reruns.json").unlink()  # so that the explanation has to make its own trials
+    explanation = harness.explain(failed.directory)
+    assert explanation.exact
+    assert in_order(texts(explanation, "n1"), "failed to write 32 bytes to log at offset", "read 32 bytes of log")
+    assert in_order(texts(explanation, ""), "the disk returned I/O errors on n1", "n1 was killed")
+    assert not [event for event in explanation.events if "paused" in event.text]
+    assert [event for event in explanation.more_events if "paused" in event.text]
+
+
+@pytest.mark.slow
+def test_outage_shows_the_failed_sync_and_who_waits_without_a_secret(tmp_path, monkeypatch):
+    monkeypatch.setenv("MIRROR_TOKEN", TOKEN)
+    explanation = harness.explain(run(tmp_path, "hang", SYNC_ERROR).directory)
+    assert explanation.exact
+    assert in_order(texts(explanation, "n2"), "failed to sync log", "logged `ERROR cannot save; token ${secret:")
+    assert any(" waiting " in text for text in texts(explanation, "n1"))
+    assert TOKEN.encode() not in msgspec.json.encode(explanation)
+
+
+@pytest.mark.slow
+def test_replay_that_does_not_fail_is_not_presented_as_the_run(tmp_path):
+    failed = run(tmp_path, "late-sync")
+    plan = failed.directory / "plan.json"
+    plan.write_text(plan.read_text().replace('late-sync"', 'none"', 1))
+    explanation = harness.explain(failed.directory)
+    assert not explanation.exact
+    assert "from the record alone" in explanation.notes[0]
+    assert not [event for event in explanation.events if event.lane == "disk"]
+
+
+@pytest.mark.slow
+def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_path):
+    campaign = harness.simulate(mutant="A08", runs=60, jobs=1, fail_fast=True, store=tmp_path)
+    explanation = harness.explain(campaign.findings[0].directory)
+    assert "promise/incomplete" in explanation.summary[0]
+    assert any(sentence.startswith("Instance (slot)") for sentence in explanation.summary)
+    assert any(event.is_key and "breaks" in event.text for event in explanation.events)
+    assert len(explanation_text(explanation).splitlines()) <= 40
+
+
+def test_run_that_passed_has_nothing_to_explain(tmp_path):
+    passed = harness.run(backend="simulator", faults="none", duration="200ms", store=tmp_path)
+    with pytest.raises(UserError, match="broke no rule"):
+        harness.explain(passed.directory)
+
+
+@pytest.mark.slow
+def test_trace_shows_paths_peers_offsets_and_the_unfinished_call(tmp_path, capfd, monkeypatch):
+    monkeypatch.setenv("MIRROR_TOKEN", TOKEN)
+    failed = run(tmp_path, "count-first", SLOW_DISK, KILL)
+    capfd.readouterr()
+    assert harness.replay(failed.directory, trace="n1").exact
+    printed = capfd.readouterr().out
+    assert re.search(r"fsync\(\d+<log>\) <unfinished after 0\.\d+ s>", printed)
+    assert re.search(r"read\(\d+<log>, '', 32\) = 0 <at offset \d+>", printed)
+    assert re.search(r"recvfrom\(\d+<TCP :7000 to clients:\d+>, 'r\d+ v\d+\\n', \d+\) = \d+", printed)
+    assert not re.search(rf"futex|poll|\.so|{TOKEN}", printed)
