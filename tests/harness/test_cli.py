@@ -555,6 +555,7 @@ def test_list_command_says_that_an_empty_store_has_no_runs(call: Call) -> None:
     assert "no runs in store" in ended.out
 
 
+@pytest.mark.slow
 def test_matrix_command_succeeds_for_a_single_planted_bug(call: Call) -> None:
     ended = call("matrix", "--ids", "P01", "--budget", 30, "--trials", 1, "--jobs", 1, "--json")
     assert (ended.code, ended.json["exit_code"]) == (0, 0)
@@ -563,6 +564,7 @@ def test_matrix_command_succeeds_for_a_single_planted_bug(call: Call) -> None:
 # The process itself.
 
 
+@pytest.mark.slow
 def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Path) -> None:
     command = [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"]
     campaign = _started(command, tmp_path)
@@ -731,6 +733,7 @@ class Later(Proposer):
 """Nothing of it shows before there is a leader."""
 
 
+@pytest.mark.slow
 def test_matrix_warns_about_a_typo_in_a_planted_bug(call: Call, tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text(TWO + LATER)
     ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 20, "--ids", "SLIPS, SLIPS+LATER")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 
 from nemesis.adaptive_scheduler import EXTENSION_FACTOR, TRIES, AdaptiveScheduler, more_effective
@@ -181,6 +182,7 @@ def test_last_fault_is_extended_until_an_operation_succeeds() -> None:
     assert run.faults[1].duration_ns == 800 * MS
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(plans(kinds=tuple(KINDS), longest_ns=SECOND))
 def test_every_generated_plan_terminates_and_the_adapted_plan_is_valid(plan: Plan) -> None:

@@ -23,6 +23,7 @@ def simplest(strategy: st.SearchStrategy[Drawn]) -> Drawn:
     return find(strategy, lambda _: True, settings=settings(phases=[Phase.generate], derandomize=True, database=None))
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(plans(kinds=tuple(KINDS)), st.sampled_from((0.5, 3.0, 10.0)))
 def test_generated_plans_are_valid_after_encoding_and_scaling(plan: Plan, factor: float) -> None:

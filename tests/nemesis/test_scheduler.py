@@ -420,6 +420,7 @@ def test_membership_change_adds_a_non_member_and_removes_a_member(
 EVENTS = st.lists(st.tuples(st.integers(0, 2), st.sampled_from(list(WATCHABLE)), st.integers(0, 5)), max_size=60)
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(plans(kinds=tuple(KINDS)), EVENTS)
 def test_any_plan_ends_with_all_faults_healed(plan: Plan, events: list[tuple[int, str, int]]) -> None:

@@ -410,6 +410,7 @@ class SlowRecovery(Model):
             self._reach(scheduler, node, self.sites.file_operation(node, "open-inherited", "log"))
 
 
+@pytest.mark.slow
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
     monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], weight=100))
     monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)

@@ -555,6 +555,7 @@ def test_catch_up_page_size_fits_at_least_four_values(strategy: str) -> None:
     assert all(plan.limits.page_bytes >= min(4 * plan.workload.value_bytes, MAX_MESSAGE_BYTES) for plan in plans)
 
 
+@pytest.mark.slow
 def test_most_portfolio_plans_start_with_a_fault_at_the_first_leader() -> None:
     drawn = [generate("portfolio", seed) for seed in range(320)]
     plans = [plan for plan in drawn if not (may_forget(plan) or changes_members(plan)) and plan.cluster.reads == "log"]

@@ -113,6 +113,7 @@ def test_a_picture_that_cannot_be_drawn_is_a_warning(make_run: MakeRun, monkeypa
     assert len(warnings) == 1 and "latency.png" in warnings[0] and "no ink" in warnings[0]
 
 
+@pytest.mark.slow
 def test_no_window_system_and_no_global_figure_are_used() -> None:
     code = "import sys, reports.plots, reports.spacetime_plot; print('matplotlib.pyplot' in sys.modules)"
     answer = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

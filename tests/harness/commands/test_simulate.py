@@ -3,6 +3,7 @@
 import json
 from itertools import count
 
+import pytest
 from click.testing import CliRunner
 
 from harness.api.options import normalized
@@ -10,6 +11,7 @@ from harness.cli import torture
 from harness.paxos.planning import simulated_tasks
 
 
+@pytest.mark.slow
 def test_lockstep_skips_a_plan_that_only_the_simulator_can_run(tmp_path):
     make = simulated_tasks(normalized({}))
     seed = next(seed for seed in count() if make(seed).make_plan().costs is not None)

@@ -116,6 +116,7 @@ def said(results: Results, name: str) -> str:
     return next(check.summary for check in results.checks if check.name == name)
 
 
+@pytest.mark.slow
 def test_example_store_survives_a_crash_and_a_power_cut(tmp_path: Path) -> None:
     from msgspec.structs import replace
 

@@ -42,6 +42,7 @@ def test_write_only_client_is_refused_unless_the_system_defines_a_log_check(tmp_
     assert not {"linearizability", "durability"} & {check.name for check in results.checks}
 
 
+@pytest.mark.slow
 def test_lagging_store_passes_only_weak_consistency_and_lossy_store_never_passes(tmp_path, backend):
     def run(level, delay):
         plan = plan_with(

@@ -140,6 +140,7 @@ def test_queue_can_be_passed_to_a_child_process(pair: tuple[SeqQueue, SeqQueue],
     child.join()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("longest", [3000, 300_000])
 def test_kills_under_load_cause_no_torn_frame_or_deadlock(longest: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each child sends numbered frames with a checksum as fast as it can, and is killed."""
@@ -225,7 +226,7 @@ def test_message_over_the_frame_limit_is_still_sent(pair: tuple[SeqQueue, SeqQue
     assert decode_frame(far.get_nowait())[2] == [message]
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [30_000, 300_000])
 def test_buffered_frames_are_sent_while_receiving(small_pair: tuple[SeqQueue, SeqQueue], size: int) -> None:
     near, far = small_pair

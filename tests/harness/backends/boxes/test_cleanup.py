@@ -11,6 +11,8 @@ import time
 import uuid
 from pathlib import Path
 
+import pytest
+
 KILLS = int(os.environ.get("KILLS", "4"))
 """By hand: KILLS=100 pytest tests/harness/backends/boxes/test_cleanup.py"""
 LATEST_S = 2.0
@@ -29,6 +31,7 @@ def marked(mark: str) -> list[str]:
     return found
 
 
+@pytest.mark.slow
 def test_killed_harness_leaves_no_process_or_mount(tmp_path: Path) -> None:
     mounts = Path("/proc/self/mountinfo").read_text()
     seen: set[str] = set()

@@ -44,6 +44,7 @@ def test_long_fifo_history_with_pending_dequeues_is_checked_without_search(seed:
     assert (result.legal, result.engine) == (True, "values")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spoilt", [False, True])
 def test_fifo_check_agrees_with_search(spoilt: bool) -> None:
     verdicts = set()

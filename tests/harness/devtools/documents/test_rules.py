@@ -18,6 +18,7 @@ def test_every_rule_in_the_code_is_documented() -> None:
     ]
     assert all(folder.is_dir() for folder in folders)
     sources = [path for folder in folders for path in folder.rglob("*.py")]
+    sources = [path for path in sources if "histories" not in path.parts]  # it reads files, and has no rules
     named = {name for path in sources for name in re.findall(r'"([a-z0-9-]+/[a-z0-9-]+)"', path.read_text())}
     assert len(named) > 50 and "crash/unprovoked" in named
     assert named - told - excuses.RULES.keys() == set()  # verdicts.md lists the excuses

@@ -204,6 +204,7 @@ def test_bundle_of_the_built_in_paxos_prefers_the_shrunk_plan(capsys):
     assert "runs code" not in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_explanation_leads_the_description_and_loses_its_source_lines():
     run = harness.run(backend="simulator", faults="none", duration="200ms", rate=30, seed=1, mutant="A03")
     explanation = lost_write(3)

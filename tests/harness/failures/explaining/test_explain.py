@@ -122,6 +122,7 @@ def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_pat
     assert len(explanation_text(explanation).splitlines()) <= 40
 
 
+@pytest.mark.slow
 def test_run_that_passed_has_nothing_to_explain(tmp_path):
     passed = harness.run(backend="simulator", faults="none", duration="200ms", store=tmp_path)
     with pytest.raises(UserError, match="broke no rule"):

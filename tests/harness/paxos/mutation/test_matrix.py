@@ -296,6 +296,7 @@ def test_rounds_run_every_seed_once(
     assert whole.budget == 30 and whole.killed == (broken not in ((), (30,)))
 
 
+@pytest.mark.slow
 def test_interrupt_loses_only_the_current_round(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     state = tmp_path / "state.jsonl"
     schedules = Schedules(monkeypatch, broken=(250,))
@@ -430,6 +431,7 @@ def test_empty_matrix_is_inconclusive() -> None:
     assert summarise([]).exit_code == 3
 
 
+@pytest.mark.slow
 def test_no_trial_exceeds_the_requested_budget(monkeypatch: pytest.MonkeyPatch) -> None:
     Schedules(monkeypatch, broken=())
     budgets = [run_matrix(["EQ1", "A02"], budget=budget, bases=1).trials[0].schedules for budget in (3, 300)]

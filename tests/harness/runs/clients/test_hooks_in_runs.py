@@ -92,6 +92,7 @@ def set_up_summary(done):
     return next(check.summary for check in done.results.checks if check.name == "set-up")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backend", BACKENDS)
 def test_attributes_of_the_system_object_are_visible_to_clients_actions_and_hooks(tmp_path, backend):
     body = """actions = ("act",)

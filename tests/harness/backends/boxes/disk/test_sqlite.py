@@ -76,6 +76,7 @@ def cut_everywhere(disk: Disk, pragmas: list[str], unsynced: str) -> list[tuple[
     raise AssertionError("too many writes")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pragmas", "may_lose", "unsynced"),
     [

@@ -87,6 +87,7 @@ def test_messages_to_a_node_are_held_until_it_has_read_init() -> None:
     assert len(planned) == 2
 
 
+@pytest.mark.slow
 def test_fault_ends_when_the_node_is_ready_again(tmp_path: Path) -> None:
     """Else who starts slowly would be judged while it still does."""
     program = tmp_path / "node.py"

@@ -38,6 +38,7 @@ def test_power_cut_loses_exactly_the_unsynced_writes(cluster):
     assert len(files) == 19
 
 
+@pytest.mark.slow
 def test_mapped_writes_mix_with_writes_truncations_and_syncs_as_in_a_page_cache(cluster):
     run(cluster, "mix_mapped_and_other_writes")
     cluster.simulation.cut_power(0, "lost", "")

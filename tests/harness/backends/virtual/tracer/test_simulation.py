@@ -249,6 +249,7 @@ def test_lock_that_yields_before_sleeping_is_not_delayed(cluster):
     assert float(cluster.run(0, "execute", timed)[0]) < 0.02  # of virtual time
 
 
+@pytest.mark.slow
 def test_spin_lock_lets_its_holder_run_deterministically(new_cluster):
     clusters = new_cluster(), new_cluster()
     for cluster in clusters:

@@ -206,6 +206,7 @@ def test_power_cut_undoes_directory_changes_unless_the_directory_was_synced(disk
     assert not list(disk.ledger.folder.glob("*.removed"))
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(

@@ -53,6 +53,7 @@ def digests_elsewhere(python: str, many: list[Plan], hash_seed: int) -> list[str
     return digests
 
 
+@pytest.mark.slow
 def test_digest_is_equal_in_a_fresh_process_with_another_hash_seed() -> None:
     many = plans(4)
     here = [simulate(plan).digest for plan in many]
@@ -71,6 +72,7 @@ def test_digests_are_equal_in_fresh_processes_with_other_hash_seeds(hash_seeds: 
         assert digests_elsewhere(sys.executable, many, hash_seed) == here, f"PYTHONHASHSEED={hash_seed}"
 
 
+@pytest.mark.slow
 def test_digest_is_equal_with_and_without_record_and_oracles() -> None:
     for plan in plans(2, first=10):
         digests = {
