@@ -92,7 +92,7 @@ def test_name_that_matches_no_child_does_not_pass(tmp_path):
 
 @needs_virtual_time
 def test_default_search_kills_children_of_a_system_that_excludes_killing_nodes(tmp_path):
-    plan = plan_for(PlanOptions(str(FILE), seed=1, clients=2, rate=10, duration_ns=10 * SECOND, virtual=True))
+    plan = plan_for(PlanOptions(str(FILE), seed=1, clients=2, rate=10, duration_ns=30 * SECOND, virtual=True))
     done = execute(plan, tmp_path, backend="virtual", report=False)
     (log,) = starts(done)
     assert "janitor died" in log

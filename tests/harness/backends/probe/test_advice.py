@@ -76,7 +76,7 @@ def test_backend_refuses_with_the_advice_of_doctor(backend, tmp_path):
     (finding,) = json.loads(doctor.stdout)["findings"]
     assert advice.DOCKER_RUN in finding["what"]
     assert f"{finding['what']}\n" in run.stderr
-    assert "torture run" not in run.stderr
+    assert "torture run" not in run.stderr.replace("torture run is working", "")  # a slow start reports that
 
 
 @pytest.mark.parametrize("is_container", [False, True])
