@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.paxos.gate.scenarios import CostScenario
+from harness.paxos.gate.scenarios import CostScenario, LibraryScenario
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import ALLOCATED, Check, Failed, Sample
 from harness.regression.result import Finding, is_accepted
@@ -14,10 +14,11 @@ from reports.wording import count, joined
 
 CLEAR_SUSPICION = 3.0
 """A cost that has grown by this many tolerances is nearly always confirmed."""
+AnyScenario = CostScenario | LibraryScenario
 
 
 class _Pair(NamedTuple):
-    scenario: CostScenario
+    scenario: AnyScenario
     seed: int
 
 
@@ -31,7 +32,7 @@ class CostStage:
     """With ``real``, the scenarios run on real processes."""
 
     def __init__(
-        self, session: Session, scenarios: Sequence[CostScenario], costs: Sequence[Cost], *, real: bool = False
+        self, session: Session, scenarios: Sequence[AnyScenario], costs: Sequence[Cost], *, real: bool = False
     ) -> None:
         self._session = session
         self._scenarios = scenarios
@@ -55,7 +56,7 @@ class CostStage:
             measured = len(self._samples[suspect.name].head)
             self._measure(_Pair(suspect, measured + number) for number in (1, 2))
         allocating = [scenario for scenario in self._scenarios if self._samples[scenario.name].has_grown(ALLOCATED)]
-        if allocating:
+        if allocating and isinstance(allocating[0], CostScenario):
             self._find_allocating_functions(allocating[0])
 
     def _find_allocating_functions(self, scenario: CostScenario) -> None:
@@ -71,12 +72,12 @@ class CostStage:
     def _has_regression(self, accepted: Sequence[str]) -> bool:
         return any(one.decision == "worse" and not is_accepted(one.metric, accepted) for one in self.findings)
 
-    def _prime_suspect(self, accepted: Sequence[str]) -> CostScenario | None:
+    def _prime_suspect(self, accepted: Sequence[str]) -> AnyScenario | None:
         """Scenarios with faults vary most, so those without come first. Of the clear suspects, take the first."""
         candidates = [one for one in self._scenarios if one.name not in self._unmeasurable]
         suspects = [one for one in candidates if self._samples[one.name].suspicion(accepted)]
 
-        def priority(scenario: CostScenario) -> tuple[bool, float]:
+        def priority(scenario: AnyScenario) -> tuple[bool, float]:
             return scenario.steady, min(CLEAR_SUSPICION, self._samples[scenario.name].suspicion(accepted))
 
         return max(suspects, key=priority, default=None)
@@ -98,7 +99,7 @@ class CostStage:
     def _explain_failure(self, pair: _Pair, failure: Failed) -> None:
         """A run with all checks shows whether the system or the measuring has failed."""
         what = f"scenario {pair.scenario.name!r}"
-        if not self._store:
+        if not self._store and isinstance(pair.scenario, CostScenario):
             request = Check(plan=pair.scenario.encoded(pair.seed))
             self._session.count_run(what, request, self._session.head.ask(request).value)
         self.unknown.append(f"the {what} could not be measured: {failure.sentence}")

@@ -1,7 +1,7 @@
 """Judges a change to the built-in Paxos: safety, liveness and cost, against a base that is measured in the same run.
 
-The stages are a short search, the costs, recovery from faults, and then the search again for the rest of the budget.
-The first violation ends the gate at once, and a regression ends it before the second search.
+The stages are a short search, the costs, recovery from faults, the TCP server, and then the search again for the rest of
+the budget. The first violation ends the gate at once, and a regression ends it after its stage.
 """
 
 import sys
@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
+from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
 from harness.paxos.gate import scenarios, sources
 from harness.paxos.gate.costs import CostStage
@@ -32,7 +33,7 @@ from harness.paxos.gate.revision import (
 from harness.paxos.gate.search import Search
 from harness.paxos.gate.server_search import ServerSearch
 from harness.paxos.gate.session import Moment, Session, Violated
-from harness.paxos.meters.requests import Check, Failed
+from harness.paxos.meters.requests import Check, Failed, MeasureLibrary
 from harness.regression.change import Change, find_change
 from harness.regression.changed_lines import Line
 from harness.regression.checkout import check_out
@@ -45,6 +46,7 @@ from harness.temporary import TemporaryDirectory, remove_leftovers
 # When each stage must end, as a share of the budget. On two idle cores the measurements need far less.
 FIRST_SEARCH_UNTIL = 0.15
 COSTS_UNTIL = 0.65
+REAL_COSTS_UNTIL = 0.75
 RECOVERY_UNTIL = 0.8
 SERVER_UNTIL = 0.9
 
@@ -139,6 +141,11 @@ def _session(scratch: Path, probes: int, options: Options, listener: Listener, b
         yield Session(head, probed, base, scratch, options.jobs, options.budget_s, listener, threads, began)
 
 
+def _library_scenarios() -> list[scenarios.LibraryScenario]:
+    has_virtual_time = not why_no_virtual_time()
+    return [one for one in scenarios.LIBRARY if has_virtual_time or isinstance(one.load, MeasureLibrary)]
+
+
 class _Gate:
     def __init__(
         self, session: Session, lines: Sequence[Line], files: Sequence[str], result: GateResult, server: ServerSearch
@@ -151,6 +158,7 @@ class _Gate:
         self._search = Search(session, lines, self._real)
         self._costs = CostStage(session, scenarios.SIMULATED, scenarios.SIMULATED_COSTS)
         self._real_costs = CostStage(session, scenarios.REAL, scenarios.REAL_COSTS, real=True)
+        self._library_costs = CostStage(session, _library_scenarios(), scenarios.LIBRARY_COSTS, real=True)
         self._recovery: RecoveryStage | None = None
         if self._real is None:
             session.notes.append("real processes were not checked, because they need Linux")
@@ -171,26 +179,40 @@ class _Gate:
 
     def _run_stages(self) -> None:
         session = self._session
-        accepted = self._result.accepted
         trying_base = session.threads.submit(self._why_base_cannot_run)
         self._search.run(FIRST_SEARCH_UNTIL)
         if why := trying_base.result():
             session.base = None
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
-        self._costs.run(COSTS_UNTIL, accepted)
-        self._search.collect_real_runs(block=False)
-        self._recovery = RecoveryStage(session)
-        self._recovery.run(RECOVERY_UNTIL)
-        self._search.collect_real_runs(block=True)
-        if session.base is not None and self._search.needs_real_processes and not self.result.worse:
-            self._real_costs.run(RECOVERY_UNTIL, accepted)
-        if self.result.worse:
-            session.notes.append("the search ended early, because of the regression")
-            return
+        for measure in (self._measure_costs, self._measure_real_costs, self._measure_recovery):
+            measure()
+            if self.result.worse:
+                self._search.collect_real_runs(block=True)
+                session.notes.append("the gate ended early, because of the regression")
+                return
         if self._search.needs_server and (broken := self._server.run(SERVER_UNTIL)):
             self._result = replace(self._result, broken=(broken,))
             return
         self._search.run(until=1.0)
+        self._search.collect_real_runs(block=True)
+
+    def _measure_costs(self) -> None:
+        self._costs.run(COSTS_UNTIL, self._result.accepted)
+        self._search.collect_real_runs(block=False)
+
+    def _measure_real_costs(self) -> None:
+        """Only the runs on real processes show which changed lines they execute, so those must end first."""
+        if self._session.base is None or self._real is None or not self._search.has_unsimulated_lines:
+            return
+        self._search.collect_real_runs(block=True)
+        if self._search.needs_real_processes:
+            self._real_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
+        if self._search.needs_server and not self.result.worse:
+            self._library_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
+
+    def _measure_recovery(self) -> None:
+        self._recovery = RecoveryStage(self._session)
+        self._recovery.run(RECOVERY_UNTIL)
         self._search.collect_real_runs(block=True)
 
     def _why_base_cannot_run(self) -> str:
@@ -205,14 +227,15 @@ class _Gate:
     @property
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
-        unknown = [*self._costs.unknown, *self._real_costs.unknown, *self._server.unknown]
+        cost_stages = (self._costs, self._real_costs, self._library_costs)
+        unknown = [sentence for stage in (*cost_stages, self._server) for sentence in stage.unknown]
         notes = list(self._session.notes)
         first_round = None
         if self._recovery is not None:
             comparisons += filter(None, [self._recovery.comparison])
             unknown += self._recovery.unknown
             first_round = self._recovery.first_round
-        if costs := self._costs.findings + self._real_costs.findings:
+        if costs := tuple(finding for stage in cost_stages for finding in stage.findings):
             comparisons.append(Comparison("costs", True, "pair of runs", costs))
         if self._real is not None:
             (notes if self._real.passed else unknown).extend(self._real.undecided)

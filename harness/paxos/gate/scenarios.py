@@ -6,9 +6,10 @@ A plan names only what its scenario is about. Everything else, above all the tim
 from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.paxos.meters import requests
-from harness.paxos.meters.requests import Measure
+from harness.paxos.meters.requests import Measure, MeasureLibrary, MeasureServer
 from harness.regression.samples import Cost
 from nemesis.plan import MILLISECOND
 
@@ -42,6 +43,15 @@ REAL_COSTS = (
     Cost(requests.OPEN_FILES, "", 0.10, exact=False),
     Cost(requests.MEDIAN, "ns", 0.50, exact=False),
 )
+LIBRARY_COSTS = (
+    *REAL_COSTS,
+    Cost(requests.MEAN, "ns", 0.50, exact=False),
+    Cost(requests.MESSAGES, "", 0.25, exact=False),
+    Cost(requests.SENT, "bytes", 0.15, exact=False),
+    Cost(requests.DELAYABLE, "", 0.25, slack=0.01, exact=False),
+    Cost(requests.GAP, "ns", 0.20, steady=False),
+    Cost(requests.RECOVERY, "ns", 0.20, slack=200 * MILLISECOND, steady=False),
+)
 
 
 class CostScenario(NamedTuple):
@@ -67,6 +77,19 @@ class CostScenario(NamedTuple):
         from_ns = self.from_ms * MILLISECOND
         traced_until_ns = from_ns + self.traced_ms * MILLISECOND
         return Measure(self.encoded(seed), from_ns, traced_until_ns, store, real_timeouts=self.real_timeouts)
+
+
+class LibraryScenario(NamedTuple):
+    name: str
+    load: MeasureLibrary | Json
+    """A plan runs on the TCP server in virtual time."""
+    headlines: tuple[str, ...] = ()
+    steady: bool = False
+
+    def request(self, seed: int, store: str = "") -> MeasureLibrary | MeasureServer:
+        if isinstance(self.load, MeasureLibrary):
+            return replace(self.load, store=store)
+        return MeasureServer(msgspec.json.encode({"seed": seed} | self.load), store)
 
 
 def _plan(duration_ms: int, workload: Json, **fields: Any) -> Json:
@@ -254,6 +277,27 @@ def _measured_real_plan(workload: Json) -> Json:
 REAL = (
     CostScenario("real processes, one client", _measured_real_plan({"clients": 1, "operations": 150})),
     CostScenario("real processes, 32 clients", _measured_real_plan({"clients": 32, "operations": 1000})),
+)
+
+_LIBRARY_LOADS = {
+    "one call at a time": MeasureLibrary(over_tcp=False, clients=20, bursts=10, burst=1, at_once=1),
+    "short bursts": MeasureLibrary(over_tcp=False, clients=1, bursts=30, burst=24, at_once=8),
+    "large values": MeasureLibrary(over_tcp=False, clients=1, bursts=1, burst=300, at_once=64, value_bytes=30_000),
+}
+
+
+def _server_plan(duration_ms: int, *faults: Json) -> Json:
+    times = {"duration_ns": duration_ms * MILLISECOND}
+    return times | {"workload": {"rate": 10.0}, "final_power_cut": False, "faults": faults}
+
+
+LIBRARY = (
+    *(LibraryScenario(f"library, {name}", load) for name, load in _LIBRARY_LOADS.items()),
+    *(LibraryScenario(f"TCP, {name}", replace(load, over_tcp=True)) for name, load in _LIBRARY_LOADS.items()),
+    LibraryScenario(
+        "TCP, a long network outage", _server_plan(14_000, _fault("drop", "all", 500, 8000, probability=1.0))
+    ),
+    LibraryScenario("TCP, a majority restarts", _server_plan(11_000, _fault("power", "majority", 500, 7000))),
 )
 
 REAL_CHECKS: dict[str, Json] = {

@@ -19,8 +19,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.paxos.meters import library, real, simulated
-from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Request
+from harness.paxos.meters import library, library_costs, real, server_recovery, simulated
+from harness.paxos.meters.requests import Check, Checked, Failed, Measure, MeasureLibrary, MeasureServer, Request
 from nemesis.plan import Plan, decode_plan, encode_plan
 from nemesis.strategies import STRATEGIES, generate
 from nemesis.strategies.torture import TIMING
@@ -108,7 +108,12 @@ def _plan_of(request: Check) -> Plan:
     return replace(plan, name="gate", seed=plan.seed + request.salt)
 
 
-def _measure(request: Measure) -> object:
+def _measure(request: Measure | MeasureLibrary | MeasureServer) -> object:
+    if isinstance(request, MeasureLibrary):
+        signal.alarm(LIBRARY_LIMIT_S)
+        return library_costs.measure(request)
+    if isinstance(request, MeasureServer):
+        return server_recovery.measure(request)
     plan = decode_plan(request.plan)
     if request.real_timeouts:
         plan = replace(plan, timing=TIMING)

@@ -1,4 +1,4 @@
-"""Checks the built-in Paxos as a library, whose cluster, router and client no plan runs."""
+"""Checks the built-in Paxos as a library, whose cluster, router, TCP server and client no plan runs."""
 
 import tempfile
 from typing import Any
@@ -6,10 +6,12 @@ from typing import Any
 import paxos_impl
 from harness.paxos.meters import files_contract
 from harness.paxos.meters.requests import Checked
+from harness.paxos.meters.tcp_cluster import NODES, TcpCluster
 
 COMMANDS_PER_ROUND = 100
 TIMEOUT_S = 20.0
-NODES = ("r0", "r1", "r2")
+PADDING_BYTES = (0, 0, 10, 1000, 60_000)
+"""Large commands fill the buffers of queues and sockets."""
 
 
 class _Journal:
@@ -21,7 +23,8 @@ class _Journal:
     def apply(self, operation: str, *arguments: Any) -> Any:
         if operation == "read":
             return self.entries
-        self.entries.extend(arguments)
+        entry, _padding = arguments
+        self.entries.append(entry)
         return len(self.entries) - 1
 
     def snapshot(self) -> Any:
@@ -37,8 +40,16 @@ def check(store: str) -> Checked:
         return Checked()
     if (files := files_contract.check(store)).rule:
         return files
+    checked = _check_host(paxos_impl.Cluster, store)
+    if checked.rule or not hasattr(paxos_impl, "serve"):
+        return checked
+    checked = _check_host(TcpCluster, store)
+    return Checked(checked.rule, f"over TCP, {checked.sentence}") if checked.rule else checked
+
+
+def _check_host(host: Any, store: str) -> Checked:
     try:
-        positions, entries = _append_and_read(tempfile.mkdtemp(dir=store))
+        positions, entries = _append_and_read(host, tempfile.mkdtemp(dir=store))
     except paxos_impl.NodeFailed as error:
         return Checked("crash/library", str(error))
     except (paxos_impl.NotExecuted, paxos_impl.OutcomeUnknown) as error:
@@ -49,20 +60,21 @@ def check(store: str) -> Checked:
     return Checked("library/wrong-result", sentence)
 
 
-def _append_and_read(directory: str) -> tuple[dict[int, int], list[int]]:
+def _append_and_read(host: Any, directory: str) -> tuple[dict[int, int], list[int]]:
     settings = paxos_impl.Settings(snapshot_every=10)
     machine = type("Journal", (_Journal, paxos_impl.StateMachine), {})  # older revisions lack the base class
     positions = {}
-    with paxos_impl.Cluster(machine, directory=directory, settings=settings) as cluster:
+    with host(machine, directory=directory, settings=settings) as cluster:
         client = cluster.client(TIMEOUT_S)
         for number, node in enumerate(NODES):
             entries = range(number * COMMANDS_PER_ROUND, (number + 1) * COMMANDS_PER_ROUND)
-            for index, result in client.call_many([("append", entry) for entry in entries], at_once=8):
+            commands = [("append", entry, bytes(PADDING_BYTES[entry % len(PADDING_BYTES)])) for entry in entries]
+            for index, result in client.call_many(commands, at_once=16):
                 if isinstance(result, Exception):
                     raise result
                 positions[entries[index]] = result
                 if index == COMMANDS_PER_ROUND // 2:
                     cluster.kill(node)
             cluster.restart(node)
-    with paxos_impl.Cluster(machine, directory=directory, settings=settings) as cluster:
+    with host(machine, directory=directory, settings=settings) as cluster:
         return positions, list(cluster.client(TIMEOUT_S).call("read"))

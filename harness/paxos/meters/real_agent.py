@@ -20,6 +20,21 @@ def install() -> None:
     if requests.COSTS_VARIABLE not in os.environ:
         return
     directory = Path(os.environ[requests.COSTS_VARIABLE])
+    counts = count_syncs_and_sleeps()
+    hosts = _remember_hosts()
+    exit_now = os._exit
+
+    def report_and_exit(status: int) -> NoReturn:
+        try:
+            if hosts:
+                _report(directory / f"{os.getpid()}.json", hosts, counts)
+        finally:
+            exit_now(status)
+
+    os._exit = report_and_exit
+
+
+def count_syncs_and_sleeps() -> dict[str, Counter[str]]:
     syncs: Counter[str] = Counter()
     sleeps: Counter[str] = Counter()
     for name in ("fsync", "fdatasync", "sync"):
@@ -27,17 +42,11 @@ def install() -> None:
     for name in ("write", "pwrite", "writev"):
         count_calls(os, name, syncs, _is_synchronous)
     count_calls(time, "sleep", sleeps)
-    hosts = _remember_hosts()
-    exit_now = os._exit
+    return {requests.SYNCS: syncs, requests.SLEEPS: sleeps}
 
-    def report_and_exit(status: int) -> NoReturn:
-        try:
-            if hosts:
-                _report(directory / f"{os.getpid()}.json", hosts, {requests.SYNCS: syncs, requests.SLEEPS: sleeps})
-        finally:
-            exit_now(status)
 
-    os._exit = report_and_exit
+def open_files() -> dict[str, int]:
+    return {"": len(list(Path("/proc/self/fd").iterdir()))}
 
 
 def _remember_hosts() -> list[object]:
@@ -60,7 +69,7 @@ def _report(file: Path, hosts: list[object], counts: dict[str, Counter[str]]) ->
     costs = {
         requests.WORK: work_done(),
         requests.MEMORY: kept_bytes(hosts),
-        requests.OPEN_FILES: {"": len(list(Path("/proc/self/fd").iterdir()))},
+        requests.OPEN_FILES: open_files(),
     }
     file.write_text(json.dumps(costs | counts))
 

@@ -14,6 +14,7 @@ WRITTEN = "bytes written per command"
 READ = "bytes read per command"
 MESSAGES = "messages per command"
 SENT = "bytes sent per command"
+DELAYABLE = "sends without TCP_NODELAY per command"
 WORK = "work per command"
 ALLOCATED = "bytes allocated per command"
 PROCESSOR = "relative processor time"
@@ -95,6 +96,26 @@ class Measure(msgspec.Struct, frozen=True):
     """Use the revision's timeouts for real processes."""
 
 
+class MeasureLibrary(msgspec.Struct, frozen=True):
+    """Measure the library under writes that come in bursts, from one client after another. The answer is a ``Sample``."""
+
+    over_tcp: bool
+    clients: int
+    bursts: int
+    """Of each client. A burst begins when the one before has been answered."""
+    burst: int
+    at_once: int
+    value_bytes: int = 64
+    store: str = ""
+
+
+class MeasureServer(msgspec.Struct, frozen=True):
+    """Measure a plan on the TCP server, in virtual time. The answer is a ``Sample``."""
+
+    plan: bytes
+    store: str = ""
+
+
 class Failed(msgspec.Struct, frozen=True):
     """The answer to a request that crashed or did not end."""
 
@@ -102,4 +123,4 @@ class Failed(msgspec.Struct, frozen=True):
     sentence: str
 
 
-Request = Check | Measure
+Request = Check | Measure | MeasureLibrary | MeasureServer

@@ -12,7 +12,7 @@ from harness.api.listener import Listener
 from harness.paxos.gate import real_checks, recovery, scenarios, search, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
-from harness.paxos.meters import files_contract
+from harness.paxos.meters import files_contract, requests
 from harness.paxos.meters.requests import Check
 from harness.regression.change import TARGET_VARIABLES
 from harness.runs.record.own_commit import PACKAGE_ROOT
@@ -61,6 +61,11 @@ def _close_for_good(self, connection, close=NodeNetwork._close):
 
 
 NodeNetwork._close = _close_for_good
+"""
+KEEPS_SOCKETS = """
+
+_kept = []
+Stream.close = lambda self: _kept.append(self)
 """
 SENDS_BEFORE_THE_SYNC = """
 
@@ -195,6 +200,53 @@ def test_real_files_must_keep_the_promises_of_the_simulated_ones(method, edit, b
     checked = files_contract.check(str(tmp_path))
     assert checked.rule == ("library/files" if blamed else "")
     assert blamed in checked.sentence
+
+
+def measured(project, scenario, store=""):
+    with closing(Revision(project.top)) as revision:
+        sample = revision.ask(scenario.request(1, str(store))).value
+    return {name: sum(parts.values()) for name, parts in sample.items()}
+
+
+def replace_text(project, path, old, new):
+    file = project.top / path
+    assert old in file.read_text()
+    file.write_text(file.read_text().replace(old, new))
+
+
+@pytest.mark.slow
+def test_library_costs_show_leaked_connections_and_delayable_sends(project, tmp_path):
+    (scenario,) = (one for one in scenarios.LIBRARY if one.name == "TCP, one call at a time")
+    before = measured(project, scenario, tmp_path)
+    append(project, "paxos_impl/process/tcp/stream.py", KEEPS_SOCKETS)
+    replace_text(project, "paxos_impl/process/tcp/stream.py", "socket.TCP_NODELAY, 1", "socket.TCP_NODELAY, 0")
+    after = measured(project, scenario, tmp_path)
+    assert before[requests.SYNCS] >= 2
+    assert before[requests.DELAYABLE] == 0
+    assert after[requests.DELAYABLE] == after[requests.MESSAGES] > 0
+    assert after[requests.OPEN_FILES] >= before[requests.OPEN_FILES] + scenario.load.clients
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("name", "cost", "path", "old", "new"),
+    [
+        ("TCP, a long network outage", requests.RECOVERY, "process/tcp/node_network.py", "_S = 2.0", "_S = 60.0"),
+        (
+            "catch-up that is slower than snapshots",
+            requests.LAG,
+            "learning/server.py",
+            "served_slot == message.slot:",
+            "served_slot == message.slot == self.snapshots.slot:",
+        ),
+    ],
+)
+def test_scenario_shows_the_slow_recovery_that_it_is_about(name, cost, path, old, new, project, tmp_path):
+    (scenario,) = (one for one in (*scenarios.SIMULATED, *scenarios.LIBRARY) if one.name == name)
+    store = tmp_path if scenario in scenarios.LIBRARY else ""
+    before = measured(project, scenario, store)
+    replace_text(project, f"paxos_impl/{path}", old, new)
+    assert measured(project, scenario, store)[cost] > 3 * before[cost]
 
 
 @pytest.mark.slow

@@ -1,0 +1,137 @@
+"""Measures the built-in Paxos as a library: its client, and its ``Cluster`` or TCP servers, on the real kernel."""
+
+import json
+import multiprocessing
+import os
+import signal
+import socket
+import tempfile
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from itertools import count
+from pathlib import Path
+from statistics import fmean, median
+from types import FrameType
+from typing import Any
+
+import paxos_impl
+from harness.paxos.meters import requests
+from harness.paxos.meters.calls import SYSTEM, count_calls
+from harness.paxos.meters.memory import kept_bytes
+from harness.paxos.meters.real_agent import count_syncs_and_sleeps, open_files
+from harness.paxos.meters.requests import Failed, MeasureLibrary, Sample
+from harness.paxos.meters.tcp_cluster import TcpCluster
+from harness.paxos.meters.work import work_done
+
+TIMEOUT_S = 20.0
+KEYS = 50
+_REPORT = signal.SIGUSR2
+_TOTALS = (requests.MEMORY, requests.OPEN_FILES)
+"""The costs that are not divided by the number of commands."""
+
+
+def _may_be_delayed(_sent: int, sock: socket.socket, *_: object) -> int:
+    """Nagle's algorithm stalls too few sends to show in a short run, and virtual time ignores it."""
+    return sock.family != socket.AF_UNIX and not sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
+
+
+_PER_SEND: dict[str, Callable[..., int]] = {
+    requests.MESSAGES: lambda *_: 1,
+    requests.SENT: lambda sent, *_: sent,
+    requests.DELAYABLE: _may_be_delayed,
+}
+
+
+class _Meter:
+    """Counts in this process, and in those that it forks. On a signal, one of them writes its costs and exits."""
+
+    def __init__(self, reports: Path) -> None:
+        self._reports = reports
+        self._counts = count_syncs_and_sleeps()
+        for name, amount in _PER_SEND.items():
+            self._counts[name] = Counter()
+            count_calls(socket.socket, "send", self._counts[name], amount)
+        self._work_before = work_done()
+        os.register_at_fork(after_in_child=self._reset)
+        signal.signal(_REPORT, self._report_and_exit)
+
+    def report(self, roots: list[object]) -> None:
+        costs = {
+            requests.WORK: work_done() - self._work_before,
+            requests.MEMORY: kept_bytes(roots),
+            requests.OPEN_FILES: open_files(),
+        }
+        (self._reports / f"{os.getpid()}.json").write_text(json.dumps(costs | self._counts))
+
+    def _reset(self) -> None:
+        self._work_before = work_done()
+        for counts in self._counts.values():
+            counts.clear()
+
+    def _report_and_exit(self, _signal: int, frame: FrameType | None) -> None:
+        """The objects whose methods are running reach all that the process keeps."""
+        roots = []
+        while frame is not None and not frame.f_code.co_filename.endswith("popen_fork.py"):
+            if frame.f_code.co_filename.startswith(SYSTEM):
+                roots.append(frame.f_locals.get("self"))
+            frame = frame.f_back
+        try:
+            self.report(roots)
+        finally:
+            os._exit(0)
+
+
+def measure(request: MeasureLibrary) -> Sample | Failed:
+    if not hasattr(paxos_impl, "serve"):
+        return Failed("harness/unmeasured", "it has no library")
+    host: Any = TcpCluster if request.over_tcp else paxos_impl.Cluster
+    settings = paxos_impl.Settings(snapshot_every=40)
+    reports = Path(tempfile.mkdtemp(dir=request.store))
+    meter = _Meter(reports)
+    with host(paxos_impl.KeyValueStore, directory=tempfile.mkdtemp(dir=request.store), settings=settings) as cluster:
+        latencies_ns, client = _send_load(cluster, request)
+        meter.report([cluster, client])
+        for process in multiprocessing.active_children():
+            assert process.pid is not None
+            os.kill(process.pid, _REPORT)
+        for process in multiprocessing.active_children():
+            process.join()
+    costs: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    for report in reports.iterdir():
+        for name, parts in json.loads(report.read_text()).items():
+            divisor = 1 if name in _TOTALS else len(latencies_ns)
+            costs[name].update({part: amount / divisor for part, amount in parts.items()})
+    sample: Sample = {name: dict(parts) for name, parts in costs.items()}
+    return sample | {requests.MEDIAN: {"": median(latencies_ns)}, requests.MEAN: {"": fmean(latencies_ns)}}
+
+
+def _send_load(cluster: Any, request: MeasureLibrary) -> tuple[list[int], Any]:
+    """Returns the latencies, and the last client. Clients come and go, which shows what each leaves behind."""
+    latencies_ns: list[int] = []
+    numbers = count()
+    client = None
+    for _ in range(request.clients):
+        if client is not None:
+            client.close()
+        client = cluster.client(TIMEOUT_S)
+        client.call("read", "key0")  # finds the leader
+        for _ in range(request.bursts):
+            keys = [f"key{next(numbers) % KEYS}" for _ in range(request.burst)]
+            latencies_ns += _send_burst(client, keys, request)
+    return latencies_ns, client
+
+
+def _send_burst(client: Any, keys: list[str], request: MeasureLibrary) -> list[int]:
+    began_ns: list[int] = []
+
+    def command_for(key: str) -> tuple[str, ...]:
+        began_ns.append(time.monotonic_ns())
+        return "write", key, "v" * request.value_bytes
+
+    latencies_ns = []
+    for index, result in client.call_many(map(command_for, keys), request.at_once):
+        if isinstance(result, Exception):
+            raise result
+        latencies_ns.append(time.monotonic_ns() - began_ns[index])
+    return latencies_ns
