@@ -21,6 +21,7 @@ Visitors = Mapping[str, Collection[int]]
 """Site -> the nodes that have reached it in an episode."""
 
 NEW_LEADER = "a new leader"
+PROMOTED = "the election of a node that had caught up"
 SERVICE = "writes while a minority is away"
 _STATE = re.compile(r"snap|checkpoint|compact|state transfer|full ?(re)?sync|install", re.IGNORECASE)
 _COPYING = re.compile(r"install|receiv|\bsen[dt]|transfer|download|fetch|full ?(re)?sync", re.IGNORECASE)
@@ -87,7 +88,7 @@ def never_seen(memory: Memory) -> list[str]:
         by_accident = ladder is STATE_TRANSFER and any(_announces_transfer(knowledge, site) for site in memory.reached)
         if tried and not ladder.all_successes(knowledge) and not by_accident:
             missing.append(f"{ladder.effect} (after up to {human_ns(tried[-1])} of writes)")
-    for effect in (NEW_LEADER, SERVICE):
+    for effect in (NEW_LEADER, PROMOTED, SERVICE):
         tries = failed_tries(knowledge, effect)
         if tries:
             missing.append(f"{effect} ({tries} {'try' if tries == 1 else 'tries'})")

@@ -94,8 +94,6 @@ class Episode(msgspec.Struct, frozen=True):
     """The key under which reached sites are remembered: the stimulus, plus the background if there is one."""
     late_traps: tuple[Fault, ...] = ()
     """Armed just before the first verification."""
-    promotion: tuple[Fault, ...] = ()
-    """Scheduled last, even if the strike has missed. They make the subject the leader."""
 
     @property
     def has_strike(self) -> bool:

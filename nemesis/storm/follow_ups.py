@@ -13,21 +13,19 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemesis.aliases import LEADER
 from nemesis.storm import aiming
 from nemesis.storm.episode import FOLLOW_UP, LATE_STRIKE, STRUCK_NODE, TRIGGER_NODE, Episode, Hit, peer_aliases
 from nemesis.storm.kinds import CRASHES, ERRORS, OUTAGES, STALL, WITHHOLD
-from nemesis.storm.memory import PLAYED, SUBJECT, aftermath
+from nemesis.storm.memory import SUBJECT, aftermath
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.scene import Scene
-from nemesis.storm.script import ISOLATE, Script, group
+from nemesis.storm.script import Script, group
 from nemesis.storm.tuning import (
     BRIEF,
     CENTRAL,
     EVENLY,
     FAR_MORE,
     FLASH,
-    HEAD_START,
     LESS,
     LINES_PER_NODE,
     MAJOR,
@@ -39,7 +37,6 @@ from nemesis.storm.tuning import (
     SHORT,
     SMALLEST_CLUSTER,
     SOMETIMES,
-    TRIES,
     USUALLY,
 )
 
@@ -135,7 +132,10 @@ def strike_again(stages: Stages, hit: Hit) -> None:
 def rely_on_it_later(stages: Stages, hit: Hit) -> None:
     """After recovering, the node acknowledges writes that a minority misses. It then restarts, and is the only source
     of those writes. This exposes bad state that one recovery leaves on disk and only the next recovery reads."""
-    script = stages.after_recovery
+    depend_on_its_disk(stages.after_recovery)
+
+
+def depend_on_its_disk(script: Script) -> None:
     peers = peer_aliases(len(script.cluster.members))
     minority_size = len(script.cluster.minority)
     lagging = peers[-minority_size:]
@@ -145,29 +145,6 @@ def rely_on_it_later(stages: Stages, hit: Hit) -> None:
     script.light_writes(STRUCK_NODE, writing_ns)
     script.crash(STRUCK_NODE, FLASH, at_ns=writing_ns)
     script.take_away_until_served(group(up_to_date), SHORT, at_ns=writing_ns)
-
-
-def with_promotion(episode: Episode, scene: Scene) -> Episode:
-    """Make a node the leader after it has got its state from a snapshot. Only then is all of that state used, such as
-    the list of members or the clients' sessions.
-
-    Just enough voters restart, so that they follow no leader and their timers expire late. The others pause.
-    """
-    subject, election = episode.opening.subject, scene.election()
-    if Trait.REBUILDS_STATE not in episode.traits or election is None or subject == LEADER:
-        return episode
-    is_routine = scene.knowledge.count(PLAYED + episode.stimulus) >= TRIES
-    if is_routine and not scene.dice.chance(SOMETIMES):
-        return episode
-    script = Script(scene, FOLLOW_UP)
-    peers = [*scene.cluster.peers_of(subject), *scene.cluster.removed]  # the episode may add a removed node
-    voters = len(scene.cluster.members) // 2
-    script.crash(group(peers[:voters]), HEAD_START)
-    kind = scene.kind("pause") or scene.kind("partition")
-    if script.faults and kind:
-        limit_ns = scene.dice.patience_ns + scene.knowledge.restart_ns
-        script.take_away(group(peers[voters:]), limit_ns, kind, ISOLATE, until=election)
-    return replace(episode, promotion=tuple(script.faults))
 
 
 FOLLOW_UPS: dict[str, FollowUp] = {

@@ -26,6 +26,7 @@ from nemesis.storm.episode import (
     peer_aliases,
 )
 from nemesis.storm.fitting import Throughput, note_load
+from nemesis.storm.follow_ups import depend_on_its_disk
 from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
 from nemesis.storm.ladders import LADDERS
 from nemesis.storm.live_plan import LivePlan
@@ -36,7 +37,8 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
 from nemesis.storm.script import Script, group
 from nemesis.storm.survey import NO_CONTEXT, Survey
-from nemesis.storm.tuning import EVENLY, FLASH, MOST_TRAPS_FIRED
+from nemesis.storm.traps import is_rare_file_work
+from nemesis.storm.tuning import EVENLY, FLASH, MOST_TRAPS_FIRED, SMALLEST_CLUSTER
 from nemesis.triggers import SERVED, event_of
 
 OUTAGE_NS = REPORT_DELAY_NS + 4 * GRID_NS
@@ -57,7 +59,11 @@ class Player:
         self._totals_before = live.totals()
         self._survivors: set[int] = set()
         """The nodes that have run into a disk error, and have not restarted since."""
+        self._interrupted: set[int] = set()
+        """The nodes that have crashed amid rare work on their files, and have recovered from that only once."""
         self._restarts_at_once = False
+        self.had_effect: bool | None = None
+        """Whether the stimulus has had its effect; None if that is unknown."""
         self._bytes_before = live.bytes_sent()
         self._recorded = False
         self.faults = ScheduledFaults(live, self._outcome.scenario)
@@ -87,8 +93,7 @@ class Player:
 
         if not has_missed:
             yield from self._further_stage(self._bound(episode.after_recovery))
-        yield from self._further_stage(self._restarts_of_survivors())
-        yield from self._further_stage(episode.promotion)
+        yield from self._further_stage(self._test_of_disks())
         self.finish()
 
     def _further_stage(self, faults: Sequence[Fault]) -> Steps:
@@ -115,13 +120,28 @@ class Player:
         """A program that loses a disk error goes on from its memory, and its next snapshot repairs the disk. So a
         survivor often restarts at once. But a restart also cures a hang, so other episodes verify the system first."""
         if self._survivors and self._restarts_at_once and not self._recorded:
-            self.faults.add_now(self._restarts_of_survivors())
+            self.faults.add_now(self._restarts_of(self._survivors))
+            self._survivors.clear()
 
-    def _restarts_of_survivors(self) -> list[Fault]:
-        aliases = [self._live.alias_of(node, self.faults.from_ns) for node in sorted(self._survivors)]
+    def _test_of_disks(self) -> list[Fault]:
+        """A node may work from its memory although its disk can no longer be recovered, until a snapshot repairs that.
+
+        A restart shows such a disk if the node refuses it. If the node silently drops entries, its peers resend them,
+        so the cluster must also depend on it.
+        """
+        nodes = self._survivors | self._interrupted
         self._survivors.clear()
+        scene = self._scene
+        can_depend = len(nodes) == 1 and len(scene.cluster.members) >= SMALLEST_CLUSTER and scene.has(*CRASHES)
+        if not can_depend or not scene.dice.chance(EVENLY):
+            return self._restarts_of(nodes)
+        script = Script(scene, FOLLOW_UP)
+        depend_on_its_disk(script)
+        return self._bound(script.faults, self._live.alias_of(nodes.pop(), self.faults.from_ns))
+
+    def _restarts_of(self, nodes: set[int]) -> list[Fault]:
         script = Script(self._scene, FOLLOW_UP)
-        script.crash(group(aliases), FLASH)
+        script.crash(group([self._live.alias_of(node, self.faults.from_ns) for node in sorted(nodes)]), FLASH)
         return script.faults
 
     def _until_armed(self) -> Steps:
@@ -181,13 +201,16 @@ class Player:
         attempt = episode.opening.attempt
         if attempt is None:
             return
-        subject = self._live.node_of(episode.opening.subject or LEADER, self.faults.from_ns)
         struck = self._was_struck or self._outcome.traps_fired > 0
-        worked = effects.had_effect(self._knowledge, attempt, visitors, subject, struck=struck)
+        worked = effects.had_effect(self._knowledge, attempt, visitors, self.subject, struck=struck)
+        self.had_effect = worked
         ladder = LADDERS[attempt.effect]
         # A background may hold up the writes, so such an attempt can only show that a new rung is enough.
         has_background = any(fault.name == BACKGROUND for fault in episode.faults)
         if has_background and (not worked or ladder.tries(self._knowledge, attempt.length_ns)):
+            return
+        # Further faults may keep the subject away for longer, so they cannot show that a lower rung is enough.
+        if struck and worked and attempt.length_ns < (ladder.sufficient_ns(self._knowledge) or 0):
             return
         if worked is not None:
             ladder.note(self._knowledge, attempt.length_ns, self._outcome.cost, worked=worked)
@@ -196,9 +219,9 @@ class Player:
 
     # Scheduling.
 
-    def _bound(self, faults: Sequence[Fault]) -> list[Fault]:
+    def _bound(self, faults: Sequence[Fault], struck: str = "") -> list[Fault]:
         """The faults with the placeholders for the struck node and its peers filled in."""
-        struck = self._struck_alias() or LEADER
+        struck = struck or self._struck_alias() or LEADER
         nodes = self._scene.cluster.nodes
         peers = [node for node in nodes if node != struck]
         aliases = {STRUCK_NODE: struck, **dict(zip(peer_aliases(len(nodes)), peers, strict=True))}
@@ -237,6 +260,9 @@ class Player:
         if fault.kind in CRASHES:
             outcome.restarts += len(targets)
             self._survivors.difference_update(targets)
+            self._interrupted.difference_update(targets)
+            if trigger_node in targets and is_rare_file_work(self._knowledge, site_of(fault)):
+                self._interrupted.add(trigger_node)
         if fault.name == TRAP:
             self._count_trap(fault)
         if fault.name == STRIKE and not self._was_struck:
@@ -272,6 +298,11 @@ class Player:
             self._outcome.struck_sites.append((fault.kind, event))
 
     # Observations.
+
+    @property
+    def subject(self) -> int:
+        """The node that the stimulus acts on, or else the leader."""
+        return self._live.node_of(self._episode.opening.subject or LEADER, self.faults.from_ns)
 
     @property
     def _was_struck(self) -> bool:

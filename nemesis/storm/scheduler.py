@@ -32,7 +32,7 @@ from nemesis.storm import tuning
 from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
-from nemesis.storm.effects import NEW_LEADER, note_effect
+from nemesis.storm.effects import NEW_LEADER, PROMOTED, note_effect
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
 from nemesis.storm.fitting import Throughput, note_load, note_saturation, starts_slowly
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES
@@ -42,6 +42,7 @@ from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.player import OUTAGE_NS, Player
+from nemesis.storm.promotion import is_promotion_due, promotion
 from nemesis.storm.races import note_held
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduled_faults import Steps
@@ -282,7 +283,11 @@ class StormScheduler(LivePlan):
         """One episode of the search, unless an operator action is due. That mostly runs without any fault."""
         forced = self._operator.next_action() if scene.has(ACTION) else None
         if forced is None:
-            yield from self._play(scene, self._child_episode(scene) or next_episode(scene))
+            episode = self._child_episode(scene) or next_episode(scene)
+            yield from self._play(scene, episode)
+            assert self._player is not None
+            if self._verified and is_promotion_due(scene, episode, had_effect=self._player.had_effect):
+                yield from self._promote(self._player.subject)
             return
         action, node = forced
         alias = self._next_alias(node)
@@ -294,6 +299,22 @@ class StormScheduler(LivePlan):
         name = f"{ACTION} {action}"
         chore = Episode((name,), script.opening(subject=alias, grace_ns=0), tuple(script.faults), context=name)
         yield from self._play(scene, chore, counts=False)
+
+    def _promote(self, node: int) -> Steps:
+        """Another node may win the election, so try until this one leads."""
+        name = self.names[node]
+        for _ in range(tuning.PROMOTIONS):
+            if self._leads(node) or name in self._operator.removed or not self._verified:
+                return
+            scene = self._scene()
+            episode = promotion(scene, self._next_alias(name))
+            if not episode.faults:
+                return
+            yield from self._play(scene, episode, counts=False)
+            note_effect(self._knowledge, PROMOTED, worked=self._leads(node))
+
+    def _leads(self, node: int) -> bool:
+        return node == (self.backend.leader() if self._offer.names_leader else self.presumed_leader)
 
     def _child_episode(self, scene: Scene) -> Episode | None:
         """A kind that only children tolerate is never a strike's, so it gets episodes of its own."""

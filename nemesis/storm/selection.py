@@ -7,7 +7,6 @@ from nemesis.storm import tuning
 from nemesis.storm.avoidance import acceptance, causes_in, site_of
 from nemesis.storm.composer import compose
 from nemesis.storm.episode import Episode
-from nemesis.storm.follow_ups import with_promotion
 from nemesis.storm.memory import BASELINE, Memory
 from nemesis.storm.scene import Scene
 from nemesis.storm.traps import with_traps
@@ -24,7 +23,7 @@ def next_episode(scene: Scene) -> Episode:
         for cause in causes_in(memory, episode):
             for _kind, site in cause:
                 scene.knowledge.note_miss(episode.stimulus, site)
-    return with_traps(with_promotion(episode, scene), scene)
+    return with_traps(episode, scene)
 
 
 def preference(memory: Memory, episode: Episode) -> float:

@@ -18,6 +18,7 @@ from nemesis.sites import FILE, LOG
 from nemesis.storm import tuning
 from nemesis.storm.episode import TRAP, TRIGGER_NODE, Episode
 from nemesis.storm.kinds import CRASHES
+from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import NODE_RESTART
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
@@ -56,6 +57,15 @@ def with_traps(episode: Episode, scene: Scene) -> Episode:
     return replace(episode, faults=faults, late_traps=tuple(_traps(scene, later, at_ns=0)))
 
 
+def is_rare_file_work(knowledge: Knowledge, site: str) -> bool:
+    return site.startswith(FILE) and not risk_of(site) and _share(knowledge, site) < tuning.RARE_SHARE
+
+
+def _share(knowledge: Knowledge, site: str) -> float:
+    """A low estimate of the share of the episodes that reach the site."""
+    return knowledge.known.reached.get(site, 1) / (knowledge.known.episodes + tuning.UNSEEN_EPISODES)
+
+
 def _may_interrupt(episode: Episode, phase: _Phase) -> bool:
     """A scenario with exactly timed faults gives way only to rare work on files. Other traps wait until it is over."""
     if Trait.SELF_CONTAINED in episode.traits or Trait.RACES in episode.traits:
@@ -85,7 +95,7 @@ def _phases(scene: Scene, stimulus: str) -> list[_Phase]:
     anchors = dict.fromkeys([*steps, *(site for site in alone if site not in in_phases)])
     phases = []
     for anchor in anchors:
-        share = reached.get(anchor, 1) / (knowledge.known.episodes + tuning.UNSEEN_EPISODES)
+        share = _share(knowledge, anchor)
         if knowledge.is_reached_at_start(anchor):
             share = 1  # every trap that fires leads there
         reach = knowledge.reach(stimulus, anchor) if anchor in knowledge.sites_in(stimulus) else 0

@@ -110,13 +110,30 @@ def test_every_step_of_a_rare_phase_is_interrupted_and_the_plan_replays():
 def test_only_the_follower_that_has_installed_a_snapshot_is_then_left_to_campaign():
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=40)
-    scenario = next(fault.scenario for fault in plan.faults if "state transfer" in fault.scenario)
-    places = [place for place, row in enumerate(model.rows) if plan.faults[row[2]].scenario == scenario and row[2] >= 0]
-    rows = model.rows[places[0] : places[-1]]
-    absent = next(row[4] for row in rows if row[3] == "kill")
-    paused = next(row[4] for row in rows if row[3] == "pause")
-    restarted = [row[4] for row in rows if row[1] == "end" and row[3] == "kill"][-1]
-    assert len({absent, paused, restarted}) == 3
+    begun = [
+        (plan.faults[index].scenario, kind, nodes) for _, edge, index, kind, nodes, _ in model.rows if edge == "begin"
+    ]
+    promotion = next(scenario for scenario, *_ in begun if "promotion" in scenario)
+    transfer = f"{int(promotion.partition(':')[0]) - 1}: state transfer"
+    absent = next(nodes for scenario, kind, nodes in begun if scenario.startswith(transfer) and kind == "kill")
+    hit = {kind: nodes for scenario, kind, nodes in begun if scenario == promotion}
+    assert len({absent, hit["pause"], hit["kill"]}) == 3
+
+
+def test_node_that_crashed_amid_an_installation_recovers_a_second_time_in_the_same_episode():
+    model = Installing(2 * SECOND)
+    plan = storm(model, 1, offered=CRASHES_AND_LOAD, seconds=40)
+    kills = [
+        (plan.faults[index], nodes)
+        for _, edge, index, kind, nodes, _ in model.rows
+        if (edge, kind) == ("begin", "kill")
+    ]
+    place = next(place for place, (fault, _) in enumerate(kills) if "rename snap.tmp" in (fault.trigger or ""))
+    interrupting, (node,) = kills[place]
+    later = [
+        nodes for fault, nodes in kills[place + 1 :] if fault.scenario == interrupting.scenario and not fault.trigger
+    ]
+    assert any(node in nodes for nodes in later)
 
 
 def test_node_that_survives_a_disk_error_restarts_in_the_same_episode():
