@@ -45,6 +45,7 @@ from harness.temporary import TemporaryDirectory, remove_leftovers
 
 # When each stage must end, as a share of the budget. On two idle cores the measurements need far less.
 FIRST_SEARCH_UNTIL = 0.15
+REAL_CHECKS_UNTIL = 0.45
 COSTS_UNTIL = 0.65
 REAL_COSTS_UNTIL = 0.75
 RECOVERY_UNTIL = 0.8
@@ -204,6 +205,7 @@ class _Gate:
         """Only the runs on real processes show which changed lines they execute, so those must end first."""
         if self._session.base is None or self._real is None or not self._search.has_unsimulated_lines:
             return
+        self._search.run(REAL_CHECKS_UNTIL, only_while_waiting=True)
         self._search.collect_real_runs(block=True)
         if self._search.needs_real_processes:
             self._real_costs.run(REAL_COSTS_UNTIL, self._result.accepted)

@@ -36,6 +36,11 @@ class RealChecks:
         self._started = 0
         self._running: Future[tuple[str, Check, Answer]] | None = None
 
+    @property
+    def is_busy(self) -> bool:
+        """Whether a required run has not ended."""
+        return self._started < self._required or (self._started == self._required and self._running is not None)
+
     def collect(self, *, block: bool, keep_going: bool) -> Iterator[frozenset[int]]:
         """Yield the executed lines of each finished run. Raises Violated."""
         while True:

@@ -282,6 +282,7 @@ REAL = (
 _LIBRARY_LOADS = {
     "one call at a time": MeasureLibrary(over_tcp=False, clients=20, bursts=10, burst=1, at_once=1),
     "short bursts": MeasureLibrary(over_tcp=False, clients=1, bursts=30, burst=24, at_once=8),
+    "slow disks": MeasureLibrary(over_tcp=False, clients=1, bursts=25, burst=1, at_once=1, sync_ns=20 * MILLISECOND),
     "large values": MeasureLibrary(over_tcp=False, clients=1, bursts=1, burst=300, at_once=64, value_bytes=30_000),
 }
 

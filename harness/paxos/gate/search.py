@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from itertools import takewhile
 
 from harness.paxos.gate.real_checks import RealChecks
 from harness.paxos.gate.revision import Answer
@@ -55,10 +56,12 @@ class Search:
         self._runs_by_line: Counter[int] = Counter()
         self._simulated: set[int] = set()
 
-    def run(self, until: float) -> None:
-        """Search until that share of the budget is spent. Raises Violated."""
+    def run(self, until: float, *, only_while_waiting: bool = False) -> None:
+        """Search until that share of the budget is spent, or only while required real runs go on. Raises Violated."""
         session = self._session
         choices = session.until(until, iter(self._aim.choose, None), at_least=max(0, MIN_RUNS - self._runs))
+        if only_while_waiting:
+            choices = takewhile(lambda _: self._real is not None and self._real.is_busy, choices)
         for choice, answer in session.each(self._simulate, choices, "searching"):
             self._aim.record(choice, answer.executed)
             self._simulated |= answer.executed

@@ -1,10 +1,12 @@
 """Checks the built-in Paxos as a library, whose cluster, router, TCP server and client no plan runs."""
 
 import tempfile
+from functools import partial
 from typing import Any
 
 import paxos_impl
 from harness.paxos.meters import files_contract
+from harness.paxos.meters.proxy import BREAKS
 from harness.paxos.meters.requests import Checked
 from harness.paxos.meters.tcp_cluster import NODES, TcpCluster
 
@@ -35,7 +37,10 @@ class _Journal:
 
 
 def check(store: str) -> Checked:
-    """Append while each node is down in turn, restart the whole cluster, and read back."""
+    """Append while each node is down in turn, restart the whole cluster, and read back.
+
+    Over TCP, all connections break before each kill. So the two other nodes need a connection that they have made again.
+    """
     if not hasattr(paxos_impl, "Cluster"):
         return Checked()
     if (files := files_contract.check(store)).rule:
@@ -43,7 +48,7 @@ def check(store: str) -> Checked:
     checked = _check_host(paxos_impl.Cluster, store)
     if checked.rule or not hasattr(paxos_impl, "serve"):
         return checked
-    checked = _check_host(TcpCluster, store)
+    checked = _check_host(partial(TcpCluster, has_proxy=True), store)
     return Checked(checked.rule, f"over TCP, {checked.sentence}") if checked.rule else checked
 
 
@@ -73,6 +78,8 @@ def _append_and_read(host: Any, directory: str) -> tuple[dict[int, int], list[in
                 if isinstance(result, Exception):
                     raise result
                 positions[entries[index]] = result
+                if index == COMMANDS_PER_ROUND // 4 and isinstance(cluster, TcpCluster) and cluster.proxy:
+                    cluster.proxy.break_connections(BREAKS[number])
                 if index == COMMANDS_PER_ROUND // 2:
                     cluster.kill(node)
             cluster.restart(node)

@@ -9,6 +9,7 @@ import tempfile
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable
+from functools import partial
 from itertools import count
 from pathlib import Path
 from statistics import fmean, median
@@ -88,6 +89,8 @@ def measure(request: MeasureLibrary) -> Sample | Failed:
     host: Any = TcpCluster if request.over_tcp else paxos_impl.Cluster
     settings = paxos_impl.Settings(snapshot_every=40)
     reports = Path(tempfile.mkdtemp(dir=request.store))
+    if request.sync_ns:
+        _slow_down_syncs(request.sync_ns)
     meter = _Meter(reports)
     with host(paxos_impl.KeyValueStore, directory=tempfile.mkdtemp(dir=request.store), settings=settings) as cluster:
         latencies_ns, client = _send_load(cluster, request)
@@ -104,6 +107,17 @@ def measure(request: MeasureLibrary) -> Sample | Failed:
             costs[name].update({part: amount / divisor for part, amount in parts.items()})
     sample: Sample = {name: dict(parts) for name, parts in costs.items()}
     return sample | {requests.MEDIAN: {"": median(latencies_ns)}, requests.MEAN: {"": fmean(latencies_ns)}}
+
+
+def _slow_down_syncs(delay_ns: int) -> None:
+    sleep = time.sleep  # before the meter counts its calls
+
+    def slow_sync(sync: Callable[[int], None], descriptor: int) -> None:
+        sleep(delay_ns / 1e9)
+        sync(descriptor)
+
+    for name in ("fsync", "fdatasync"):
+        setattr(os, name, partial(slow_sync, getattr(os, name)))
 
 
 def _send_load(cluster: Any, request: MeasureLibrary) -> tuple[list[int], Any]:

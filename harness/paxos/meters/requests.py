@@ -102,10 +102,12 @@ class MeasureLibrary(msgspec.Struct, frozen=True):
     over_tcp: bool
     clients: int
     bursts: int
-    """Of each client. A burst begins when the one before has been answered."""
+    """Each client sends this many. A burst begins when the one before has been answered."""
     burst: int
     at_once: int
     value_bytes: int = 64
+    sync_ns: int = 0
+    """Added to each sync. The latency then shows how many syncs a command waits for in a row."""
     store: str = ""
 
 

@@ -8,16 +8,29 @@ from pathlib import Path
 from typing import Any, Self
 
 import paxos_impl
+from harness.paxos.meters.proxy import Proxy
 
 NODES = ("r0", "r1", "r2")
 
 
 class TcpCluster:
-    def __init__(self, machine: Any, *, directory: str, settings: Any) -> None:
+    """With ``has_proxy``, all connections go through ``proxy``."""
+
+    def __init__(self, machine: Any, *, directory: str, settings: Any, has_proxy: bool = False) -> None:
         self._machine = machine
         self._directory = Path(directory)
         self._settings = settings
-        self._addresses = _free_addresses()
+        self.proxy: Proxy | None = None
+        with ExitStack() as stack:
+            public = [stack.enter_context(_listener(number)) for number in range(len(NODES))]
+            self._addresses = [_address_of(listener) for listener in public]
+            self._own_addresses = self._addresses
+            if has_proxy:
+                with ExitStack() as private_stack:
+                    private = [private_stack.enter_context(_listener(number)) for number in range(len(NODES))]
+                    self._own_addresses = [_address_of(listener) for listener in private]
+                    targets = [listener.getsockname() for listener in private]
+                self.proxy = Proxy(dict(zip(public, targets, strict=True)))
         self.processes: dict[str, BaseProcess] = {}
         for name in NODES:
             self._start(name)
@@ -41,23 +54,27 @@ class TcpCluster:
         failed = [name for name, process in self.processes.items() if (process.exitcode or 0) > 0]
         for name in NODES:
             self.kill(name)
+        if self.proxy is not None:
+            self.proxy.close()
         if failed and error_type is None:
             raise paxos_impl.NodeFailed(f"the TCP server {failed[0]} has exited")
 
     def _start(self, name: str) -> None:
-        address = self._addresses[NODES.index(name)]
+        number = NODES.index(name)
         self.processes[name] = multiprocessing.get_context("fork").Process(
             target=paxos_impl.serve,
-            args=(self._machine, address, self._addresses, self._directory / name),
-            kwargs={"settings": self._settings},
+            args=(self._machine, self._addresses[number], self._addresses, self._directory / name),
+            kwargs={"settings": self._settings, "listen": self._own_addresses[number]},
             daemon=True,
         )
         self.processes[name].start()
 
 
-def _free_addresses() -> list[str]:
+def _listener(number: int) -> socket.socket:
     """Each server has a host of its own. Connections come from 127.0.0.1, so none can take a stopped server's port."""
-    with ExitStack() as stack:
-        hosts = [f"127.0.0.{2 + number}" for number in range(len(NODES))]
-        listeners = [stack.enter_context(socket.create_server((host, 0))) for host in hosts]
-        return [f"{host}:{listener.getsockname()[1]}" for host, listener in zip(hosts, listeners, strict=True)]
+    return socket.create_server((f"127.0.0.{2 + number}", 0))
+
+
+def _address_of(listener: socket.socket) -> str:
+    host, port = listener.getsockname()
+    return f"{host}:{port}"

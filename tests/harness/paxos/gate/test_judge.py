@@ -185,6 +185,15 @@ def test_library_check_rejects_swapped_results_and_accepts_the_real_client(proje
     assert outcomes == ["", "library/wrong-result"]
 
 
+@pytest.mark.nightly
+def test_library_check_rejects_a_server_that_keeps_silent_connections(project, tmp_path):
+    replace_text(project, "paxos_impl/process/tcp/node_network.py", "now_s - connection.heard_s > SILENCE_S", "False")
+    with closing(Revision(project.top)) as revision:
+        checked = revision.ask(Check(library=True, store=str(tmp_path))).value
+    assert checked.rule == "liveness/library"
+    assert checked.sentence.startswith("over TCP")
+
+
 @pytest.mark.parametrize(
     ("method", "edit", "blamed"),
     [
