@@ -1,5 +1,8 @@
 """The messages that led to a wrong answer."""
 
+from collections import Counter
+from collections.abc import Callable, Hashable, Set
+
 from harness.checkers.recording import Op, listed, seconds
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, POSSIBLE, Clues, State
 from harness.failures.explaining.evidence import CLIENTS
@@ -17,6 +20,11 @@ MAX_REPEATS = 4
 ECHO_NS = 3 * SECOND
 """How long before an operation a request may have been sent whose reply arrives during it."""
 MAX_SEARCHED = 3000
+COMPARED_OPERATIONS = (5, 40)
+AWAITED_SHARE = 0.7
+"""An operation waits for a kind of message if that arrives during this share of the operations like it."""
+
+Identifiers = Callable[[Message], Set[Hashable]]
 
 
 def add_answer(scene: Scene, op: Op, clues: Clues) -> None:
@@ -24,7 +32,12 @@ def add_answer(scene: Scene, op: Op, clues: Clues) -> None:
     assert op.node is not None
     if not any(CLIENTS not in (one.node, one.peer) and one.node != one.peer for one in scene.evidence.messages):
         return  # the nodes do not talk to each other
-    chain = _echoed_exchange(scene, op) or _chain(scene, op)
+    awaited = _awaited_kinds(scene, op)
+    chain = (
+        _echoed_exchange(scene, op, scene.payloads.identifiers, kinds=None)
+        or _echoed_exchange(scene, op, scene.payloads.counters, awaited)
+        or _chain(scene, op)
+    )
     is_suspect = bool(chain) and chain[0].time_ns < op.start_ns
     weight = DIRECT
     for message in chain:
@@ -52,37 +65,61 @@ def _chain(scene: Scene, op: Op) -> list[Message]:
     return chain
 
 
-def _echoed_exchange(scene: Scene, op: Op) -> list[Message]:
+def _awaited_kinds(scene: Scene, op: Op) -> set[str]:
+    """The kinds of messages that the node usually gets before it answers such an operation."""
+    assert op.node is not None
+    fewest, most = COMPARED_OPERATIONS
+    history = scene.subject.run.history
+    earlier = [
+        one for one in history if (one.f, one.node, one.type) == (op.f, op.node, "ok") and one.time_ns < op.time_ns
+    ]
+    counts: Counter[str] = Counter()
+    for one in earlier[-most:]:
+        arrived = scene.traffic.arrived_at(op.node, one.start_ns, one.time_ns)
+        counts.update(
+            {kind for message in arrived if message.node != CLIENTS for kind in scene.payloads.kinds(message)}
+        )
+    needed = max(fewest, AWAITED_SHARE * len(earlier[-most:]))
+    return {kind for kind, number in counts.items() if number >= needed}
+
+
+def _echoed_exchange(scene: Scene, op: Op, identifiers: Identifiers, kinds: Set[str] | None) -> list[Message]:
     """The last reply during the operation that quotes an identifier of the node's own, and the requests with it.
 
-    This is more certain than ``_chain``, since many messages may arrive together.
+    This is more certain than ``_chain``, since many messages may arrive together. Numbers are often equal by chance, so
+    they identify a request only in replies of certain ``kinds``.
     """
     assert op.node is not None
     answer = scene.traffic.answer_to(op)
     until_ns = answer.time_ns if answer else op.time_ns
     since_ns = op.start_ns - ECHO_NS
-    first_seen: dict[str | bytes, Message] = {}
+    first_seen: dict[Hashable, Message] = {}
     sent = [one for one in scene.traffic.sent_by(op.node, since_ns, until_ns) if one.peer != CLIENTS][-MAX_SEARCHED:]
-    arrived = [one for one in scene.traffic.arrived_at(op.node, since_ns, until_ns) if one.node != CLIENTS][
-        -MAX_SEARCHED:
-    ]
+    arrived = [one for one in scene.traffic.arrived_at(op.node, since_ns, until_ns) if one.node != CLIENTS]
+    arrived = arrived[-MAX_SEARCHED:]
     for message in sorted((*sent, *arrived), key=lambda one: one.number):
-        for identifier in scene.payloads.identifiers(message):
+        for identifier in identifiers(message):
             first_seen.setdefault(identifier, message)
-    for reply in reversed([one for one in arrived if arrival_ns(one) >= op.start_ns]):
-        for identifier in sorted(scene.payloads.identifiers(reply), key=repr):
+    replies = [one for one in arrived if arrival_ns(one) >= op.start_ns]
+    if kinds is not None:
+        replies = [one for one in replies if not kinds.isdisjoint(scene.payloads.kinds(one))]
+    for reply in reversed(replies):
+        # An older identifier, such as that of a session, is in other requests too.
+        for identifier in sorted(identifiers(reply), key=lambda one: (-first_seen[one].number, repr(one))):
             first = first_seen[identifier]
-            kind = scene.payloads.kind(first)
-            having = (one for one in sent if identifier in scene.payloads.identifiers(one))
-            requests = [one for one in having if one.peer == reply.node and scene.payloads.kind(one) == kind]
+            own_kinds = scene.payloads.kinds(first)
+            having = (one for one in sent if identifier in identifiers(one))
+            requests = [one for one in having if one.peer == reply.node and scene.payloads.kinds(one) & own_kinds]
             if first.node == op.node and 0 < len(requests) <= MAX_REPEATS:
                 return [reply, *reversed(requests)]
     return []
 
 
 def _is_sent_again(scene: Scene, message: Message, chain: list[Message]) -> bool:
-    earlier = (one for one in chain if one.number < message.number and one.node == message.node)
-    return any(scene.payloads.identifiers(one) & scene.payloads.identifiers(message) for one in earlier)
+    earlier = [one for one in chain if one.number < message.number and one.node == message.node]
+    identifiers = scene.payloads.identifiers(message)
+    is_equal = any(one.content == message.content != b"" for one in earlier)
+    return is_equal or any(scene.payloads.identifiers(one) & identifiers for one in earlier)
 
 
 def _contact(scene: Scene, op: Op, chain: list[Message]) -> str:

@@ -8,7 +8,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
-from harness.backends.virtual.kernel.call_log import count_rows
 from harness.checkers.anomalies.causes import without_faults
 from harness.errors import UserError
 from harness.failures.explaining.clues import Clue, Clues
@@ -21,9 +20,9 @@ from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_proof, add_states, add_triggers
 from harness.failures.explaining.replayer import Replayer, is_exact
 from harness.failures.explaining.scene import Scene
-from harness.failures.explaining.selection import Selection, select
+from harness.failures.explaining.selection import SHOWN_WEIGHT, Selection, select
 from harness.failures.explaining.sources import find_sources
-from harness.failures.explaining.stacks import take_stacks
+from harness.failures.explaining.stacks import take_stacks, without_shared_stacks
 from harness.failures.explaining.stuck import examine_outage
 from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of
 from harness.failures.explaining.trail import follow_values
@@ -123,9 +122,9 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     scene = Scene(subject, evidence)
     roots = _roots(scene, notes)
     clues = walk(scene, roots)
-    weighted = tested(
-        subject, suspects(subject, clues, [*roots.states, *roots.absences]), replayer, count_rows(subject.run.directory)
-    )
+    weighted = tested(subject, suspects(subject, clues, [*roots.states, *roots.absences]), replayer)
+    if any(one.weight < SHOWN_WEIGHT and not one.is_harmless for one in weighted):
+        roots.notes.append("The failure may also need a fault that is left out. `torture shrink` finds out which.")
     clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
         _keep_disk(subject.nodes[0], replay, run, roots)
@@ -134,7 +133,8 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     waiting = Clues()
     add_waiting(subject, evidence, taken.stacks, waiting)
     selection = _select([*clues, *waiting.lines], roots)
-    selection = Selection([taken.attach(clue) for clue in selection.shown], selection.more)
+    shown = without_shared_stacks([taken.attach(clue) for clue in selection.shown], scene.payloads)
+    selection = Selection(shown, selection.more)
     events = [clue.event for clue in (*selection.shown, *selection.more)]
     sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), roots.notes)
     return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)

@@ -1,10 +1,11 @@
 """What a crash depends on directly: the last input, the recovery, and the work that a kill had interrupted."""
 
 from collections.abc import Sequence
+from pathlib import PurePath
 
 from harness.failures.explaining.clues import DIRECT, LIKELY, POSSIBLE, STRONG, Clues, State
 from harness.failures.explaining.evidence import CLIENTS
-from harness.failures.explaining.file_history import is_damage
+from harness.failures.explaining.file_history import is_damage, overlaps
 from harness.failures.explaining.payloads import Payload, numbers_in
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
@@ -37,7 +38,9 @@ def add_crash(scene: Scene, clues: Clues) -> None:
     end = scene.last_end(node, start.time_ns) if start else None
     if start and end and len(changes) < STARTING_CHANGES:
         clues.lines.append(scene.clue(DIRECT, start))
-        _add_recovery(scene, [call for call in calls if call.operation == "read"], clues)
+        reads = [call for call in calls if call.operation == "read"]
+        _add_recovery(scene, reads, clues)
+        _add_quoted_offsets(scene, reads, clues)
         _add_interrupted_work(scene, _first_end(scene, end), clues)
     for call in [call for call in changes if call.time_ns >= crashed_ns - IDLE_NS][-1:]:
         clues.lines.append(scene.clue(STRONG, call))
@@ -60,8 +63,7 @@ def _add_recovery(scene: Scene, reads: list[FileCall], clues: Clues) -> None:
     files = scene.files(reads[0].node)
     last = reads[-1]
     same_file = [read for read in reads if read.path == last.path]
-    is_end_of_file = len(same_file) > 1 and not last.size and last.asked != same_file[-2].asked
-    if is_end_of_file and last.offset == last.file_size:  # it has only read the whole file
+    if len(same_file) > 1 and _ends_whole_file(last, same_file[-2]):
         last = same_file[-2]
     is_suspect = not last.size or any(map(is_damage, files.earlier_steps(last)))
     weight = DIRECT if is_suspect else LIKELY
@@ -69,6 +71,27 @@ def _add_recovery(scene: Scene, reads: list[FileCall], clues: Clues) -> None:
     for read in {read.path: read for read in reversed(reads)}.values():
         is_damaged = any(map(is_damage, files.earlier_steps(read)))
         clues.lines.append(scene.clue(LIKELY if is_damaged else POSSIBLE, read))
+
+
+def _ends_whole_file(read: FileCall, previous: FileCall) -> bool:
+    """Whether the program reads until nothing is left, and so expects an empty read. Otherwise it wanted a record."""
+    is_at_end = not read.size and read.offset == read.file_size
+    return is_at_end and (read.asked != previous.asked or previous.size < previous.asked)
+
+
+def _add_quoted_offsets(scene: Scene, reads: list[FileCall], clues: Clues) -> None:
+    """An error that names a file and a position in it is about the write of those bytes."""
+    for text in _printed(scene):
+        for read in {read.path: read for read in reads if PurePath(read.path).name in text}.values():
+            earlier = scene.files(read.node).earlier_steps(read)
+            writes = [step for step in earlier if isinstance(step, FileCall) and step.operation == "write"]
+            for offset in sorted(numbers_in(text.replace(PurePath(read.path).name, ""))):
+                covering = [write for write in writes if overlaps(write, offset, 1)]
+                clues.lines += [scene.clue(DIRECT, write) for write in covering[:1]]
+
+
+def _printed(scene: Scene) -> list[str]:
+    return [log_text(event["text"]) for event in scene.subject.proof if event["kind"] == "log"]
 
 
 def _add_interrupted_work(scene: Scene, end: Lifecycle, clues: Clues) -> None:
@@ -89,8 +112,7 @@ def _add_interrupted_work(scene: Scene, end: Lifecycle, clues: Clues) -> None:
 
 def _add_numbers(scene: Scene, node: str, crashed_ns: int, clues: Clues) -> None:
     """An error message often quotes the number that the program could not accept. Find where the node got it."""
-    printed = [log_text(event["text"]) for event in scene.subject.proof if event["kind"] == "log"]
-    numbers = {number for text in printed for number in numbers_in(text) if number >= DISTINCTIVE_NUMBER}
+    numbers = {number for text in _printed(scene) for number in numbers_in(text) if number >= DISTINCTIVE_NUMBER}
     if not numbers:
         return
     writes = [call for call in scene.files(node).calls(0, crashed_ns) if call.operation == "write"][-MAX_SEARCHED:]

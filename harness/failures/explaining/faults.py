@@ -6,7 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.checkers.recording import InjectedFault, listed, seconds
-from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, STRONG, WEAK, Clue, State
+from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, POSSIBLE, STRONG, WEAK, Clue, State
 from harness.failures.explaining.file_history import is_damage
 from harness.failures.explaining.phrasing import is_late
 from harness.failures.explaining.quoting import log_text
@@ -27,12 +27,14 @@ from nemesis.faults import KINDS, Fault
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.faults.verify import VERIFY
 from nemesis.narrative import place_in_words
-from nemesis.plan import MILLISECOND
+from nemesis.plan import MILLISECOND, SECOND
 from reports.wording import count
 
 MAX_PLACES = 3
 AFTERMATH_NS = 100 * MILLISECOND
 """A fault still acts on what follows its end within this time."""
+REACTION_NS = SECOND
+"""For so long after a node's absence, the others may still react to it, as with an election."""
 STOPPING = ("kill", "power", "terminate", "upgrade", "wipe", "corrupt")
 _DISK_ERRORS = ("sync_error", "io_error", "disk_full")
 _ARMED = ("sync_error", "io_error")
@@ -132,7 +134,10 @@ def _influence(fault: InjectedFault, moment: State, subject: Subject) -> float:
     if is_hit and is_recent:  # most faults leave nothing behind but the changes that are among the events anyway
         return LIKELY if KINDS[fault.kind].device == "clock" else WEAK
     is_global = fault.kind in _REMOVING or KINDS[fault.kind].device == "link"
-    return LIKELY if is_global and is_active else 0
+    if is_global and is_active:
+        return LIKELY
+    has_just_ended = is_recent and moment.time_ns <= fault.end_ns + REACTION_NS
+    return POSSIBLE if fault.kind in _REMOVING and has_just_ended else 0
 
 
 class FaultLines:
@@ -162,6 +167,9 @@ class FaultLines:
             planned = subject.plan.faults[fault.index]
             if peer := self._peers.get(fault.index):
                 planned = replace(planned, params=planned.params | {"peer": peer})
+            if planned.kind == "drop" and planned.params.get("probability") == 1:
+                text = text.replace("some messages", "all messages")
+                planned = replace(planned, params=planned.params | {"probability": ""})
             text += _details(planned)
         if (places := self._places.get(fault.index)) and "`" not in text:
             named = [f"`{place.partition(':')[2]}`" for place in places[:MAX_PLACES]]
@@ -187,5 +195,5 @@ def _details(planned: Fault) -> str:
     """Such as the line at which a thread stalled, or the direction and size of a clock's jump."""
     is_exact_moment = not planned.after_ns and planned.kind in _AT_A_PLACE
     text = place_in_words(planned) if is_exact_moment else ""
-    parameters = "" if planned.kind in ("action", "partition", "surge") else parameters_in_words(planned)
+    parameters = "" if planned.kind in ("action", "partition", "surge", "interleave") else parameters_in_words(planned)
     return f"{text} ({parameters})" if parameters else text

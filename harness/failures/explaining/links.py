@@ -32,7 +32,7 @@ def examine_links(scene: Scene, until_ns: int, clues: Clues) -> None:
     for sender in nodes:
         for receiver in behind:
             if receiver != sender:
-                _add_missing(scene, sender, receiver, recent[sender], until_ns, clues)
+                _add_missing(scene, sender, receiver, recent, until_ns, clues)
                 _add_withheld(scene, receiver, sender, recent, until_ns, clues)
         if not recent[sender]:
             _add_silence(scene, sender, until_ns, clues)
@@ -52,34 +52,41 @@ def _by_kind(scene: Scene, messages: Iterable[Message]) -> _Kinds:
     kinds: _Kinds = defaultdict(list)
     for message in messages:
         if message.size > 1:  # a single byte only keeps a connection alive
-            kinds[scene.payloads.kind(message)].append(message)
+            for kind in sorted(scene.payloads.kinds(message)):
+                kinds[kind].append(message)
     return dict(kinds)
 
 
 def _add_missing(
-    scene: Scene, sender: str, receiver: str, sent: dict[str, _Kinds], until_ns: int, clues: Clues
+    scene: Scene, sender: str, receiver: str, recent: dict[str, dict[str, _Kinds]], until_ns: int, clues: Clues
 ) -> None:
-    """A kind of message that goes to all other nodes is no reply, so the receiver should get it too."""
+    """A kind of message that goes to all other nodes, and is no reply, should go to the receiver too."""
+    sent = recent[sender]
     others = [node for node in scene.subject.run.nodes if node not in (sender, *scene.subject.nodes)]
     served = [node for node in others if node in sent]
     if not served or 2 * len(served) <= len(others):
         return
     regular = [{kind for kind, same in sent[node].items() if len(same) >= REGULAR} for node in served]
     missing = [kind for kind in set.intersection(*regular) if kind not in sent.get(receiver, {})]
-    examples = [sent[served[0]][kind] for kind in sorted(missing)]
-    examples = [same for same in examples if not _are_reactions(scene, same)]
-    if not examples:
+    series = {kind: sent[served[0]][kind] for kind in sorted(missing)}
+    requests = recent[served[0]].get(sender, {}).values()
+    unasked = [
+        kind
+        for kind, same in series.items()
+        if not _are_reactions(scene, same) and not any(_follow_in_turn(same, asked) for asked in requests)
+    ]
+    if not unasked:
         return
-    example = max(examples, key=len)[-1]
-    kind = scene.payloads.kind(example)
+    kind = max(unasked, key=lambda kind: len(series[kind]))
+    example = min(reversed(series[kind]), key=lambda one: len(scene.payloads.kinds(one)))
     earlier = [one for one in scene.traffic.sent_by(sender, 0, until_ns) if one.peer == receiver][-10 * MAX_PER_LINK :]
-    last = next((one for one in reversed(earlier) if scene.payloads.kind(one) == kind), None)
+    last = next((one for one in reversed(earlier) if kind in scene.payloads.kinds(one)), None)
     since = f"has sent none to {receiver} since {seconds(last.time_ns)}" if last else f"sends none to {receiver}"
     text = f"keeps sending this kind of message to {listed(served)}, but {since}{scene.payloads.quoted(example)}"
     clues.add(DIRECT, Event(until_ns, sender, text, is_key=True, data=scene.payloads.unfolded(example)))
     clues.states.append(State(DIRECT, sender, until_ns))
     if last is not None:
-        clues.lines.append(scene.clue(LIKELY, last, ", the last of its kind"))
+        clues.lines.append(scene.clue(LIKELY, last, ", and no more of this kind afterwards"))
         clues.states.append(State(STRONG, sender, last.time_ns + SECOND))
 
 
@@ -97,6 +104,8 @@ def _add_withheld(
     own = [senders for senders in common if not any(_are_replies(scene, same) for same in senders.values())]
     # What a single node sends on a timer, such as a heartbeat, comes from a role that the others lack.
     own = [one for one in own if len(one) > 1 or all(_are_reactions(scene, same) for same in one.values())]
+    if _refuses_clients(scene, sender, until_ns):  # then it has no requests to pass on
+        own = [one for one in own if not any(_are_for_clients(scene, same) for same in one.values())]
     if not own or not recent[sender]:
         return
     senders = max(own, key=lambda senders: sum(map(len, senders.values())))
@@ -124,6 +133,28 @@ def _are_reactions(scene: Scene, messages: list[Message]) -> bool:
     return max(senders[messages[0].peer], senders[CLIENTS]) >= MOST * senders.total()
 
 
+def _are_for_clients(scene: Scene, messages: list[Message]) -> bool:
+    senders = _senders_of_triggers(scene, messages)
+    return 2 * senders[CLIENTS] >= senders.total()
+
+
+def _follow_in_turn(replies: list[Message], requests: list[Message]) -> bool:
+    """Whether there is about one reply for each request, soon after it. It may wait for other nodes in between."""
+    arrivals_ns = [one.arrived_ns for one in requests if one.arrived_ns is not None]
+    if min(len(replies), len(arrivals_ns)) < MOST * max(len(replies), len(arrivals_ns)):
+        return False
+    following = 0
+    for reply in replies:
+        nearest_ns = min(arrivals_ns, key=lambda time_ns: abs(time_ns - reply.time_ns))
+        following += nearest_ns <= reply.time_ns
+    return following >= MOST * len(replies)
+
+
+def _refuses_clients(scene: Scene, node: str, until_ns: int) -> bool:
+    ops = [op for op in scene.subject.run.history if op.node == node and 0 <= until_ns - op.time_ns <= PERIOD_NS]
+    return sum(op.type == "fail" for op in ops) > MOST * len(ops)
+
+
 def _add_silence(scene: Scene, node: str, until_ns: int, clues: Clues) -> None:
     nodes = scene.subject.run.nodes
     sent = [one for one in scene.traffic.sent_by(node, 0, until_ns) if one.peer in nodes]
@@ -143,7 +174,7 @@ def _add_repeated(scene: Scene, recent: dict[str, dict[str, _Kinds]], behind: li
         for kind in kinds
     }
     series = [same for sent in recent.values() for kinds in sent.values() for same in kinds.values()]
-    series = [same for same in series if len(same) >= REGULAR and scene.payloads.kind(same[0]) not in usual]
+    series = [same for same in series if len(same) >= REGULAR and scene.payloads.kind(same[-1]) not in usual]
     series.sort(key=lambda same: (not {same[0].node, same[0].peer} & set(behind), -len(same)))
     shown: set[str] = set()
     for same in series:

@@ -8,7 +8,7 @@ from typing import Any
 
 from harness.failures.explaining.decoding.formats import is_printable
 from harness.failures.explaining.decoding.framing import decode
-from harness.failures.explaining.decoding.kinds import kind_of_bytes, kind_of_values, leaves, shape
+from harness.failures.explaining.decoding.kinds import kind_of_bytes, kind_of_values, kinds_of_records, leaves, shape
 from harness.failures.explaining.decoding.rendering import escaped, render, without_padding
 from harness.failures.explaining.evidence import CLIENTS, Evidence
 from harness.masking import PLACEHOLDER
@@ -16,7 +16,7 @@ from harness.runs.record.observations import FileCall, Message
 
 QUOTED_CHARACTERS = 180
 QUOTED_BYTES = 48
-"""Of data that is neither text nor in a known format."""
+"""The limit for data that is neither text nor in a known format."""
 NUMBER_BYTES = 16
 """A binary write of this size is usually a counter or a header."""
 UNFOLDED_CHARACTERS = 1500
@@ -105,6 +105,11 @@ class Payloads:
             self._kinds[message.number] = shape(self._evidence.headings.get(message.number, "")) + kind
         return self._kinds[message.number]
 
+    def kinds(self, message: Message) -> set[str]:
+        """Those of all the messages that were sent together."""
+        heading = shape(self._evidence.headings.get(message.number, ""))
+        return {self.kind(message), *(heading + kind for kind in kinds_of_records(self._decoded(message) or ()))}
+
     def numbers(self, payload: Payload) -> set[int]:
         values = self._decoded(payload)
         if values is None:
@@ -117,6 +122,11 @@ class Payloads:
         return {
             text for text in texts if _is_identifier(text if isinstance(text, bytes) else text.encode(errors="replace"))
         }
+
+    def counters(self, message: Message) -> set[tuple[object, int]]:
+        """The outermost fields that hold a number, by name. One of them may number the requests."""
+        records = (value for value in self._decoded(message) or () if isinstance(value, dict))
+        return {(name, value) for record in records for name, value in record.items() if type(value) is int and value}
 
     def is_routine(self, message: Message) -> bool:
         return self.kind(message) in self._routine_kinds

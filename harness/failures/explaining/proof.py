@@ -29,10 +29,13 @@ def add_proof(subject: Subject, clues: Clues) -> None:
 
 def add_states(subject: Subject, clues: Clues) -> None:
     """The violation depends on the state of the nodes at which it showed."""
+    wrong_ns = subject.proof[-1]["time_ns"] if subject.proof else None
+    if subject.answer is not None and subject.proof[-1]["kind"] == "operation" and not subject.is_outage:
+        wrong_ns = subject.answer.time_ns
     for event in subject.proof:
         if event["node"] in subject.run.nodes:
-            is_last = event["time_ns"] == subject.proof[-1]["time_ns"]
-            weight = CERTAIN if is_last or event["kind"] == "log" else LIKELY
+            is_wrong = event["time_ns"] == wrong_ns
+            weight = CERTAIN if is_wrong or event["kind"] == "log" else LIKELY
             clues.states.append(State(weight, event["node"], event["time_ns"]))
     if not subject.proof:
         clues.states += [State(CERTAIN, node, subject.until_ns) for node in subject.nodes]

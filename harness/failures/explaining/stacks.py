@@ -1,6 +1,7 @@
 """Takes the stacks of the chosen lines, in further replays."""
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -12,8 +13,10 @@ from harness.checkers.recording import listed
 from harness.errors import HarnessFault, UserError
 from harness.failures.explaining.clues import Clue
 from harness.failures.explaining.evidence import Evidence
+from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.replayer import MAX_REPLAYS, Replayer
 from harness.failures.explaining.subject import Subject
+from harness.runs.record.observations import Message
 from harness.runs.record.store import read_environment
 
 MAX_STOPS = 16
@@ -57,6 +60,18 @@ def take_stacks(subject: Subject, evidence: Evidence, chosen: list[Clue], observ
         programs = listed([f"`{name}`" for name in dict.fromkeys(taken.unread)])
         taken.problems.append(f"There are no stacks for {programs}; only Go, C, C++, Rust, Python and JVMs have them.")
     return taken
+
+
+def without_shared_stacks(clues: list[Clue], payloads: Payloads) -> list[Clue]:
+    """A place that sends several kinds of messages is the transport, and says nothing about why one was sent."""
+    kinds_at: dict[Hashable, set[str]] = defaultdict(set)
+    for clue in clues:
+        if isinstance(clue.about, Message):
+            kinds_at[clue.event.stack].add(payloads.kind(clue.about))
+    shared = {stack for stack, kinds in kinds_at.items() if len(kinds) > 1}
+    return [
+        clue._replace(event=replace(clue.event, stack=())) if clue.event.stack in shared else clue for clue in clues
+    ]
 
 
 def _batches(subject: Subject, evidence: Evidence, chosen: list[Clue]) -> Iterator[list[int]]:

@@ -140,9 +140,20 @@ class Subject:
 
     @cached_property
     def answer(self) -> Op | None:
-        """The last operation of the violation that was answered."""
-        answered = [op for op in self.operations if op.type == "ok" and op.node]
-        return max(answered, key=lambda op: op.time_ns, default=None)
+        """The wrong answer. That is the violation's last one, unless it only shows what an earlier read has missed."""
+        answered = sorted((op for op in self.operations if op.type == "ok" and op.node), key=lambda op: op.time_ns)
+        if not answered:
+            return None
+        last = answered[-1]
+        write = self.writes.get(_observed_value(last)) if last.f == "read" else None
+        if write is None or write.type != "ok":
+            return last
+        later_reads = [op for op in answered if op.f == "read" and op.key == last.key and op.start_ns > write.time_ns]
+        stale = [op for op in later_reads if self._written_ns(_observed_value(op)) < write.start_ns]
+        return stale[-1] if stale else last
+
+    def _written_ns(self, value: str) -> int:
+        return self.writes[value].start_ns if value in self.writes else -1
 
     @cached_property
     def older_value(self) -> str | None:

@@ -182,7 +182,7 @@ class Trail:
             return
         state = self._state_at(node, reply.time_ns)
         if self._changes and state is not Copy.SYNCED:
-            weight = DIRECT if self._was_destroyed(node) else POSSIBLE
+            weight = DIRECT if self._was_destroyed(node) else WEAK
             remark = f", with {self._value} {_STATES[state]}"
             clue = scene.clue(weight, reply, remark)
             self._clues.lines.append(clue._replace(likeness=clue.event.text))

@@ -10,11 +10,13 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
+from harness.backends.virtual.kernel.call_log import count_rows
 from harness.failures.explaining.clues import CERTAIN, DIRECT
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.replayer import Replayer
 from harness.failures.explaining.selection import SHOWN_WEIGHT
 from harness.failures.explaining.subject import Subject
+from harness.failures.reproducing.shrinking.excerpt import start_ns
 from harness.runs.record.results import RERUNS, SHRUNK_RUN, Reruns
 from harness.runs.record.rows import UNPLANNED
 from nemesis.faults.verify import VERIFY
@@ -27,11 +29,12 @@ SAME_TIME_NS = 2 * SECOND
 """A similar failure counts as the same if it shows at most this much later."""
 
 
-def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer, calls: int) -> list[Suspect]:
-    """The suspects, with the weights that reruns have established. ``calls``: the system calls of one run."""
+def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer) -> list[Suspect]:
+    """The suspects, with the weights that reruns have established."""
     if subject.run.directory.name == SHRUNK_RUN or subject.plan.reproducer is not None:
         return [one._replace(weight=CERTAIN) if one.fault.index != UNPLANNED else one for one in suspects]
     needed, harmless = _earlier_reruns(subject)
+    calls = count_rows(subject.run.directory) * _trial_ns(subject) // max(1, subject.plan.duration_ns)
     affordable = min(MAX_TRIALS, BUDGET_CALLS // max(1, calls))
     if not needed and not harmless and affordable > 1:  # one trial seldom settles anything
         needed, harmless = _Trials(subject, replayer, affordable).run(suspects)
@@ -44,6 +47,13 @@ def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer, ca
         else:
             result.append(suspect)
     return result
+
+
+def _trial_ns(subject: Subject) -> int:
+    """The length of a trial's load. An outage counts only after a long wait, so its trials are not shortened."""
+    if subject.is_outage:
+        return subject.plan.duration_ns
+    return min(subject.plan.duration_ns, subject.until_ns + SAME_TIME_NS)
 
 
 def _earlier_reruns(subject: Subject) -> tuple[set[int], set[int]]:
@@ -91,9 +101,14 @@ class _Trials:
         """The faults that began after the failure go too, since they could only cause another one."""
         subject = self._subject
         later = {fault.index for fault in subject.run.faults if fault.start_ns > subject.until_ns}
-        faults = enumerate(subject.plan.faults)
-        kept = (
-            fault for index, fault in faults if fault.kind == VERIFY or (index not in indexes and index not in later)
-        )
+        duration_ns = _trial_ns(subject)
+        is_cut = duration_ns < subject.plan.duration_ns
+        kept = [
+            fault
+            for index, fault in enumerate(subject.plan.faults)
+            if fault.kind == VERIFY or (index not in indexes and index not in later)
+        ]
+        if is_cut:
+            kept = [fault for fault in kept if start_ns(fault) <= subject.until_ns]
         has_final_cut = subject.plan.final_power_cut and UNPLANNED not in {*indexes, *later}
-        return replace(subject.plan, faults=tuple(kept), final_power_cut=has_final_cut)
+        return replace(subject.plan, faults=tuple(kept), duration_ns=duration_ns, final_power_cut=has_final_cut)

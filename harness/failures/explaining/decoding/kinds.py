@@ -35,6 +35,17 @@ def kind_of_values(values: Sequence[Any]) -> str:
     return " ".join(parts)
 
 
+def kinds_of_records(values: Sequence[Any]) -> set[str]:
+    """One send may hold several messages."""
+    kinds = set()
+    start = 0
+    for position, value in enumerate(values):
+        if isinstance(value, dict | list):
+            kinds.add(kind_of_values(values[start : position + 1]))
+            start = position + 1
+    return kinds
+
+
 def kind_of_bytes(data: bytes) -> str:
     opening = data[:40]
     if is_printable(opening):

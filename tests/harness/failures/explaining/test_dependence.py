@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 from harness.checkers.recording import InjectedFault, Op
 from harness.failures.explaining.clues import CERTAIN, DIRECT, POSSIBLE, STRONG, WEAK, Clue, Clues, State
+from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences, differences_in
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.faults import suspects
@@ -12,11 +13,12 @@ from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_triggers
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.selection import SHOWN_WEIGHT, select
+from harness.failures.explaining.subject import Subject
 from harness.failures.explaining.trail import follow_values
 from harness.failures.explaining.walk import walk
 from harness.runs.record.explanation import Event
 from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import Copy, CopyChange, FileCall, FileUndone, Message
+from harness.runs.record.observations import Copy, CopyChange, FileCall, FileUndone, Lifecycle, Message
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")
@@ -104,6 +106,63 @@ def test_reply_that_is_older_than_the_read_is_found_by_its_identifier():
         "`{type:index, id:abc/17}`",
         "`{type:answer, id:abc/17}`",
     ]
+
+
+def test_reply_is_found_by_a_counter_if_such_operations_always_wait_for_its_kind():
+    def chain(earlier_reads):
+        history = [op("read", "n1", 100 * number) for number in range(1, earlier_reads + 1)]
+        observations = [message(1003.6, "n1", "clients", ok="v0001")]
+        for number, read in enumerate(history, 1):
+            observations.append(message(read.start_ns / MS, "n1", "n2", type="query", boot=77, query=number))
+            observations.append(message(read.start_ns / MS + 1, "n2", "n1", type="index", boot=77, query=number))
+        observations += [
+            message(900, "n1", "n2", type="query", boot=77, query=9),
+            message(901, "n2", "n1", took_ms=102, type="index", boot=77, query=9),
+            message(902, "n2", "n1", took_ms=101.5, type="beat"),
+        ]
+        clues = Clues()
+        add_triggers(scene_of(observations, history=history, answer=op("read", "n1", 1000, result="v0001")), clues)
+        return [text.partition(": ")[2] for _, text in shown(clues.lines)]
+
+    assert chain(earlier_reads=6) == ["`{type:query, boot:77, query:9}`", "`{type:index, boot:77, query:9}`"]
+    assert chain(earlier_reads=0)[-1] == "`{type:beat}`"
+
+
+def test_wrong_answer_is_the_stale_read_and_not_a_later_one_that_proves_it():
+    def answer(*results):
+        writes = {"v1": op("write", "n1", 100, "v1"), "v2": op("write", "n1", 200, "v2")}
+        reads = [op("read", NODES[place], 300 + 100 * place, result=result) for place, result in enumerate(results)]
+        subject = Subject(None, None, None, None, None)
+        vars(subject).update(writes=writes, operations=[*writes.values(), *reads])
+        return reads.index(subject.answer)
+
+    assert answer("v1", "v2") == 0
+    assert answer("v2", "v1") == 1
+
+
+def test_error_that_names_an_offset_shows_the_write_of_those_bytes():
+    proof = [{"kind": "log", "node": "n1", "time_ns": 901 * MS, "text": "wal-7 is corrupt at offset 25"}]
+    writes = [
+        on_disk(100 + offset, FileCall, "write", "wal-7", offset=offset, size=20, asked=20, file_size=offset)
+        for offset in (0, 20, 40)
+    ]
+    restart = [on_disk(800, Lifecycle, "end"), on_disk(899, Lifecycle, "start")]
+    reads = [
+        on_disk(900, FileCall, "read", "wal-7", size=60, asked=100, file_size=60),
+        on_disk(900, FileCall, "read", "wal-7", offset=60, asked=100, file_size=60),
+    ]
+    clues = Clues()
+    add_crash(scene_of([*writes, *restart, *reads], proof=proof, nodes=["n1"], is_crash=True), clues)
+    direct = [clue.event.text for clue in clues.lines if clue.weight >= DIRECT and clue.event.lane == "disk"]
+    assert direct == ["appended 20 bytes to wal-7 at offset 20"]
+
+
+def test_late_replies_are_not_called_missing_at_a_node_that_asks_for_none():
+    asking = [message(ms, "n2", "n1", type="ask") for ms in range(50, 10_000, 100)]
+    replies = [message(ms + 20, "n1", "n2", type="result") for ms in range(50, 10_000, 100)]
+    clues = Clues()
+    examine_links(scene_of([*asking, *replies], nodes=["n3"]), 10_000 * MS, clues)
+    assert [clue.event.text for clue in clues.lines if clue.event.node == "n1"] == []
 
 
 def test_node_that_stays_behind_shows_what_it_is_no_longer_sent():
