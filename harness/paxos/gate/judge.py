@@ -202,13 +202,12 @@ class _Gate:
         self._search.collect_real_runs(block=False)
 
     def _measure_real_costs(self) -> None:
-        """Only the runs on real processes show which changed lines they execute, so those must end first."""
-        if self._session.base is None or self._real is None or not self._search.has_unsimulated_lines:
+        """Real processes call the protocol in their own way, so any change can affect their costs alone."""
+        if self._session.base is None or self._real is None:
             return
         self._search.run(REAL_CHECKS_UNTIL, only_while_waiting=True)
         self._search.collect_real_runs(block=True)
-        if self._search.needs_real_processes:
-            self._real_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
+        self._real_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
         if self._search.needs_server and not self.result.worse:
             self._library_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
 

@@ -276,7 +276,9 @@ def _measured_real_plan(workload: Json) -> Json:
 
 REAL = (
     CostScenario("real processes, one client", _measured_real_plan({"clients": 1, "operations": 150})),
-    CostScenario("real processes, 32 clients", _measured_real_plan({"clients": 32, "operations": 1000})),
+    CostScenario(
+        "real processes, 32 clients", _measured_real_plan({"clients": 32, "operations": 1000, "value_bytes": 4000})
+    ),
 )
 
 _LIBRARY_LOADS = {

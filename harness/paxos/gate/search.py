@@ -76,11 +76,6 @@ class Search:
                 self._count(executed)
 
     @property
-    def has_unsimulated_lines(self) -> bool:
-        """Whether the change may have code that only real processes or the library run."""
-        return bool(self._changed - self._simulated) or (self._real is not None and self._real.files_changed)
-
-    @property
     def needs_real_processes(self) -> bool:
         """Whether some changed code has run on real processes, but never in the simulator."""
         if self._real is None:

@@ -8,6 +8,7 @@ import inspect
 import time
 import tracemalloc
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from paxos_impl.node import Node
@@ -39,12 +40,13 @@ class StepMeter:
 
     def _measured(self, method: Callable[..., Any]) -> Callable[..., Any]:
         def step(*arguments: Any, **options: Any) -> Any:
+            # A closure here would allocate in nested steps too, and so charge a node for calling its own methods.
             if self._in_step:
                 return method(*arguments, **options)
             self._in_step = True
             measure = self._with_memory if self.measures_memory else self._with_time
             try:
-                return measure(lambda: method(*arguments, **options))
+                return measure(partial(method, *arguments, **options))
             finally:
                 self._in_step = False
 
