@@ -22,6 +22,7 @@ LEAST_FAILURES = 3
 """BAD runs until the rate rests on this many failures."""
 FUTILE_VISITS = 6
 """A commit is skipped if runs that should have reached the sites this often have given neither a pass nor a failure."""
+BROKEN_RUNS = 2
 
 
 class Tally(NamedTuple):
@@ -97,7 +98,8 @@ class FindingQuestion:
     def _must_be_worth_running(self, commit: int) -> None:
         tally = self._tally(commit)
         runs_per_visit = (self._measured.variations + 1) / (self._measured.reached + 1)
-        if tally.undecided < FUTILE_VISITS * runs_per_visit * (1 + tally.passed + tally.failed):
+        is_futile = tally.undecided >= FUTILE_VISITS * runs_per_visit * (1 + tally.passed + tally.failed)
+        if not is_futile and not self._is_broken(commit):
             return
         undecided = (one for one in self._journal.trials[commit] if _is_unclean(one) and not self._shows_the_bug(one))
         trial = next(undecided)
@@ -105,6 +107,12 @@ class FindingQuestion:
             raise Untestable(trial.obstacle)
         how = "even without faults" if self._has_symptom(trial.symptoms) else "in another way"
         raise Untestable(f"it fails {how}: {title(trial.symptoms[0])}")
+
+    def _is_broken(self, commit: int) -> bool:
+        """Whether all its runs so far have failed for another bug, even without faults. Such runs are often slow."""
+        trials = self._journal.trials[commit]
+        failing = [trial for trial in trials if trial.without_faults and not self._shows_the_bug(trial)]
+        return len(failing) == len(trials) >= BROKEN_RUNS
 
     def _tally(self, commit: int) -> Tally:
         trials = self._journal.trials[commit]
