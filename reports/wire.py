@@ -1,6 +1,7 @@
 """The space-time diagram of a black-box run.
 
-It shows the messages around a violation, with log lines and syncs on each node's lane.
+It shows the messages around a violation, with log lines and syncs on each node's lane. It needs only the record, so a page
+has it until the failure is explained. From then on, the page has ``explanation_drawing.py`` instead.
 
 A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per line, with raw timestamps::
 

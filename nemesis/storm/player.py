@@ -261,7 +261,8 @@ class Player:
             outcome.restarts += len(targets)
             self._survivors.difference_update(targets)
             self._interrupted.difference_update(targets)
-            if trigger_node in targets and is_rare_file_work(self._knowledge, site_of(fault)):
+            is_interrupted = trigger_node in targets and is_rare_file_work(self._knowledge, site_of(fault))
+            if is_interrupted and trigger_node is not None:
                 self._interrupted.add(trigger_node)
         if fault.name == TRAP:
             self._count_trap(fault)

@@ -116,7 +116,7 @@ class Disk:
     ) -> Waiting:
         """Sync one file, or the whole disk if ``file`` is None. Returns 0 or an error."""
         sync = self.begin_sync(file, data_only, start, end)
-        # A runtime's monitor thread may notice the blocked thread, and hand its work to another (``go_monitor.py``).
+        # A runtime's monitor thread may notice the blocked thread, and hand its work to another (``go_idle_threads.py``).
         is_noticed = not self._monitor_misses(thread, sync.duration_ns)
         if is_noticed:
             end_short_sleeps(thread.process)

@@ -15,7 +15,21 @@ from harness.backends.virtual.kernel.descriptors import Result
 from harness.backends.virtual.kernel.tracee import Thread, Waiting
 
 MAX_DELAY_NS = 10_000_000
+LONGEST_MISSED_NS = 10_000_000
+MISSED_SHARE = 0.8
 _PRIVATE_WAIT = futexes.WAIT | futexes.PRIVATE
+
+
+def monitor_misses(thread: Thread, blocked_ns: int) -> bool:
+    """Whether the thread is part of a Go program, and can block for this long without waking the monitor (sysmon).
+
+    When the monitor sees a blocked thread, it hands that thread's processor to another one, which takes about five
+    traced calls. A real monitor sleeps for up to 10 ms, so it misses many syncs too. It notices all slow ones.
+    """
+    machine = thread.machine
+    if thread.process.monitor is None or not machine.virtual.lazy_threads:
+        return False
+    return blocked_ns <= LONGEST_MISSED_NS and machine.draw() < MISSED_SHARE
 
 
 def futex(thread: Thread, address: int, operation: int, value: int, timeout: int, second: int, third: int) -> Result:

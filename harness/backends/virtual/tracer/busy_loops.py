@@ -17,7 +17,7 @@ from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
 MIN_ROUNDS = 256
 TIMED_EVERY = 16
 MIN_SHARE = 0.2
-"""Of the processor time of the tracer and all programs."""
+"""A share of the processor time of the tracer and all programs."""
 
 
 @dataclass

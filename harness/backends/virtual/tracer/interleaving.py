@@ -1,13 +1,14 @@
 """The fault ``interleave``: holds the threads of a node briefly at many *places*, so that they overtake each other.
 
 A place is a source line that the harness has chosen (``code_sites.py``), or one side of a system call by one thread.
-Three rules share the time between places that run a thousand times a second, and places that run once:
+Some places run a thousand times a second, and others once. A rate limit keeps the frequent ones from taking all holds:
 
-* At first the fault only watches which places are *busy*.
-* Each hold puts the node in *debt* for a multiple of its length. A *rare* place, which has waited long for its visit,
-  may run up much debt, so that a whole stretch of rare code is held. A busy place may not, but a little more each time
-  that it was passed over.
-* After a visit a busy place *rests*, the longer the more places there are. A resting line has no breakpoint.
+* At first the fault holds nothing, and only records which places are frequent (*busy*).
+* Each hold adds a multiple of its length to the node's *debt*, which time pays off. A rare place may hold a thread even
+  if the debt is high, so a whole stretch of rare code gets holds. A busy place needs a low debt, but its limit rises
+  each time that it is passed over.
+* After a visit, a busy place is ignored for a while (it *rests*). With more places, rests are longer. A resting line has
+  no breakpoint.
 """
 
 from collections.abc import Callable, Hashable, Mapping
@@ -23,7 +24,7 @@ from nemesis.faults.interleave import CALL, HOLDS, PLACES, WATCHING, named_place
 from nemesis.port import Evidence, Parameter
 
 SHORTEST_SHARE = 1 / 30
-"""Of ``longest_ns``. The lengths of the holds are log-uniform."""
+"""The shortest hold, as a share of ``longest_ns``. The lengths of the holds are log-uniform."""
 DEBT_PER_HOLD = 3
 """So threads are held for about a third of the time."""
 RARE_SHORTEST_SHARE = 1 / 4

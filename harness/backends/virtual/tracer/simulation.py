@@ -44,7 +44,7 @@ from harness.backends.virtual.observing.log import ObservationLog
 from harness.backends.virtual.observing.observer import Observer
 from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
-from harness.backends.virtual.runtimes.go_monitor import monitor_misses
+from harness.backends.virtual.runtimes.go_idle_threads import monitor_misses
 from harness.backends.virtual.tracer import faults, sandbox
 from harness.backends.virtual.tracer.breakpoints import Sites
 from harness.backends.virtual.tracer.busy_loops import BusyLoops
