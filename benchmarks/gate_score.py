@@ -61,7 +61,7 @@ def processor_s() -> float:
 
 @click.command(help=__doc__)
 @click.argument("paths", nargs=-1, required=True, type=click.Path(exists=True, path_type=Path))
-@click.option("--budget", default="4m", show_default=True, help="The budget of each gate.")
+@click.option("--budget", default="210s", show_default=True, help="The budget of each gate.")
 @click.option("--jobs", default=2, show_default=True)
 @click.option("--results", type=click.Path(path_type=Path), help="Keep the store of each gate in this folder.")
 def main(paths: tuple[Path, ...], budget: str, jobs: int, results: Path | None) -> None:

@@ -191,7 +191,8 @@ class _Gate:
                 self._search.collect_real_runs(block=True)
                 session.notes.append("the gate ended early, because of the regression")
                 return
-        if self._search.needs_server and (broken := self._server.run(SERVER_UNTIL)):
+        server_until = (session.spent() + 1) / 2 if self._search.reaches_change else SERVER_UNTIL
+        if self._search.needs_server and (broken := self._server.run(min(server_until, SERVER_UNTIL))):
             self._result = replace(self._result, broken=(broken,))
             return
         self._search.run(until=1.0)

@@ -76,6 +76,11 @@ class Search:
                 self._count(executed)
 
     @property
+    def reaches_change(self) -> bool:
+        """Whether the simulator has run a changed line."""
+        return not self._changed.isdisjoint(self._simulated)
+
+    @property
     def needs_real_processes(self) -> bool:
         """Whether some changed code has run on real processes, but never in the simulator."""
         if self._real is None:

@@ -4,8 +4,10 @@ import fcntl
 import inspect
 import json
 import os
+import re
 import time
 from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -45,8 +47,13 @@ def count_syncs_and_sleeps() -> dict[str, Counter[str]]:
     return {requests.SYNCS: syncs, requests.SLEEPS: sleeps}
 
 
-def open_files() -> dict[str, int]:
-    return {"": len(list(Path("/proc/self/fd").iterdir()))}
+def open_files() -> Counter[str]:
+    """By the name of what is open, without its numbers."""
+    names: Counter[str] = Counter()
+    for descriptor in Path("/proc/self/fd").iterdir():
+        with suppress(FileNotFoundError):  # that of the listing itself
+            names[re.sub(r"\d+", "*", descriptor.readlink().name)] += 1
+    return names
 
 
 def _remember_hosts() -> list[object]:
