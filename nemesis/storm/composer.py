@@ -57,7 +57,8 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     if sweep:
         name = sweep.stimulus
     else:
-        name = name or knowledge.choose("free choice of stimulus", weights, scene.dice.draw)
+        # An early stimulus is only taken ahead of its turn, so it counts as a choice.
+        name = knowledge.choose("free choice of stimulus", {name: NORMAL} if name else weights, scene.dice.draw)
         name = prerequisite(scene, name, possible) or name
     stimulus = stimuli[name]
     scene = replace(scene, stimulus=name).having(*stimulus.traits)

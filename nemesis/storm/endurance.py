@@ -64,9 +64,13 @@ def minority_away(script: Script) -> Opening:
     shortest_ns = max(tuning.SHORTEST_HOLD_NS, tuning.HOLD_FAILOVERS * dice.failover_ns)
     factor = _hold_factor(scene)
     hold_ns = min(factor * shortest_ns, max(shortest_ns, scene.offer.outage_limit_ns))
-    kind = scene.choose("outage", {kind: weight for kind, weight in _OUTAGE_WEIGHTS.items() if scene.has(kind)})
+    kinds = {kind: weight for kind, weight in _OUTAGE_WEIGHTS.items() if scene.has(kind)}
+    # A short campaign can afford only one such episode, so the first is the usual case.
+    is_first = not scene.knowledge.count(PLAYED + scene.stimulus)
+    kind = max(kinds, key=kinds.__getitem__) if is_first else scene.choose("outage", kinds)
     absent = script.cluster.minority[: tolerated_outages(scene)]
-    if scene.fails_over and scene.choose("absent", {"followers": CENTRAL, "leader": NORMAL}) == "leader":
+    roles = {"followers": MAJOR, "leader": NORMAL}
+    if scene.fails_over and not is_first and scene.choose("absent", roles) == "leader":
         absent = [LEADER, *absent[1:]]
     limit_ns = hold_ns + scene.offer.outage_limit_ns + SECOND
     shape = ISOLATE if kind == "partition" else None

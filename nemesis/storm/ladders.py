@@ -80,7 +80,7 @@ class Ladder:
         elif self.tried(knowledge)[0] < lower_ns:
             chance = 1
         else:
-            chance = tuning.USUALLY if self.all_successes(knowledge) > 1 else tuning.SOMETIMES
+            chance = tuning.USUALLY
         return lower_ns if dice.chance(chance) else sufficient_ns
 
     def _higher_ns(self, knowledge: Knowledge) -> int | None:

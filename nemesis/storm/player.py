@@ -37,7 +37,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
 from nemesis.storm.script import Script, group
 from nemesis.storm.survey import NO_CONTEXT, Survey
-from nemesis.storm.traps import is_rare_file_work
+from nemesis.storm.traps import TRAPS_FIRED, is_rare_file_work
 from nemesis.storm.tuning import EVENLY, FLASH, MOST_TRAPS_FIRED, SMALLEST_CLUSTER
 from nemesis.triggers import SERVED, event_of
 
@@ -209,9 +209,6 @@ class Player:
         has_background = any(fault.name == BACKGROUND for fault in episode.faults)
         if has_background and (not worked or ladder.tries(self._knowledge, attempt.length_ns)):
             return
-        # Further faults may keep the subject away for longer, so they cannot show that a lower rung is enough.
-        if struck and worked and attempt.length_ns < (ladder.sufficient_ns(self._knowledge) or 0):
-            return
         if worked is not None:
             ladder.note(self._knowledge, attempt.length_ns, self._outcome.cost, worked=worked)
         has_faults = struck or has_background or Trait.FAULTLESS not in episode.traits
@@ -286,6 +283,7 @@ class Player:
 
     def _count_trap(self, fault: Fault) -> None:
         self._count_strike(fault)
+        self._knowledge.note(TRAPS_FIRED)
         self._outcome.traps_fired += 1
         if self._outcome.traps_fired >= MOST_TRAPS_FIRED:
             self._live.cut_off(index for index, armed in self.faults.armed().items() if armed.name == TRAP)

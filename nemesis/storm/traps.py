@@ -5,7 +5,7 @@ nothing until it fires. All steps of a *phase* (``nemesis/phases.py``) get one a
 begins its work again and gets one step further each time, so a single occasion tests them all.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -19,16 +19,20 @@ from nemesis.storm import tuning
 from nemesis.storm.episode import TRAP, TRIGGER_NODE, Episode
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import NODE_RESTART
+from nemesis.storm.memory import ELECTION, NODE_RESTART, WITHOUT_FAULTS
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script
 from nemesis.storm.tuning import BEYOND_FAILOVER, FLASH, MAJOR, MARGINAL, MINOR, NORMAL, RARELY
 
+TRAPS_FIRED = "traps fired"
+"""The key in ``Memory.tried``."""
 _KINDS_AT_FILES = {"kill": MAJOR, "io_error": MAJOR, "power": NORMAL, "partition": MARGINAL}
 _KINDS_AT_RISKS = {"power": NORMAL}
 _KINDS_ELSEWHERE = {"kill": NORMAL, "power": NORMAL, "partition": NORMAL, "io_error": MINOR}
+_CHEAP_CONTEXTS = (*WITHOUT_FAULTS, ELECTION)
+_DELICATE = frozenset({Trait.PRECISE, Trait.INTRICATE, Trait.DEPOSES})
 
 
 @dataclass(frozen=True)
@@ -39,6 +43,8 @@ class _Phase:
     """A low estimate of the share of the episodes that reach it."""
     chance: float
     """The chance that this episode does."""
+    is_common: bool
+    """Whether a cheap stimulus reaches it, so that strikes can be aimed at it too."""
 
     @property
     def changes_directory(self) -> bool:
@@ -51,14 +57,33 @@ def with_traps(episode: Episode, scene: Scene) -> Episode:
     if Trait.UNDISTURBED in episode.traits or awaits_restart:
         return episode
     phases = _phases(scene, episode.stimulus)
+    if not _is_affordable(scene.knowledge):
+        phases = [phase for phase in phases if _is_untested(scene.knowledge, phase)]
     at_once = [phase for phase in phases if _may_interrupt(episode, phase)]
     later = [phase for phase in phases if not _may_interrupt(episode, phase)]
     faults = (*episode.faults, *_traps(scene, at_once, episode.opening.strike_ns))
     return replace(episode, faults=faults, late_traps=tuple(_traps(scene, later, at_ns=0)))
 
 
+def _is_affordable(knowledge: Knowledge) -> bool:
+    """A trap that fires costs a restart and a verification, and the restart may lead to further traps."""
+    return knowledge.count(TRAPS_FIRED) <= tuning.TRAP_ALLOWANCE + tuning.TRAPS_PER_EPISODE * knowledge.known.episodes
+
+
+def _is_untested(knowledge: Knowledge, phase: _Phase) -> bool:
+    struck = [site for site in phase.sites if site in knowledge.known.strikes]
+    return not phase.is_common and 2 * len(struck) < len(phase.sites)
+
+
 def is_rare_file_work(knowledge: Knowledge, site: str) -> bool:
-    return site.startswith(FILE) and not risk_of(site) and _share(knowledge, site) < tuning.RARE_SHARE
+    _, anchor = split_anchor(site)
+    is_rare = _share(knowledge, site) < tuning.RARE_SHARE and not _is_common(knowledge, anchor or site)
+    return is_rare and site.startswith(FILE) and not risk_of(site)
+
+
+def _is_common(knowledge: Knowledge, site: str) -> bool:
+    contexts = (context for context in _CHEAP_CONTEXTS if site in knowledge.sites_in(context))
+    return knowledge.is_reached_at_start(site) or any(knowledge.reach(one, site) > tuning.SOMETIMES for one in contexts)
 
 
 def _share(knowledge: Knowledge, site: str) -> float:
@@ -70,8 +95,8 @@ def _may_interrupt(episode: Episode, phase: _Phase) -> bool:
     """A scenario with exactly timed faults gives way only to rare work on files. Other traps wait until it is over."""
     if Trait.SELF_CONTAINED in episode.traits or Trait.RACES in episode.traits:
         return False
-    is_delicate = Trait.PRECISE in episode.traits or Trait.INTRICATE in episode.traits
-    return not is_delicate or (phase.changes_directory and phase.share < tuning.RARE_SHARE)
+    is_delicate = not _DELICATE.isdisjoint(episode.traits)
+    return not is_delicate or (phase.changes_directory and phase.share < tuning.RARE_SHARE and not phase.is_common)
 
 
 def _traps(scene: Scene, phases: list[_Phase], at_ns: int) -> list[Fault]:
@@ -99,19 +124,31 @@ def _phases(scene: Scene, stimulus: str) -> list[_Phase]:
         if knowledge.is_reached_at_start(anchor):
             share = 1  # every trap that fires leads there
         reach = knowledge.reach(stimulus, anchor) if anchor in knowledge.sites_in(stimulus) else 0
-        phases.append(_Phase([anchor, *steps.get(anchor, ())], share, max(share, reach)))
+        phases.append(_Phase([anchor, *steps.get(anchor, ())], share, max(share, reach), _is_common(knowledge, anchor)))
     return phases
 
 
 def _arm_every_step(script: Script, phases: list[_Phase], at_ns: int) -> None:
-    """A rare phase is always armed. A more frequent one is armed less, and the less the more it has been tested."""
+    """A rare phase is always armed. A more frequent one is armed less, and the less the more it has been tested.
+
+    Common work has many anchors, such as each log line of an election. So a test of its operation counts for all.
+    """
     scene = script.scene
+    knowledge = scene.knowledge
+    tests: Counter[tuple[str, str]] = Counter()
+    for site, kinds in knowledge.known.strikes.items():
+        tests.update({(split_anchor(site)[0], kind): number for kind, number in kinds.items()})
     for phase in sorted(phases, key=lambda phase: -phase.chance / phase.share):
         kind = _least_fired_kind(scene, phase.sites, _KINDS_AT_FILES)
         luck = script.dice.draw()
         for site in phase.sites if kind else ():
-            wear = min(tuning.MOST_WEAR, (1 + scene.knowledge.strikes(site, kind)) ** tuning.SHARPNESS)
-            if luck * phase.share * wear < tuning.RARE_SHARE and len(script.faults) < tuning.MOST_TRAPS:
+            if phase.is_common:
+                wear = (1 + tests[split_anchor(site)[0], kind]) ** tuning.SHARPNESS
+                share = max(phase.share, tuning.EVENLY)
+            else:
+                wear = min(tuning.MOST_WEAR, (1 + knowledge.strikes(site, kind)) ** tuning.SHARPNESS)
+                share = phase.share
+            if luck * share * wear < tuning.RARE_SHARE and len(script.faults) < tuning.MOST_TRAPS:
                 _arm(script, kind, site, at_ns)
 
 

@@ -149,6 +149,8 @@ LAGS_PER_STAGE = 2.2
 RARE_SHARE = 0.1  # of the episodes
 UNSEEN_EPISODES = 15  # added to their number, so that whatever has happened once early on counts as rare
 MOST_WEAR = 30
+TRAP_ALLOWANCE = 12  # traps that may fire in a campaign, plus this many for each episode
+TRAPS_PER_EPISODE = 0.15
 MOST_TRAPS = 24
 MOST_TRAPS_FIRED = 8  # in one episode
 
