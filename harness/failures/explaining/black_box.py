@@ -94,7 +94,7 @@ def _why_different(plan: Plan, run: Path, replay: Path) -> str:
         return "The run was in real time"
     if changed := changed_programs(run, replay):
         return f"{changed[0]} has changed since the run"
-    difference = RecordedRunner(backend.name).difference(run, replay).partition(". ")[0]
+    difference = RecordedRunner(backend.name).difference(run, replay).removesuffix(".")
     return f"The replay has another digest than the run ({difference})"
 
 

@@ -29,11 +29,13 @@ def examine_links(scene: Scene, until_ns: int, clues: Clues) -> None:
     nodes = subject.run.nodes
     behind = subject.nodes if 0 < len(subject.nodes) < len(nodes) else []
     recent = {node: _by_peer(scene, node, until_ns - PERIOD_NS, until_ns) for node in nodes}
+    # A node that refuses its clients too, such as a removed one, does not show what is normal.
+    compared = {node: recent[node] for node in nodes if node in behind or not _refuses_clients(scene, node, until_ns)}
     for sender in nodes:
         for receiver in behind:
-            if receiver != sender:
-                _add_missing(scene, sender, receiver, recent, until_ns, clues)
-                _add_withheld(scene, receiver, sender, recent, until_ns, clues)
+            if receiver != sender and sender in compared:
+                _add_missing(scene, sender, receiver, compared, until_ns, clues)
+                _add_withheld(scene, receiver, sender, compared, until_ns, clues)
         if not recent[sender]:
             _add_silence(scene, sender, until_ns, clues)
     if subject.is_outage:
@@ -62,7 +64,7 @@ def _add_missing(
 ) -> None:
     """A kind of message that goes to all other nodes, and is no reply, should go to the receiver too."""
     sent = recent[sender]
-    others = [node for node in scene.subject.run.nodes if node not in (sender, *scene.subject.nodes)]
+    others = [node for node in recent if node not in (sender, *scene.subject.nodes)]
     served = [node for node in others if node in sent]
     if not served or 2 * len(served) <= len(others):
         return

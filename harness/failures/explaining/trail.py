@@ -227,7 +227,9 @@ class Trail:
             yield from self._weakenings([one for one in changes if one[0].time_ns <= losses[0][0].time_ns])
         elif changes and changes[-1][0].state is Copy.ABSENT and node in self._wrong_nodes():
             change, call = changes[-1]
-            text = f"no longer had {self._value} in {change.path}; a later write may rightly have replaced it"
+            text = f"no longer had {self._value} in {change.path}"
+            if self._subject.older_value is None:  # otherwise the node is known to have an older value instead
+                text += "; a later write may rightly have replaced it"
             yield Clue(LIKELY, Event(change.time_ns, node, text, "disk"), call)
 
     def _weakenings(self, changes: list[Change]) -> Iterator[Clue]:
@@ -291,6 +293,8 @@ class Trail:
             change.state is Copy.ABSENT and not self._is_loss(change, call) for change, call in self._changes
         )
         if successor is not None and was_dropped:
+            if self._subject.older_value is not None and opening:
+                return opening
             later = f"A later request, `{successor}` at {seconds(successor.start_ns)}, may rightly have replaced it."
             return f"{opening} {later}".lstrip()
         if is_acknowledged and at_failure == self._census(write.time_ns):
