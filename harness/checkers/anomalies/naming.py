@@ -28,6 +28,7 @@ from harness.runs.record.results import RERUNS, CheckResult, Reruns, Verdict, Vi
 from nemesis.verification import PASSED
 
 LOST = "Lost write"
+MAY_BE_LOST = "; the newer value was not read again, so it may also be lost"
 STALE = "Stale read"
 DIRTY = "Dirty read"
 DUPLICATE = "Duplicate"
@@ -278,7 +279,7 @@ class Explainer:
             return _loss(key, miss, newer, split_brain=split is not None)
         text = _describe_miss(key, miss)
         if self._could_be_lost(miss):
-            text += "; the newer value was not read again, so it may also be lost"
+            text += MAY_BE_LOST
         return Explanation(STALE, text, [newer, read])
 
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
 from harness.checkers.anomalies.causes import without_faults
+from harness.checkers.anomalies.naming import MAY_BE_LOST
 from harness.errors import UserError
 from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.crashes import add_crash
@@ -182,6 +183,8 @@ def _select(clues: list[Clue], roots: Clues) -> Selection:
 
 def _assemble(subject: Subject, roots: Clues, selection: Selection, replayer: Replayer, *, exact: bool) -> Explanation:
     headline = without_faults(subject.violation.sentence)
+    if roots.knows_copies:
+        headline = headline.replace(MAY_BE_LOST, "")
     if subject.is_crash and subject.symptom.message and subject.symptom.place:
         headline += f" Its stack trace points to {subject.symptom.place}."
     return Explanation(

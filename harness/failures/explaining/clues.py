@@ -66,6 +66,8 @@ class Clues:
     """When a node should have got something, but did not. Only the faults of that moment matter."""
     summary: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    knows_copies: bool = False
+    """Whether the summary says which disks have the missing value, which the checker could only guess."""
 
     def add(self, weight: float, event: Event, about: Fact | None = None, likeness: Hashable = None) -> None:
         self.lines.append(Clue(weight, event, about, likeness))

@@ -141,9 +141,9 @@ def _are_for_clients(scene: Scene, messages: list[Message]) -> bool:
 
 
 def _follow_in_turn(replies: list[Message], requests: list[Message]) -> bool:
-    """Whether there is about one reply for each request, soon after it. It may wait for other nodes in between."""
+    """Whether each reply comes soon after a request of its own. It may wait for other nodes in between."""
     arrivals_ns = [one.arrived_ns for one in requests if one.arrived_ns is not None]
-    if min(len(replies), len(arrivals_ns)) < MOST * max(len(replies), len(arrivals_ns)):
+    if len(arrivals_ns) < MOST * len(replies):
         return False
     following = 0
     for reply in replies:

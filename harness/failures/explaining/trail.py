@@ -96,6 +96,7 @@ class Trail:
         self._follow_acknowledgement()
         if self._changes and not self._subject.is_outage:
             self._clues.summary.append(self._summary())
+            self._clues.knows_copies = True
 
     def is_lost_everywhere(self) -> bool:
         holders = self._holders()
