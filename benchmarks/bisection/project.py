@@ -41,6 +41,7 @@ def write_history(
     repository = Repository(directory.resolve())
     repository.git("init", "--quiet", "--initial-branch", "main")
     (directory / "tiny.py").write_text((HERE / "tiny.py").read_text())
+    (directory / "Makefile").write_text(f"all:\n\t{BUILD}\n")
     (directory / ".gitignore").write_text("/store-server\n/store/\n__pycache__/\n")
     beside_branch = range(branch.stop, branch.stop + len(branch))
     made: list[Commit] = []

@@ -1,4 +1,4 @@
-"""Follows a page of docs/tutorials as its reader does. Comments in the page mark the blocks to act on.
+"""Follows a tutorial or a guide as its reader does. Comments in the page mark the blocks to act on.
 
 * ``<!-- file: NAME -->``: save the block. ``<!-- edit: NAME -->``: apply it as a diff.
 * ``<!-- typed -->``: type its commands. They must print what it shows, but numbers may differ, and ``…`` is anything.
@@ -25,8 +25,8 @@ class Tutorial:
     text: str
 
     @classmethod
-    def read(cls, name):
-        return cls((ROOT / "docs/tutorials" / name).read_text(encoding="utf-8"))
+    def read(cls, name, folder="tutorials"):
+        return cls((ROOT / "docs" / folder / name).read_text(encoding="utf-8"))
 
     def split(self, *titles):
         """The parts of the page before, between and after the numbered steps with these titles."""
@@ -52,20 +52,23 @@ class Tutorial:
 
 
 def _type_commands(user, console, phrases, extra_words):
+    phrases = phrases.split(" | ") if phrases else []
+    assert [phrase for phrase in phrases if phrase not in _one_line(console)] == []
     for example in re.split(r"^\$ ", console, flags=re.MULTILINE)[1:]:
         line, _, shown = example.partition("\n")
         command = " ".join(line.split()[:2])
-        outcome = user.run(f"{line} {extra_words.get(command, '')}", exit_code=_exit_code(shown))
+        outcome = user.run(f"{line} {extra_words.get(command, '')}", exit_code=_exit_code(line, shown))
         if phrases:
-            for phrase in [*VERDICT.findall(shown), *phrases.split(" | ")]:
-                assert phrase in _one_line(shown)
-                assert phrase in _one_line(outcome.text)
+            for phrase in [*VERDICT.findall(shown), *phrases]:
+                assert phrase in _one_line(outcome.text) or phrase not in _one_line(shown)
         else:
             _check_excerpts(shown, outcome.text)
         yield command, outcome
 
 
-def _exit_code(shown):
+def _exit_code(line, shown):
+    if line.startswith("make ") and "✘ FAIL" in shown:
+        return 2
     if "Worse than the baseline" in shown:
         return 4
     return 1 if "✘ FAIL" in shown else 0

@@ -1,0 +1,64 @@
+"""The guides' commands print what the guides show."""
+
+import json
+import re
+import shutil
+
+import pytest
+
+from benchmarks.bisection.project import write_history
+from tests.journeys.installation import PACKAGES, ROOT
+from tests.journeys.tutorial import Tutorial
+
+ONE_BUG = ("search.md", "explain.md", "shrink.md", "retest.md", "known-findings.md", "ci.md")
+"""Each continues in the directory of the one before."""
+FOLLOWED = {*ONE_BUG, "installing.md", "test-a-server.md", "pytest.md", "gate.md", "bisect.md"}
+TESTED_ELSEWHERE = {"library.md", "check-a-history.md"}
+"""By ``test_library_guide.py`` and ``test_examples.py``."""
+
+
+def follow(name, user, extra_words=None):
+    return Tutorial.read(name, "guides").follow(user, extra_words)
+
+
+def test_every_console_block_is_run_by_a_test():
+    for page in [ROOT / "README.md", *(ROOT / "docs/guides").glob("*.md")]:
+        text = page.read_text(encoding="utf-8")
+        typed = len(re.findall(r"^<!-- typed.* -->\n```console", text, re.MULTILINE)) if page.name in FOLLOWED else 0
+        assert page.name in TESTED_ELSEWHERE or text.count("```console") == typed, page.name
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_one_bug_from_the_search_to_a_known_finding(user):
+    (user.folder / "enter").write_text("\n")
+    for name in ONE_BUG:
+        follow(name, user, {"torture replay": "<enter"})
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_example_store_passes_from_the_shell_and_from_pytest(user):
+    for name in ("installing.md", "test-a-server.md", "pytest.md"):
+        follow(name, user)
+
+
+@pytest.mark.nightly
+def test_gate_names_the_attribute_that_leaks(user):
+    shutil.copy(ROOT / "Makefile", user.folder)
+    (user.folder / ".venv").symlink_to(user.venv)
+    for package in PACKAGES:
+        shutil.copytree(ROOT / package, user.folder / package)
+    (user.folder / ".gitignore").write_text("__pycache__\n")
+    user.run("git init -q && git add . && git -c user.name=Ada -c user.email=ada@example.invalid commit -qm Begin")
+    follow("gate.md", user, {"make gate": "--old-file set-up JOBS=2 BUDGET=20s PYTHONPATH=."})
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_bisection_names_the_commit_that_removed_the_sync(user):
+    write_history(user.folder, 8, {"no sync": range(6, 9)})
+    (user.folder / "plan.json").write_text(json.dumps({"duration": "300ms", "workload": {"rate": 100}, "faults": []}))
+    user.run("make && torture run --system tiny.py --backend virtual --plan plan.json --seed 0", exit_code=1)
+    user.run("torture shrink store/tiny/2* --confirm 0 --no-explain --out bug && cp bug/shrunk.json .")
+    follow("bisect.md", user)
