@@ -110,13 +110,11 @@ def test_every_step_of_a_rare_phase_is_interrupted_and_the_plan_replays():
 def test_only_the_follower_that_has_installed_a_snapshot_is_then_left_to_campaign():
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=40)
-    begun = [
-        (plan.faults[index].scenario, kind, nodes) for _, edge, index, kind, nodes, _ in model.rows if edge == "begin"
-    ]
-    promotion = next(scenario for scenario, *_ in begun if "promotion" in scenario)
-    transfer = f"{int(promotion.partition(':')[0]) - 1}: state transfer"
-    absent = next(nodes for scenario, kind, nodes in begun if scenario.startswith(transfer) and kind == "kill")
-    hit = {kind: nodes for scenario, kind, nodes in begun if scenario == promotion}
+    begun = [(plan.faults[index], nodes) for _, edge, index, _, nodes, _ in model.rows if edge == "begin"]
+    place = next(place for place, (fault, _) in enumerate(begun) if "promotion" in fault.scenario)
+    before = [(fault, nodes) for fault, nodes in begun if fault.scenario == begun[place - 1][0].scenario]
+    absent = next(nodes for fault, nodes in before if fault.name == "stimulus")
+    hit = {fault.kind: nodes for fault, nodes in begun if fault.scenario == begun[place][0].scenario}
     assert len({absent, hit["pause"], hit["kill"]}) == 3
 
 
