@@ -14,7 +14,7 @@ ONE_BUG = ("search.md", "explain.md", "shrink.md", "retest.md", "known-findings.
 """Each continues in the directory of the one before."""
 FOLLOWED = {*ONE_BUG, "installing.md", "test-a-server.md", "pytest.md", "gate.md", "bisect.md"}
 TESTED_ELSEWHERE = {"library.md", "check-a-history.md"}
-"""By ``test_library_guide.py`` and ``test_examples.py``."""
+"""``test_library_guide.py`` and ``test_examples.py`` run the blocks of these pages."""
 
 
 def follow(name, user, extra_words=None):

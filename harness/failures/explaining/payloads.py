@@ -106,7 +106,7 @@ class Payloads:
         return self._kinds[message.number]
 
     def kinds(self, message: Message) -> set[str]:
-        """Those of all the messages that were sent together."""
+        """The kind of each message in this send, which may hold several."""
         heading = shape(self._evidence.headings.get(message.number, ""))
         return {self.kind(message), *(heading + kind for kind in kinds_of_records(self._decoded(message) or ()))}
 

@@ -48,7 +48,7 @@ def count_syncs_and_sleeps() -> dict[str, Counter[str]]:
 
 
 def open_files() -> Counter[str]:
-    """By the name of what is open, without its numbers."""
+    """Count the open files by name, with numbers masked."""
     names: Counter[str] = Counter()
     for descriptor in Path("/proc/self/fd").iterdir():
         with suppress(FileNotFoundError):  # that of the listing itself
