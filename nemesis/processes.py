@@ -330,6 +330,8 @@ class _Stutter:
         command = [sys.executable, "-I", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
         if isinstance(victim, Tree):
             command.append("tree")
+            if victim.process in victim.members():
+                command.append("root")
         self._child = subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0)
         self.pid = self._child.pid
         self._output = b""

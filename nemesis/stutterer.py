@@ -5,9 +5,11 @@ This process notices that the harness has died, because its standard input close
 target. Standard library only, so that it starts in a few milliseconds.
 
 Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness;
-optionally ``tree``, to target all descendants of that process instead. Commands, one byte each: ``h`` hold (another
-fault is pausing the target), ``g`` go on, ``q`` quit; ``h`` and ``g`` are answered by the same byte. At the end one
-line of JSON says what was done; quitting resumes the target unless it is held.
+optionally ``tree``, to target all descendants of that process instead, and then ``root`` to include the process.
+
+Commands, one byte each: ``h`` hold (another fault is pausing the target), ``g`` go on, ``q`` quit; ``h`` and ``g`` are
+answered by the same byte. At the end one line of JSON says what was done; quitting resumes the target unless it is
+held.
 """
 
 import json
@@ -22,6 +24,7 @@ POLL_S = 0.2
 
 MAX_STOP_S = 1.0
 """The longest wait for the stop in ``stop_once`` to take effect."""
+STOP_POLL_S = 0.001
 
 # Indexes into the result of ``_stat``
 STATE = 0
@@ -41,9 +44,12 @@ class Finished(Exception):
 
 
 class Stutterer:
-    def __init__(self, pid: int, start: str, running: float, period_ns: int, parent: int, tree: bool = False) -> None:
+    def __init__(
+        self, pid: int, start: str, running: float, period_ns: int, parent: int, tree: bool = False, root: bool = False
+    ) -> None:
         self.parent = parent
         self.tree = tree
+        self.root = root or not tree
         self.pid = pid
         self.start = start
         self.run_s = period_ns * running / 1e9
@@ -55,6 +61,12 @@ class Stutterer:
         self.held_s = 0.0
         self.since = time.monotonic()
 
+    def targets(self) -> list[int]:
+        pids = [self.pid] if self.root else []
+        if self.tree:
+            pids += _descendants(self.pid)
+        return pids
+
     def state(self) -> str:
         """The victim's state letter in /proc; for a tree, that of any running process.
 
@@ -65,7 +77,7 @@ class Stutterer:
             raise Finished("gone")
         if not self.tree:
             return fields[STATE]
-        states = (_stat(pid)[STATE] for pid in _descendants(self.pid))
+        states = (_stat(pid)[STATE] for pid in self.targets())
         alive = [state for state in states if state not in DEAD]
         if not alive:
             return IDLE
@@ -75,8 +87,7 @@ class Stutterer:
         self.state()  # raises if the pid now belongs to another process
         reached: set[int] = set()
         while True:
-            pids = _descendants(self.pid) if self.tree else [self.pid]
-            fresh = [pid for pid in pids if pid not in reached]
+            fresh = [pid for pid in self.targets() if pid not in reached]
             if not fresh:
                 return
             for pid in fresh:
@@ -147,6 +158,8 @@ class Stutterer:
         while not self.seen_stopped and time.monotonic() < until:
             if self.state() in STOPPED:
                 self.seen_stopped += 1
+            else:
+                time.sleep(STOP_POLL_S)
 
     def report(self, why: str) -> str:
         total = time.monotonic() - self.since - self.held_s
@@ -176,7 +189,9 @@ def _descendants(pid: int) -> list[int]:
 
 if __name__ == "__main__":
     victim, start, running, period_ns, parent, *options = sys.argv[1:]
-    stutterer = Stutterer(int(victim), start, float(running), int(period_ns), int(parent), tree=options == ["tree"])
+    stutterer = Stutterer(
+        int(victim), start, float(running), int(period_ns), int(parent), tree="tree" in options, root="root" in options
+    )
     line = "\n" + stutterer.report(stutterer.run()) + "\n"
     try:
         os.write(1, line.encode())

@@ -46,7 +46,7 @@ BACKENDS = {
         BackendEntry(
             "virtual-maelstrom",
             "a program that speaks the Maelstrom protocol, in virtual time",
-            MAELSTROM,
+            "harness.backends.maelstrom.backend:NestedMaelstromBackend",
             ("maelstrom",),
             deterministic=True,
             wraps="harness.runs.nested:run_nested",

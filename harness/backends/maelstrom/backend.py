@@ -59,6 +59,7 @@ UNSUPPORTED = {
     for kind in KINDS.values()
     if kind.device in ("disk", "clock", "memory", "members", "lifecycle", "simulation") or kind.name == "power"
 }
+NO_BUSY_LOOPS = "in virtual time, a busy loop would stop the whole run; use stutter, or run in real time"
 SILENT = "it has not answered init with init_ok"
 """A node's first state in ``clients.nodes``. It changes to "ready", or to the reason why the node cannot get ready."""
 
@@ -338,3 +339,16 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
 
 _: type[BlackBoxBackend] = MaelstromBackend  # mypy checks the contract
+
+
+class NestedMaelstromBackend(MaelstromBackend):
+    """The same backend as a traced process, in virtual time (``runs/nested.py``)."""
+
+    @staticmethod
+    def unsupported_kinds() -> dict[str, str]:
+        return UNSUPPORTED | {"hog": NO_BUSY_LOOPS}
+
+    def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
+        if kind == "hog":
+            raise NotSupported(NO_BUSY_LOOPS)
+        return super().slow(fault, kind, agents, params)
