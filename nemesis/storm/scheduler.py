@@ -15,7 +15,7 @@ from typing import cast
 from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
-from nemesis.chained_scheduler import GRID_NS
+from nemesis.chained_scheduler import GRID_NS, LeaderHost
 from nemesis.children import ChildHost
 from nemesis.damage import may_reorder, substitute_victim
 from nemesis.draws import sample, stream
@@ -72,8 +72,11 @@ class StormScheduler(LivePlan):
         """``served()``: whether an operation has succeeded during a fault. ``known``: what the campaign's earlier runs
         learned. ``on_end`` is called with what this run has learned."""
         assert plan.storm is not None
-        super().__init__(replace(plan, storm=None), backend, record)
         self._storm = plan.storm
+        if isinstance(backend, LeaderHost):
+            # Otherwise a replay would poll ahead of each fault, which this run cannot foresee, and so differ from it.
+            plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))
+        super().__init__(replace(plan, storm=None), backend, record)
         self._offer = offer
         self._served = served
         self._on_end = on_end
@@ -83,8 +86,8 @@ class StormScheduler(LivePlan):
         """The events that show which node leads, if the system cannot be asked."""
         self._knowledge = Knowledge(known)
         self._survey = Survey(backend, self._knowledge)
-        self._kinds = _enabled_kinds(plan.storm, offer)
-        rolling = plan.storm.rolling_upgrade or "upgrade" in plan.storm.kinds
+        self._kinds = _enabled_kinds(self._storm, offer)
+        rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
         self._to_upgrade = list(self.names) if rolling else []
         # Without healthy peers, a node whose data was destroyed has nobody to get it from.
         fewest = tuning.SMALLEST_CLUSTER if self._kinds.keys() & DESTRUCTIVE else 1
