@@ -14,11 +14,30 @@ NIGHTLY = re.findall(r"benchmarks/hunt/([\w-]+)/README\.md.*\| yes \|$", TABLE, 
 EXAMPLE = re.compile(r"^\$ (?P<command>(?:torture|GO111MODULE).*)\n(?P<shown>[^$`].*)$", re.MULTILINE)
 """The command that shows the bug, and the first line of its output."""
 ANOMALY = re.compile(r"[A-Z][a-z]+(?: [a-z]+)?:")
+UNSTABLE = ROOT / "build/debian-unstable/bin"
 LIMIT_S = 1800
 
 
+def page_of(name):
+    return (ROOT / "benchmarks/hunt" / name / "README.md").read_text(encoding="utf-8")
+
+
 def example_of(name):
-    return EXAMPLE.search((ROOT / "benchmarks/hunt" / name / "README.md").read_text(encoding="utf-8"))
+    return EXAMPLE.search(page_of(name))
+
+
+def search_path(name):
+    folders = [str(Path(sys.executable).parent), os.environ["PATH"]]
+    if "# Debian unstable" in page_of(name):
+        folders.insert(0, str(UNSTABLE))
+        assert UNSTABLE.is_dir(), "run .ci/install-programs --nightly"
+    return os.pathsep.join(folders)
+
+
+def test_each_bug_in_the_readme_is_rerun():
+    claimed = re.findall(r"benchmarks/hunt/([\w-]+)/README", (ROOT / "README.md").read_text(encoding="utf-8"))
+    assert claimed
+    assert set(claimed) <= set(NIGHTLY)
 
 
 def test_each_nightly_bug_has_a_command():
@@ -31,7 +50,7 @@ def test_each_nightly_bug_has_a_command():
 def test_bug_is_reproduced(name, tmp_path):
     example = example_of(name)
     (tmp_path / "benchmarks").symlink_to(ROOT / "benchmarks")
-    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    environment = os.environ | {"PATH": search_path(name)}
     done = subprocess.run(
         example["command"], shell=True, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=LIMIT_S
     )
