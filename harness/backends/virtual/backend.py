@@ -54,6 +54,7 @@ from nemesis.faults import Parameter
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import AgentView, Evidence, MemberChange, NotSupported
+from nemesis.processes import Tree
 
 GRID_NS = 50 * MILLISECOND
 
@@ -268,11 +269,15 @@ class VirtualBackend:
         return self._calls_answered + (tracer.heartbeats if tracer else 0)
 
     def stopped_processes(self) -> set[str]:
-        """The tracer itself notices a signal to one of the programs."""
-        tracer = self._tracer
+        """The tracer itself notices a signal to one of the programs, whose status is a tracing stop instead."""
+        if self._tracer is None:
+            return set()
         with suppress(OSError, ValueError, psutil.Error):  # it has not started yet, or has ended
-            if tracer is not None and psutil.Process(tracer.pid).status() == psutil.STATUS_STOPPED:
+            tracer = Tree("tracer", self._tracer.pid)
+            if tracer.process.status() == psutil.STATUS_STOPPED:
                 return {"the tracer"}
+            if any(process.status() == psutil.STATUS_STOPPED for process in tracer.members()):
+                return {"a helper of the tracer"}
         return set()
 
     def facts(self) -> Mapping[str, Any]:

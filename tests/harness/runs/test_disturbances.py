@@ -7,11 +7,13 @@ import msgspec
 import psutil
 import pytest
 
+from harness.backends.virtual.tracer_handle import Tracer
 from harness.errors import Disturbed
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.runs import watchdog
 from harness.runs.execute import execute
 from tests.harness.runs.habits import BACKENDS, plan_with, violations
+from tests.processes import wait_until
 
 VIRTUAL, BOXES = BACKENDS
 WAITS_FOR_SIGTERM = """
@@ -72,6 +74,25 @@ def test_run_is_repeated_after_a_signal_from_outside(tmp_path, backend, word, nu
     assert done.results.verdict == "PASS", done.results.sentence
     assert len(done.warnings) == 1
     assert "from outside" in done.warnings[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("backend", [VIRTUAL])
+def test_run_is_repeated_if_the_starter_of_the_clients_was_stopped(tmp_path, backend, monkeypatch):
+    begin = Tracer.begin
+
+    def begin_and_stop_the_starter(tracer, setup):
+        begin(tracer, setup)
+        monkeypatch.undo()  # the second try is left alone, and has the usual time
+        children = psutil.Process(tracer.pid).children
+        wait_until(children, "the tracer had forked")
+        children()[0].suspend()
+
+    monkeypatch.setattr(Tracer, "begin", begin_and_stop_the_starter)
+    monkeypatch.setattr(watchdog, "START_STALL_S", 6.0)
+    done = execute(plan_with(tmp_path, "serve()"), tmp_path / "store", backend=backend, report=False)
+    assert done.results.verdict == "PASS", done.results.sentence
+    assert "was stopped" in done.warnings[0]
 
 
 @pytest.mark.slow
