@@ -15,8 +15,10 @@ from contextlib import suppress
 from test import support
 
 PREFIX = "passed: "
-LEFT_OUT = ("VSOCK", "itimer_prof", "itimer_virtual")
-"""vsock leaves the network namespace. The other two wait for CPU-time timers, which never expire in virtual time."""
+LEFT_OUT = ("VSOCK", "itimer_prof", "itimer_virtual", "stress_modifying_handlers")
+"""vsock leaves the network namespace. The next two wait for CPU-time timers, which never expire in virtual time.
+
+The last waits for another thread in a loop of sigaction calls. Those switch no threads, so virtual time refuses it."""
 
 
 def tests_in(suite):
