@@ -231,7 +231,8 @@ def state_transfer(script: Script) -> Opening:
     """A follower misses so many writes that it needs a snapshot. Usually it is down meanwhile, because the
     connection to a paused or isolated node can hold all that it missed."""
     scene, dice, node = script.scene, script.dice, script.cluster.follower
-    attempt = STATE_TRANSFER.attempt(scene.knowledge, dice, script.backlog_ns())
+    # One snapshot is enough if the leader keeps no entries behind it, and a backlog contains two.
+    attempt = STATE_TRANSFER.attempt(scene.knowledge, dice, guess_ns=script.backlog_ns() // 2)
     away_ns = attempt.length_ns + _without_quorum_ns(script)
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)
     script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
