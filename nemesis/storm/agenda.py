@@ -3,8 +3,10 @@
 from collections.abc import Mapping
 
 from nemesis.draws import weighted
+from nemesis.storm.compaction import likely_stimuli
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.memory import PLAYED, SURGE, TRANSFER
+from nemesis.storm.memory import NODE_RESTART, PLAYED, SURGE, TRANSFER
+from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.stimuli import Stimulus
 from nemesis.storm.tuning import (
@@ -16,6 +18,7 @@ from nemesis.storm.tuning import (
     EARLY_SHARE,
     NORMAL,
     SHARPNESS,
+    USUALLY,
 )
 
 _LADDERS = {SURGE: PERIODIC_WORK, TRANSFER: STATE_TRANSFER}
@@ -30,10 +33,15 @@ def is_climbing(scene: Scene, stimulus: str) -> bool:
 def early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
     """Sometimes one that is due, and otherwise "". Cheap episodes find most bugs, so they keep most of the time."""
     knowledge = scene.knowledge
+    # These are cheap, and traps and ladders depend on what they show.
+    surveys = [name for name in (NODE_RESTART, *likely_stimuli(scene)) if name in stimuli]
+    unseen = [name for name in surveys if name not in knowledge.known.observed]
+    if unseen and scene.dice.chance(USUALLY):
+        return unseen[0]
     plays = {name: knowledge.count(PLAYED + name) for name in stimuli}
     due = {name: 1 / (1 + plays[name]) ** SHARPNESS for name, part in stimuli.items() if plays[name] < part.early}
     # A ladder's attempts depend on each other, so they begin first.
-    if SURGE in stimuli and is_climbing(scene, SURGE):
+    if SURGE in stimuli and is_climbing(scene, SURGE) and Trait.COMPACTS_ON_REQUEST not in scene.traits:
         due[SURGE] = CENTRAL
     elif TRANSFER in stimuli and (is_climbing(scene, TRANSFER) or _has_few_transfers(scene)):
         due[TRANSFER] = NORMAL if plays[TRANSFER] else CENTRAL
@@ -50,8 +58,10 @@ def _is_affordable(scene: Scene, stimuli: Mapping[str, Stimulus]) -> bool:
 
 def prerequisite(scene: Scene, name: str, stimuli: Mapping[str, Stimulus]) -> str:
     """A stimulus whose sites must be learned before this one is played, or ""."""
-    observed = scene.knowledge.known.observed
-    return next((other for other in stimuli[name].after if other in stimuli and other not in observed), "")
+    shown = set(scene.knowledge.known.observed)
+    if Trait.COMPACTS_ON_REQUEST in scene.traits:
+        shown.add(SURGE)
+    return next((other for other in stimuli[name].after if other in stimuli and other not in shown), "")
 
 
 def _has_few_transfers(scene: Scene) -> bool:

@@ -14,6 +14,7 @@ from msgspec.structs import replace as replace_fields
 
 from nemesis.storm.agenda import early_stimulus, is_climbing, prerequisite
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
+from nemesis.storm.compaction import compacting_action
 from nemesis.storm.effects import SERVICE, failed_tries
 from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
@@ -130,6 +131,7 @@ def _due_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
 def _system_traits(scene: Scene) -> list[Trait]:
     holds = {
         Trait.NO_SURGES: not scene.has("surge"),
+        Trait.COMPACTS_ON_REQUEST: bool(compacting_action(scene)),
         Trait.THREADS: has_threads(scene.knowledge),
         Trait.NO_FAILOVER: not scene.offer.failover_ns,
         Trait.FAILOVER_UNSEEN: not scene.knowledge.failover_ns,

@@ -23,7 +23,7 @@ Visitors = Mapping[str, Collection[int]]
 NEW_LEADER = "a new leader"
 PROMOTED = "the election of a node that had caught up"
 SERVICE = "writes while a minority is away"
-_STATE = re.compile(r"snap|checkpoint|compact|state transfer|full ?(re)?sync|install", re.IGNORECASE)
+STATE_WORDS = re.compile(r"snap|checkpoint|compact|state transfer|full ?(re)?sync|install", re.IGNORECASE)
 _COPYING = re.compile(r"install|receiv|\bsen[dt]|transfer|download|fetch|full ?(re)?sync", re.IGNORECASE)
 
 
@@ -52,16 +52,18 @@ def _is_usual(knowledge: Knowledge, context: str, site: str) -> bool:
 
 
 def _is_periodic_work(knowledge: Knowledge, site: str) -> bool:
-    return changes_directory(site) or (_is_message(site, _STATE) and not _is_usual(knowledge, STEADY, site))
+    return changes_directory(site) or (_is_message(site, STATE_WORDS) and not _is_usual(knowledge, STEADY, site))
 
 
 def _announces_transfer(knowledge: Knowledge, site: str) -> bool:
-    return _is_message(site, _STATE) and _is_message(site, _COPYING) and not _is_usual(knowledge, NODE_RESTART, site)
+    return (
+        _is_message(site, STATE_WORDS) and _is_message(site, _COPYING) and not _is_usual(knowledge, NODE_RESTART, site)
+    )
 
 
 def _replaces_state(knowledge: Knowledge, site: str) -> bool:
     """Whether the site has to do with snapshots, and is no part of every recovery."""
-    if not (changes_directory(site) or _is_message(site, _STATE)) or _is_usual(knowledge, NODE_RESTART, site):
+    if not (changes_directory(site) or _is_message(site, STATE_WORDS)) or _is_usual(knowledge, NODE_RESTART, site):
         return False
     recovery = aftermath("kill")
     return site not in knowledge.sites_in(recovery) or knowledge.reliability(recovery, site) < tuning.SOMETIMES

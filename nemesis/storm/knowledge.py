@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from nemesis.draws import Draw
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
+from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import NODE_RESTART, PLAYED, QUIET, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles
 
 
@@ -85,7 +86,7 @@ class Knowledge:
         by accident in contexts that do not wait for it, so one sighting does not count there."""
         recordings = self.known.observed[context]
         sightings = min(recordings, self._sightings(context, site))
-        if context in (SURGE, QUIET):
+        if context in (SURGE, QUIET) or context.startswith(f"{ACTION} "):
             return sightings / (recordings + tuning.MINOR)
         return (sightings - 1) / recordings
 

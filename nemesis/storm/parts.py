@@ -72,6 +72,7 @@ class Trait(StrEnum):
 
     # Traits of the system and the run.
     NO_SURGES = "no surges"
+    COMPACTS_ON_REQUEST = "compacts on request"
     THREADS = "threads"
     NO_FAILOVER = "no failover"
     FAILOVER_UNSEEN = "failover unseen"

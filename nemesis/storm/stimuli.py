@@ -13,6 +13,7 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
 from nemesis.storm.comeback import comeback
+from nemesis.storm.compaction import compacting_action
 from nemesis.storm.endurance import growing_lag, large_batch, minority_away
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
@@ -234,6 +235,10 @@ def state_transfer(script: Script) -> Opening:
     # One snapshot is enough if the leader keeps no entries behind it, and a backlog contains two.
     attempt = STATE_TRANSFER.attempt(scene.knowledge, dice, guess_ns=script.backlog_ns() // 2)
     away_ns = attempt.length_ns + _without_quorum_ns(script)
+    compaction = compacting_action(scene)
+    if compaction:  # then the writes need only outnumber the entries that the leader keeps
+        script.act(compaction, LEADER, at_ns=attempt.length_ns)
+        away_ns += dice.short_ns
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)
     script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
     script.pile_up(attempt.length_ns)
@@ -244,7 +249,10 @@ def state_transfer(script: Script) -> Opening:
 
 
 def _change_members(script: Script, absent: str) -> None:
-    """Add or remove a member at the start of an outage, so that the absent node learns of that from a snapshot."""
+    """Add or remove a member at the start of an outage, so that the absent node learns of that from a snapshot.
+
+    That member may be the absent node itself, as when a node joins a cluster.
+    """
     scene, cluster, dice = script.scene, script.cluster, script.dice
     undoes = {name: undone for name, undone in scene.offer.undoes.items() if undone in scene.offer.removals()}
     if not undoes or not scene.has(ACTION) or Trait.LAGGING in scene.traits:
@@ -253,6 +261,7 @@ def _change_members(script: Script, absent: str) -> None:
     changes = {
         "add": CENTRAL if can_shrink or cluster.removed else NEVER,
         "remove": NORMAL if can_shrink else NEVER,
+        "join": MAJOR if len(cluster.members) >= SMALLEST_CLUSTER else NEVER,
         "none": MAJOR,
     }
     # A restart reads the members from the disk again, so the episodes without further faults suit this best.
@@ -265,7 +274,9 @@ def _change_members(script: Script, absent: str) -> None:
     if change == "remove":
         script.act(undoes[addition], node, at_ns=dice.time(FLASH))
         return
-    if cluster.removed:
+    if change == "join":
+        node = absent
+    if cluster.removed and change == "add":
         node = dice.pick(cluster.removed)
     else:
         script.act(undoes[addition], node, at_ns=-2 * dice.short_ns)
@@ -342,7 +353,13 @@ _INTRICATE = (Trait.INTRICATE, Trait.MINORITY_DOWN)
 STIMULI: dict[str, Stimulus] = {
     STEADY: Part(steady_load, weight=DOMINANT, traits=(Trait.FAULTLESS,)),
     QUIET: Part(quiet_period, weight=MINOR, traits=_WAITING, affinity={Trait.NO_SURGES: MORE}),
-    SURGE: Part(surge, weight=CENTRAL, needs=("surge",), traits=(Trait.FILLS_LOG, *_WAITING)),
+    SURGE: Part(
+        surge,
+        weight=CENTRAL,
+        needs=("surge",),
+        traits=(Trait.FILLS_LOG, *_WAITING),
+        affinity={Trait.COMPACTS_ON_REQUEST: LESS},
+    ),
     ELECTION: Part(election, weight=CENTRAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES,)),
     "leader churn": Part(
         leader_churn, weight=DOMINANT, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES, *_INTRICATE)
@@ -363,7 +380,7 @@ STIMULI: dict[str, Stimulus] = {
     ),
     "congestion": Part(congestion, weight=NORMAL, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE),
     "split": Part(split, weight=MINOR, needs=("partition",), min_nodes=PAIR, traits=_INTRICATE),
-    NODE_RESTART: Part(restart, weight=MINOR, needs=CRASHES, early=1),
+    NODE_RESTART: Part(restart, weight=MINOR, needs=CRASHES),
     "blackout": Part(blackout, weight=MINOR, needs=CRASHES, min_nodes=PAIR),
     "catch-up": Part(
         catch_up, weight=NORMAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.MINORITY_DOWN, Trait.RETRIED)

@@ -628,7 +628,7 @@ def test_the_wait_for_a_failover_is_bounded() -> None:
 def test_later_faults_are_long_enough_for_a_slow_system(names_leader: bool) -> None:
     models = [Model(failover_ns=6 * SECOND, names_leader=names_leader) for _ in range(3)]
     for seed, model in enumerate(models):
-        storm(model, seed, seconds=120)
+        storm(model, seed, seconds=180)
     assert sum(model.failovers() - 1 for model in models) >= 5  # beyond the one that is measured
 
 

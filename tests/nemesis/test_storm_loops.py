@@ -1,6 +1,7 @@
 """The search adapts to a system's thresholds, limits and rare steps. The model is that of ``test_storm.py``."""
 
 import dataclasses
+from collections import defaultdict
 
 import pytest
 from msgspec.structs import replace
@@ -89,6 +90,48 @@ def test_first_run_restarts_no_node_that_is_slow_to_start(calls):
     restarts = any(fault.kind in ("kill", "power") for fault in stored.faults)
     assert stored.final_power_cut == restarts == (calls == 100)
     assert not fitted(usual, Memory(episodes=1), starts_short=True).storm.spares_slow_starts
+
+
+class Compacting(Installing):
+    """The action "compact" replaces a file if it ``works``."""
+
+    def __init__(self, works):
+        super().__init__(600 * MILLISECOND)
+        self.works = works
+        self.compacting = []
+
+    def send_to_clients(self, word):
+        super().send_to_clients(word)
+        if self.works and word.startswith("act") and "compact" in word:
+            self.compacting.append(int(word.split()[-1]))
+
+    def _tick(self, scheduler):
+        super()._tick(scheduler)
+        while self.compacting:
+            node = self.compacting.pop()
+            self._reach(scheduler, node, self.sites.file_operation(node, "rename", "own.tmp", "snap"))
+
+
+def actions_of_transfers(plan):
+    """For each state transfer, the actions of its stimulus with their targets, and the node that is away."""
+    transfers = defaultdict(list)
+    for fault in plan.faults:
+        if "state transfer" in fault.scenario and fault.name == "stimulus":
+            transfers[fault.scenario].append((fault.params.get("name", "away"), fault.target))
+    return list(transfers.values())
+
+
+@pytest.mark.parametrize("works", [True, False])
+def test_state_transfer_asks_the_leader_to_compact_only_if_that_has_replaced_a_file(works):
+    plan = storm(Compacting(works), 1, offered=(*CRASHES_AND_LOAD, "action"), seconds=20)
+    assert {("compact", "agent:@leader") in actions for actions in actions_of_transfers(plan)} == {works}
+
+
+@pytest.mark.slow
+def test_node_that_needs_a_state_transfer_is_sometimes_a_new_member():
+    plan = storm(Compacting(works=True), 1, offered=(*CRASHES_AND_LOAD, "action"), seconds=150)
+    transfers = map(dict, actions_of_transfers(plan))
+    assert any(actions.get("remove") == actions.get("add") == actions["away"] for actions in transfers)
 
 
 def test_missing_state_transfer_is_reported():

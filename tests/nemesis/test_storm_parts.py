@@ -95,9 +95,9 @@ def test_surge_is_shorter_if_the_system_takes_snapshots_often(scene):
     def length_ns():
         return state_transfer(Script(scene, STIMULUS)).strike_ns
 
-    assert length_ns() >= tuning.USUAL_BACKLOG_NS
+    assert length_ns() >= tuning.USUAL_BACKLOG_NS / 2
     scene.knowledge.add(Memory(sites={SURGE: {"file:create snapshot": {LEADING: Hits(1, 50)}}}))
-    assert length_ns() < 1.5 * tuning.SHORTEST_BACKLOG_NS
+    assert length_ns() < tuning.SHORTEST_BACKLOG_NS
 
 
 def test_report_lists_risky_disk_states_and_the_yield_of_parts(scene, tmp_path):
