@@ -1,6 +1,7 @@
 """The search on a real program: sites as triggers, the memory of a campaign, and what it reports."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -66,8 +67,8 @@ def test_resumed_campaign_reuses_its_learned_sites_options_and_next_seed(campaig
 @pytest.mark.nightly
 @needs_virtual_time
 def test_summary_of_a_shrunk_failure_names_the_fault_injection_site(campaign):
-    assert "lost power" in (summary := harness.shrink(campaign.clusters[0].directory, confirm=0, explain=False).summary)
-    assert "`" in summary
+    summary = harness.shrink(campaign.clusters[0].directory, confirm=0, explain=False).summary
+    assert re.search(r"(lost power|was killed) (after|before) `\w+ [\w*.-]+", summary)  # a kill is the milder fault
 
 
 @pytest.mark.nightly
