@@ -26,8 +26,8 @@ unexport PYTHONDONTWRITEBYTECODE
 export PATH := $(PATH):$(CURDIR)/build/bin
 
 .DEFAULT_GOAL := help
-.PHONY: help set-up lock torture test test-slow journeys test-oldest test-newest check format docs site real-bugs gate baseline \
-	bench nightly test-toolchains power clean
+.PHONY: help set-up lock torture test test-slow journeys test-oldest test-newest check format docs pictures site real-bugs gate \
+	baseline bench nightly test-toolchains power clean
 
 help: ## print this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 20
@@ -70,6 +70,12 @@ docs: set-up ## regenerate the reference pages and tables in docs/
 	@$(BIN)/python -m harness.devtools.documents
 	@$(BIN)/python -m benchmarks --no-run
 
+pictures: set-up ## regenerate the sample report and the pictures in docs/ (needs tmux and Chromium)
+	@$(BIN)/python -m harness.devtools.documents.sample_report
+	@$(BIN)/python -m harness.devtools.screen_picture docs/make-torture.svg
+	@cp store/latest/timeline.png docs/timeline.png
+	@PATH="$$(.ci/debian-unstable):$$PATH" $(BIN)/python -m benchmarks.report_pictures
+
 site: set-up ## build the manual as a site in build/site/html; fail on a broken link
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt zensical
 	@$(BIN)/python -m harness.devtools.documents.site
@@ -110,7 +116,7 @@ nightly: set-up ## test other packages, toolchains and servers, find every plant
 	@.ci/install-programs --nightly
 	@$(BIN)/pip install --quiet --disable-pip-version-check kazoo
 	@$(MAKE) --no-print-directory test-oldest test-newest test-toolchains
-	@$(BIN)/pytest -q -m nightly
+	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)
 	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 2
 	@$(BIN)/python -m benchmarks.search findings etcd-paused-leader etcd-compaction-crash --trials 3 --limit 600

@@ -4,6 +4,8 @@ Only a leader uses all of that state, such as the list of members or the clients
 of its own, because the one before may have changed the members and the leader.
 """
 
+from collections.abc import Sequence
+
 from nemesis.storm.episode import FOLLOW_UP, Episode
 from nemesis.storm.memory import PLAYED
 from nemesis.storm.parts import Trait
@@ -22,10 +24,12 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
     return not is_routine or scene.dice.chance(EVENLY)
 
 
-def promotion(scene: Scene, node: str) -> Episode:
-    """Just enough voters restart, so that they follow no leader and their timers expire late. The others pause."""
+def promotion(scene: Scene, node: str, peers: Sequence[str]) -> Episode:
+    """Just enough voters restart, so that they follow no leader and their timers expire late. The others pause.
+
+    The voters are the first of the ``peers``.
+    """
     script = Script(scene, FOLLOW_UP)
-    peers = scene.cluster.peers_of(node)
     voters = len(scene.cluster.members) // 2
     script.crash(group(peers[:voters]), HEAD_START)
     kind = scene.kind("pause") or scene.kind("partition")

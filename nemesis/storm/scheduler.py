@@ -306,15 +306,17 @@ class StormScheduler(LivePlan):
     def _promote(self, node: int) -> Steps:
         """Another node may win the election, so try until this one leads."""
         name = self.names[node]
+        peers = [other for other in self.names if other != name and other not in self._operator.removed]
         for _ in range(tuning.PROMOTIONS):
             if self._leads(node) or name in self._operator.removed or not self._verified:
                 return
             scene = self._scene()
-            episode = promotion(scene, self._next_alias(name))
+            episode = promotion(scene, self._next_alias(name), [self._next_alias(peer) for peer in peers])
             if not episode.faults:
                 return
             yield from self._play(scene, episode, counts=False)
             note_effect(self._knowledge, PROMOTED, worked=self._leads(node))
+            peers.reverse()  # it may be unable to reach one of the voters
 
     def _leads(self, node: int) -> bool:
         return node == (self.backend.leader() if self._offer.names_leader else self.presumed_leader)

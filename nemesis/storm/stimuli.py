@@ -242,38 +242,40 @@ def state_transfer(script: Script) -> Opening:
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)
     script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
     script.pile_up(attempt.length_ns)
-    _change_members(script, node)
+    change = _change_members(script, node)
     _probe_on_return(script, node, away_ns)
-    counted = attempt if is_down and scene.has("surge") else None
+    # A node that fails to join gets no snapshot either, which says nothing about the length.
+    counted = attempt if is_down and scene.has("surge") and change != "join" else None
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script), attempt=counted)
 
 
-def _change_members(script: Script, absent: str) -> None:
+def _change_members(script: Script, absent: str) -> str:
     """Add or remove a member at the start of an outage, so that the absent node learns of that from a snapshot.
 
-    That member may be the absent node itself, as when a node joins a cluster.
+    That member may be the absent node itself, as when a node joins a cluster. Returns the kind of change.
     """
     scene, cluster, dice = script.scene, script.cluster, script.dice
     undoes = {name: undone for name, undone in scene.offer.undoes.items() if undone in scene.offer.removals()}
     if not undoes or not scene.has(ACTION) or Trait.LAGGING in scene.traits:
-        return
+        return "none"
+    can_join = len(cluster.members) >= SMALLEST_CLUSTER and Trait.UNDISTURBED not in scene.traits
     can_shrink = len(cluster.members) > SMALLEST_CLUSTER
     changes = {
         "add": CENTRAL if can_shrink or cluster.removed else NEVER,
         "remove": NORMAL if can_shrink else NEVER,
-        "join": MAJOR if len(cluster.members) >= SMALLEST_CLUSTER else NEVER,
+        "join": MAJOR if can_join else NEVER,
         "none": MAJOR,
     }
     # A restart reads the members from the disk again, so the episodes without further faults suit this best.
     is_best_chance = Trait.UNDISTURBED in scene.traits and changes["add"]
     change = "add" if is_best_chance else scene.choose("members", changes)
     if change == "none":
-        return
+        return change
     addition = dice.pick(list(undoes))
     node = dice.pick([node for node in cluster.followers if node != absent])
     if change == "remove":
         script.act(undoes[addition], node, at_ns=dice.time(FLASH))
-        return
+        return change
     if change == "join":
         node = absent
     if cluster.removed and change == "add":
@@ -281,6 +283,7 @@ def _change_members(script: Script, absent: str) -> None:
     else:
         script.act(undoes[addition], node, at_ns=-2 * dice.short_ns)
     script.act(addition, node, at_ns=dice.time(FLASH))
+    return change
 
 
 def _probe_on_return(script: Script, node: str, away_ns: int) -> None:

@@ -1,0 +1,69 @@
+"""Takes the manual's pictures of failed runs. Run it through `make pictures`; it needs Chromium and etcd 3.5."""
+
+import base64
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from benchmarks.children import ROOT
+from benchmarks.chromium import Browser
+
+DOCS = ROOT / "docs"
+WIDTH = 1100
+MARGIN = 20
+STALE_READ = {
+    "duration": "6s",
+    "workload": {"rate": 60, "pinned": True},
+    "faults": [{"kind": "partition", "target": "leader", "at": "2s", "duration": "3s"}],
+}
+DEAD_STREAM = ROOT / "benchmarks/hunt/etcd-dead-stream/plan.json"
+COUNTEREXAMPLE_BOX = """(() => {
+    const section = document.querySelector("#counterexample").getBoundingClientRect();
+    const top = document.querySelector("#counterexample h3").getBoundingClientRect().top;
+    return {x: section.left + scrollX, y: top + scrollY, width: section.width, height: section.bottom - top};
+})()"""
+
+
+def failed_run(store: Path, plan: Path, *options: str) -> Path:
+    """Run the plan in virtual time, and return the run's directory."""
+    command = [sys.executable, "-m", "harness", "run", "--backend=virtual", f"--plan={plan}", f"--store={store}"]
+    done = subprocess.run([*command, *options], capture_output=True, text=True, check=False)
+    if done.returncode != 1:
+        raise SystemExit(f"{plan} should fail, but ended with code {done.returncode}:\n{done.stdout}{done.stderr}")
+    return store / "latest"
+
+
+def counterexample_picture(report: Path, profile: Path) -> bytes:
+    browser = Browser("chromium", profile)
+    try:
+        browser.open(report, width=WIDTH)
+        box = browser.run(COUNTEREXAMPLE_BOX)
+        clip = {
+            "x": box["x"] - MARGIN,
+            "y": box["y"] - MARGIN // 2,
+            "width": box["width"] + 2 * MARGIN,
+            "height": box["height"] + MARGIN,
+            "scale": 1,
+        }
+        return base64.b64decode(browser.call("Page.captureScreenshot", clip=clip, captureBeyondViewport=True)["data"])
+    finally:
+        browser.close()
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
+        scratch = Path(folder)
+        plan = scratch / "plan.json"
+        plan.write_text(json.dumps(STALE_READ), encoding="utf-8")
+        run = failed_run(scratch / "raft", plan, "--system=raft_kv --bug read-without-quorum", "--seed=1")
+        (DOCS / "failure.png").write_bytes(counterexample_picture(run / "report.html", scratch / "profile"))
+
+        run = failed_run(scratch / "etcd", DEAD_STREAM, "--system=etcd", "--set=recovery=prompt")
+        shutil.copyfile(run / "timeline.png", DOCS / "case-study.png")
+
+
+if __name__ == "__main__":
+    main()
