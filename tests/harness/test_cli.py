@@ -859,7 +859,8 @@ def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text("print('loaded')\n" + BUGS.replace("return True", talks))
     (tmp_path / "plan.json").write_bytes(encode_plan(small()))
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
-    for words in (["simulate", "--runs", "1", "--jobs", "1"], ["replay", "plan.json"], ["replay", "nothing.json"]):
+    simulate = ["simulate", "--runs", "1", "--jobs", "1", "--shrink-for", "2s"]
+    for words in (simulate, ["replay", "plan.json"], ["replay", "nothing.json"]):
         ended = subprocess.run(
             [*TORTURE, *words, "--mutant", "bugs.py:MINE", "--json"],
             cwd=tmp_path,

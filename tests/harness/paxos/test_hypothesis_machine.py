@@ -36,7 +36,7 @@ class TestSnapshots(machine_of(BUSY).TestCase):  # type: ignore[misc]
 
 
 @pytest.mark.parametrize(
-    "examples", [pytest.param(60, marks=pytest.mark.slow), pytest.param(300, marks=pytest.mark.nightly)]
+    "examples", [pytest.param(30, marks=pytest.mark.slow), pytest.param(300, marks=pytest.mark.nightly)]
 )
 @pytest.mark.parametrize("plan", [SMALL, CLASSIC, BUSY], ids=["collapsed", "classic", "snapshots"])
 def test_hypothesis_finds_no_violation_in_the_correct_paxos(plan: object, examples: int) -> None:

@@ -152,8 +152,8 @@ def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(lockstep, see
 @pytest.mark.parametrize(
     "seeds",
     [
-        *(pytest.param(range(start, start + 10), marks=pytest.mark.slow) for start in range(4, 44, 10)),
-        *(pytest.param(range(start, start + 40), marks=pytest.mark.nightly) for start in range(44, 204, 40)),
+        *(pytest.param(range(start, start + 10), marks=pytest.mark.slow) for start in range(4, 24, 10)),
+        *(pytest.param(range(start, start + 45), marks=pytest.mark.nightly) for start in range(24, 204, 45)),
     ],
     ids=str,
 )
