@@ -21,10 +21,12 @@ STALE_READ = {
 }
 DEAD_STREAM = ROOT / "benchmarks/hunt/etcd-dead-stream/plan.json"
 COUNTEREXAMPLE_BOX = """(() => {
-    const section = document.querySelector("#counterexample").getBoundingClientRect();
-    const top = document.querySelector("#counterexample h3").getBoundingClientRect().top;
-    return {x: section.left + scrollX, y: top + scrollY, width: section.width, height: section.bottom - top};
+    const title = document.querySelector("#counterexample h3").getBoundingClientRect();
+    const caption = document.querySelector("#counterexample .stepper").previousElementSibling;
+    const height = caption.getBoundingClientRect().top - title.top;
+    return {x: title.left + scrollX, y: title.top + scrollY, width: title.width, height};
 })()"""
+"""From the title down to the space-time diagram, which would make the picture too long."""
 
 
 def failed_run(store: Path, plan: Path, *options: str) -> Path:
@@ -45,7 +47,7 @@ def counterexample_picture(report: Path, profile: Path) -> bytes:
             "x": box["x"] - MARGIN,
             "y": box["y"] - MARGIN // 2,
             "width": box["width"] + 2 * MARGIN,
-            "height": box["height"] + MARGIN,
+            "height": box["height"],
             "scale": 1,
         }
         return base64.b64decode(browser.call("Page.captureScreenshot", clip=clip, captureBeyondViewport=True)["data"])

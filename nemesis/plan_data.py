@@ -302,6 +302,7 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     The system's `leader` is always called once a second, when an event has ended a fault, after a verification, and up
     to 20 times a second while a fault waits for a new leader. Unless this is set, it is also called that often before
     and during each fault, and while no node leads.
+    A ``storm`` always sets it.
     """
     end_early: bool = False
     """With `storm`, generate no more episodes once the run has a violation.

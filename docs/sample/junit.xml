@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites tests="15" failures="8" errors="0" time="5.505">
+<testsuites tests="15" failures="8" errors="0" skipped="0" time="5.505">
   <testsuite name="sample.simulated" tests="15" failures="8" errors="0" skipped="0" time="5.505">
     <properties>
       <property name="verdict" value="FAIL" />
