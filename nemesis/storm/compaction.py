@@ -1,6 +1,6 @@
 """Finds an operator action that makes a node take a snapshot, which otherwise costs a long surge of writes.
 
-An action's name only makes the search try it early. It is used once it has been seen to replace or remove files.
+Only actions whose names suggest a snapshot are considered. One is used once it has created, replaced or removed a file.
 """
 
 from nemesis.phases import changes_directory
