@@ -10,13 +10,12 @@ As in openat(2), ``directory`` is the descriptor at which a relative path starts
 import os
 import struct
 
-from harness.backends.virtual.calls.paths import AT_CWD, path_at
+from harness.backends.virtual.calls.paths import AT_CWD, AT_NO_FOLLOW, path_at
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
 from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.messages import BOOT_NS
 
-_NO_FOLLOW = 0x100  # AT_SYMLINK_NOFOLLOW
 # Special values in place of the nanoseconds
 _UTIME_NOW = 2**30 - 1
 _UTIME_OMIT = 2**30 - 2
@@ -56,7 +55,7 @@ def set_times_in_nanoseconds(thread: Thread, directory: int, address: int, times
             return UNLOGGED
         if nanoseconds != _UTIME_NOW:
             time_ns = seconds * 10**9 + nanoseconds
-    follow = not flags & _NO_FOLLOW
+    follow = not flags & AT_NO_FOLLOW
     _note_modified(thread, path_at(thread, directory, address, follow), time_ns, follow)
     return UNLOGGED
 

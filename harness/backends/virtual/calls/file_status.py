@@ -1,12 +1,15 @@
 """stat, statx and statfs.
 
 The kernel executes the call, and the tracer overwrites what would differ between runs: timestamps, device and inode
-numbers, and free space. ``table.py`` explains the handlers' arguments and results.
+numbers, and free space. That takes a ptrace stop, and an interpreter asks hundreds of times while it starts. So the
+tracer makes the call itself where it is sure to get the same answer. ``table.py`` explains the handlers' arguments and
+results.
 
 As in openat(2), ``directory`` is the descriptor at which a relative path starts. ``address`` points to the path; null
 means that descriptor itself. ``number`` is an inode number.
 """
 
+import ctypes
 import os
 import stat
 import struct
@@ -15,13 +18,14 @@ from typing import NamedTuple
 
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.virtual.calls.descriptor_lookup import describe
-from harness.backends.virtual.calls.paths import AT_CWD, path_at
+from harness.backends.virtual.calls.paths import AT_CWD, AT_EMPTY_PATH, AT_NO_FOLLOW, path_at, tracer_path
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.kernel import x86_64
-from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
+from harness.backends.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS, Result
 from harness.backends.virtual.kernel.devices import CHANGING, stable_device
 from harness.backends.virtual.kernel.machine import Machine
+from harness.backends.virtual.kernel.seccomp import libc
 from harness.backends.virtual.kernel.tracee import Thread, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.messages import BOOT_NS
@@ -37,6 +41,9 @@ _NAMELESS_DEVICE = 1
 _MOUNT_ID = 1
 """Arbitrary, but the same in every run."""
 _PROC_ROOT_INODE = 1
+_MOST_FOUND_FILES = 1000
+_FILE_IDENTITY = slice(16)
+"""The device and the inode number in a `struct stat`."""
 _TIME_BYTES = 16
 """The size of a timestamp with its padding."""
 _TIME = struct.Struct("qi")
@@ -57,11 +64,14 @@ _STATX_MODIFIED = _STATX_TIMES + 3 * _TIME_BYTES
 _STATX_DEVICE = 136
 
 
-def _may_change(thread: Thread, directory: int, address: int) -> bool:
+def _path(thread: Thread, address: int) -> bytes:
+    return thread.read_path(address) if address else b""
+
+
+def _may_change(thread: Thread, directory: int, path: bytes) -> bool:
     """Whether the file's status may differ between runs. That of the host's installed files does not."""
     if thread.machine.image:
         return True
-    path = thread.read_path(address) if address else b""
     if not path and signed(directory) != AT_CWD:
         return not describe(thread, signed(directory)).is_host_file
     return not path.startswith(b"/") or path.startswith(CHANGING)
@@ -120,34 +130,73 @@ def _deterministic_status(thread: Thread, directory: int, address: int, mode: in
 
 
 @handles("newfstatat")
-def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int) -> Result:
-    if _may_change(thread, directory, address) and thread.execute_call() == 0:
+def status_at(thread: Thread, directory: int, address: int, buffer: int, flags: int, *_: int) -> Result:
+    path = _path(thread, address)
+    if not _may_change(thread, directory, path):
+        return UNLOGGED
+    # A ptrace stop also lets the thread take a pending signal of its process.
+    data = None if thread.process.signals_sent else _status_from_tracer(thread, directory, path, flags)
+    if data is not None:
+        _show_status(thread, directory, address, buffer, data)
+        return UNLOGGED_SUCCESS
+    if thread.execute_call() == 0:
         data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
-        device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
-        _show_owner(thread, data, _STAT_OWNER, device, number)
-        real = _Status(device, number, links, _read_time(data, _STAT_MODIFIED), _read_time(data, _STAT_CHANGED))
-        shown = _deterministic_status(thread, directory, address, mode, real)
-        x86_64.STAT_HEAD.pack_into(data, 0, shown.device, shown.number, shown.links, mode)
-        _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, shown.device, shown.number)
-        # Access, modification, change
-        _write_times(data, x86_64.STAT_TIMES, (shown.modified_ns, shown.modified_ns, shown.changed_ns))
-        thread.write(buffer, bytes(data))
+        found = thread.process.found_files
+        if path.startswith(b"/") and len(found) < _MOST_FOUND_FILES:
+            found[path] = bytes(data[_FILE_IDENTITY])
+        _show_status(thread, directory, address, buffer, data)
     return UNLOGGED
+
+
+def _status_from_tracer(thread: Thread, directory: int, path: bytes, flags: int) -> bytearray | None:
+    """The real status of a descriptor, or of a file that the process has found at this path before; otherwise None.
+
+    The tracer has other permissions, and links may lead it elsewhere. So it cannot be trusted with a new path.
+    """
+    process = thread.process
+    if path in process.found_files:
+        data = _own_status(AT_CWD, tracer_path(thread, directory, path), flags)
+        return data if data is not None and data[_FILE_IDENTITY] == process.found_files[path] else None
+    if path or (own_fd := process.borrow(directory)) < 0:
+        return None
+    data = _own_status(own_fd, path, flags)
+    os.close(own_fd)
+    return data
+
+
+def _own_status(directory: int, path: bytes, flags: int) -> bytearray | None:
+    status = ctypes.create_string_buffer(x86_64.STAT_SIZE)
+    has_failed = libc.syscall(NUMBERS["newfstatat"], directory, path, status, signed(flags))
+    return None if has_failed else bytearray(status.raw)
+
+
+def _show_status(thread: Thread, directory: int, address: int, buffer: int, data: bytearray) -> None:
+    """Write the real status ``data`` to the program's buffer, without what would differ between runs."""
+    device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
+    _show_owner(thread, data, _STAT_OWNER, device, number)
+    real = _Status(device, number, links, _read_time(data, _STAT_MODIFIED), _read_time(data, _STAT_CHANGED))
+    shown = _deterministic_status(thread, directory, address, mode, real)
+    x86_64.STAT_HEAD.pack_into(data, 0, shown.device, shown.number, shown.links, mode)
+    _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, shown.device, shown.number)
+    # Access, modification, change
+    _write_times(data, x86_64.STAT_TIMES, (shown.modified_ns, shown.modified_ns, shown.changed_ns))
+    thread.write(buffer, bytes(data))
 
 
 @handles("stat", "lstat")
 def status_by_path(thread: Thread, address: int, buffer: int, *_: int) -> Result:
-    return status_at(thread, AT_CWD, address, buffer)
+    flags = AT_NO_FOLLOW if thread.syscall == NUMBERS["lstat"] else 0
+    return status_at(thread, AT_CWD, address, buffer, flags)
 
 
 @handles("fstat")
 def status_by_descriptor(thread: Thread, fd: int, buffer: int, *_: int) -> Result:
-    return status_at(thread, fd, address=0, buffer=buffer)
+    return status_at(thread, fd, address=0, buffer=buffer, flags=AT_EMPTY_PATH)
 
 
 @handles("statx")
 def extended_status(thread: Thread, directory: int, address: int, flags: int, mask: int, buffer: int, _: int) -> Result:
-    if _may_change(thread, directory, address) and thread.execute_call() == 0:
+    if _may_change(thread, directory, _path(thread, address)) and thread.execute_call() == 0:
         data = bytearray(thread.read(buffer, _STATX_SIZE))
         links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))

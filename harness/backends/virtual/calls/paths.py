@@ -10,6 +10,8 @@ import re
 from harness.backends.virtual.kernel.tracee import Thread, signed
 
 AT_CWD = -100
+AT_NO_FOLLOW = 0x100
+AT_EMPTY_PATH = 0x1000
 
 _MAX_LINKS = 40
 _NAMELESS = re.compile(rb"\w+:\[\w+\]|/dev/pts/\d+")

@@ -11,7 +11,7 @@ import struct
 from collections.abc import Callable
 from functools import partial
 
-from harness.backends.virtual.calls.paths import AT_CWD, resolved_path
+from harness.backends.virtual.calls.paths import AT_CWD, AT_EMPTY_PATH, AT_NO_FOLLOW, resolved_path
 from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
 from harness.backends.virtual.kernel import seccomp
 from harness.backends.virtual.kernel.identity import Identity, Ids, Owner, require_among, updated
@@ -19,8 +19,6 @@ from harness.backends.virtual.kernel.tracee import Thread, signed, unsigned
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 
 GROUPS_MAX = 65_536
-_NO_FOLLOW = 0x100
-_EMPTY_PATH = 0x1000
 _CAP_SETGID = 1 << 6
 
 
@@ -101,9 +99,9 @@ def _chown_descriptor(thread: Thread, fd: int, user: int, group: int, *_: int) -
 
 def _chown_at(thread: Thread, directory: int, address: int, user: int, group: int, flags: int, *_: int) -> int:
     path = thread.read_path(address)
-    if not path and not flags & _EMPTY_PATH:
+    if not path and not flags & AT_EMPTY_PATH:
         return -errno.ENOENT
-    follow = not path or not flags & _NO_FOLLOW
+    follow = not path or not flags & AT_NO_FOLLOW
     status = os.stat(resolved_path(thread, directory, path, follow), follow_symlinks=follow)  # noqa: PTH116
     return _set_owner(thread, status, user, group)
 
@@ -129,7 +127,7 @@ _BY_NAME: dict[str, Handler] = {
     "fchown": _chown_descriptor,
     "fchownat": _chown_at,
     "chown": lambda thread, path, user, group, *_: _chown_at(thread, AT_CWD, path, user, group, 0),
-    "lchown": lambda thread, path, user, group, *_: _chown_at(thread, AT_CWD, path, user, group, _NO_FOLLOW),
+    "lchown": lambda thread, path, user, group, *_: _chown_at(thread, AT_CWD, path, user, group, AT_NO_FOLLOW),
 }
 HANDLERS = {NUMBERS[name]: handler for name, handler in _BY_NAME.items()}
 """None of these waits. As when the kernel executes them, they take no virtual time and are not logged."""

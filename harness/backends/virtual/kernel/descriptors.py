@@ -25,6 +25,8 @@ returns one of these. A handler may also raise OSError to fail the call with tha
 """
 UNLOGGED = object()
 """A handler result: let the kernel execute the call, without advancing virtual time or adding a row to the call log."""
+UNLOGGED_SUCCESS = object()
+"""The same for a call that the handler has carried out itself. The program gets the result 0."""
 
 # The ``flags`` of ``Description.read`` and ``write`` are those of recv(2) and send(2).
 NO_FLAGS = 0

@@ -138,6 +138,8 @@ class Process:
         self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
         self.files: dict[int, Description] = {}
         """The open descriptors that the process has used at least once."""
+        self.found_files: dict[bytes, bytes] = {}
+        """Absolute path -> the device and inode that the process has last found there; see ``file_status.py``."""
         self.last_files: list[int] = []
         """Duplicates of the process's descriptors, which the tracer holds open while the process exits."""
         self.futexes: dict[int, list[Thread]] = {}

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.backends.virtual.disk.node_disk import DiskFile
-from harness.backends.virtual.kernel.descriptors import UNLOGGED
+from harness.backends.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS
 from harness.backends.virtual.kernel.tracee import Process, Thread, signed
 from harness.backends.virtual.kernel.x86_64 import NAMES, RESULT
 from harness.backends.virtual.messages import FOLDERS
@@ -219,6 +219,8 @@ def _is_interesting(thread: Thread, name: str, arguments: Sequence[int]) -> bool
 
 def _real_result(thread: Thread, name: str, result: object) -> object:
     """A pending trigger may kill the node before the kernel executes the call, so its result stays unknown then."""
+    if result is UNLOGGED_SUCCESS:
+        return 0
     is_left_to_kernel = result is None or result is UNLOGGED
     if thread.notification is None:
         return thread.registers[RESULT]

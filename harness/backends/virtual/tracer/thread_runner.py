@@ -20,7 +20,7 @@ from harness.backends.virtual.calls import HANDLERS, observed_reads, refuse, use
 from harness.backends.virtual.kernel import outside_signals, x86_64
 from harness.backends.virtual.kernel.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.kernel.descriptors import UNLOGGED
+from harness.backends.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS
 from harness.backends.virtual.kernel.injected_code import (
     DEFERRABLE_CALLS,
     DEFERRED_BYTES,
@@ -205,8 +205,8 @@ class ThreadRunner:
                 machine.observer.call_returns(thread, (a, b, c, d, e, f), result)
             if supervisor.print_call is not None:
                 supervisor.print_call(thread, (a, b, c, d, e, f), result)
-            if result is UNLOGGED:
-                result = None
+            if result is UNLOGGED or result is UNLOGGED_SUCCESS:
+                result = None if result is UNLOGGED else 0
                 unlogged += 1
                 continue
             scheduler.now = now = scheduler.now + CALL_NS

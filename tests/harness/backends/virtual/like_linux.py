@@ -1,5 +1,5 @@
 """Programs that state how Linux behaves. ``python like_linux.py`` runs each in a new process, and prints the outcomes."""
-# ruff: noqa: PTH102, PTH103, PTH104, PTH115, PTH116, PTH123 (these programs are about system calls)
+# ruff: noqa: PTH102, PTH100, PTH103, PTH104, PTH115, PTH116, PTH123, PTH211 (these programs are about system calls)
 
 import ctypes
 import errno
@@ -12,6 +12,7 @@ import select
 import signal
 import socket
 import struct
+import tempfile
 import termios
 import threading
 import time
@@ -560,6 +561,30 @@ def like_linux_files():
     os.utime("g", (5, 7))
     assert os.stat("c/f").st_mtime == 7
     assert error_of(os.rmdir, "c") == errno.ENOTEMPTY
+
+
+def like_linux_repeated_stat_sees_each_change():
+    file, link = os.path.abspath("file"), os.path.abspath("link")
+    fd = os.open(file, os.O_CREAT | os.O_WRONLY)
+    os.symlink(file, link)
+    first = os.stat(link)
+    assert first == os.stat(link) == os.fstat(fd) != os.lstat(link)
+    assert first.st_mtime_ns == os.stat(link).st_mtime_ns == os.fstat(fd).st_mtime_ns
+    os.write(fd, b"abc")
+    assert os.stat(file).st_size == os.stat(file).st_size == 3
+    os.rename(file, "old")
+    assert error_of(os.stat, file) == error_of(os.stat, link) == errno.ENOENT
+
+
+def like_linux_repeated_stat_follows_links_within_the_node():
+    """Each node has its own /tmp, and the tracer has another."""
+    link = os.path.abspath("link")
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
+        os.symlink("/tmp", link)
+        first = os.stat(link)
+        assert first.st_ino == os.stat(link).st_ino == os.stat(f"{directory}/..").st_ino
+        assert first.st_nlink == os.stat(link).st_nlink
+        assert first.st_dev == os.stat(link).st_dev
 
 
 def like_linux_failed_utimensat_changes_no_time():
