@@ -17,8 +17,10 @@ Rules
 """
 
 import signal
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from itertools import takewhile
+from operator import attrgetter
 
 from msgspec.structs import replace
 
@@ -248,8 +250,10 @@ def _describe_exit(ended: Exit) -> str:
 
 def _reason(case: Case, ended: Exit) -> str:
     """The line that says why the process stopped, or ""."""
-    own_lines = (line for line in case.logs.lines if line.source == ended.node)
-    recent = [line.text for line in own_lines if -_REASON_NS <= line.time_ns - ended.time_ns <= _ROUNDING_NS]
+    lines = case.logs.lines
+    first = bisect_left(lines, ended.time_ns - _REASON_NS, key=attrgetter("time_ns"))
+    end = bisect_right(lines, ended.time_ns + _ROUNDING_NS, key=attrgetter("time_ns"))
+    recent = [line.text for line in lines[first:end] if line.source == ended.node]
     return abridged(runtime_errors.reason(recent or ended.output.strip().splitlines()), QUOTED_CHARACTERS)
 
 

@@ -5,10 +5,10 @@ Nothing here excuses wrong data. All times are on the record's clock.
 
 import math
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
-from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of, note, restarts
+from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, Downtime, hits, node_of, note, restarts
 from harness.checkers.case import Case
 from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.rows import FaultEvent, joint_evidence
@@ -31,12 +31,13 @@ class DiskFault(NamedTuple):
     evidence: dict[str, Any]
 
 
-def _faults_on(case: Case, name: str, time_ns: float) -> Iterator[DiskFault]:
-    """The faults that had been injected into the node by then."""
-    for begin in case.faults:
+def _faults_on(case: Case, name: str, time_ns: float, kinds: Collection[str]) -> Iterator[DiskFault]:
+    """The faults of these kinds that had been injected into the node by then."""
+    rows = [row for row in case.faults if row.kind in kinds]
+    for begin in rows:
         if begin.edge != "begin" or begin.time_ns - _RECORDING_DELAY_NS > time_ns or not hits(begin, name):
             continue
-        ends = [row for row in case.faults if _ends(row, begin)]
+        ends = [row for row in rows if _ends(row, begin)]
         evidence = joint_evidence([begin, *ends])
         if not any(key in evidence for key in NOT_LANDED):
             end_ns = max((row.time_ns for row in ends), default=math.inf)
@@ -49,11 +50,8 @@ def _ends(row: FaultEvent, begin: FaultEvent) -> bool:
 
 def damages(case: Case, name: str, time_ns: float) -> list[DiskFault]:
     """The faults that had damaged the node's files by then."""
-    return [fault for fault in _faults_on(case, name, time_ns) if _has_damaged(fault, node_of(name))]
-
-
-def _has_damaged(fault: DiskFault, node: str) -> bool:
-    return fault.kind in LOSES_DATA and node not in fault.evidence.get("intact", ())
+    faults = _faults_on(case, name, time_ns, LOSES_DATA)
+    return [fault for fault in faults if node_of(name) not in fault.evidence.get("intact", ())]
 
 
 def lasting_damage(case: Case, name: str, time_ns: int) -> DiskFault | None:
@@ -86,19 +84,21 @@ def damaged_majority(case: Case, time_ns: int) -> list[str]:
 
 def io_errors(case: Case, name: str, time_ns: float) -> list[DiskFault]:
     """The faults that had made a call of the node fail by then."""
-    faults = (fault for fault in _faults_on(case, name, time_ns) if fault.kind in IO_ERRORS)
+    faults = _faults_on(case, name, time_ns, IO_ERRORS)
     return [fault for fault in faults if fault.evidence.get(AFFECTED_CALLS, {}).get(node_of(name), True)]
 
 
 def fatal_io_error(case: Case, name: str, time_ns: int, output: str) -> DiskFault | None:
     """The fault for whose I/O error the process may stop at that time, after printing ``output``."""
-    for fault in io_errors(case, name, time_ns):
+    faults = io_errors(case, name, time_ns)
+    downtimes = restarts(case, name) if faults else []
+    for fault in faults:
         is_prompt = time_ns <= fault.end_ns + REACTION_NS
-        if (is_prompt or DISK_ERROR.search(output)) and not _is_later_process(case, name, fault, time_ns):
+        if (is_prompt or DISK_ERROR.search(output)) and not _is_later_process(downtimes, fault, time_ns):
             return fault
     return None
 
 
-def _is_later_process(case: Case, name: str, fault: DiskFault, time_ns: int) -> bool:
+def _is_later_process(downtimes: list[Downtime], fault: DiskFault, time_ns: int) -> bool:
     """Whether the process that runs at that time was started when the disk worked again."""
-    return any(down_ns <= time_ns and fault.end_ns <= up_ns <= time_ns for down_ns, up_ns in restarts(case, name))
+    return any(down_ns <= time_ns and fault.end_ns <= up_ns <= time_ns for down_ns, up_ns in downtimes)

@@ -1,8 +1,9 @@
 """How common runtimes report a bug in their output: panics, failed assertions and sanitizer reports."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
+from weakref import WeakSet
 
 from msgspec.structs import replace
 
@@ -60,20 +61,21 @@ SIGNATURES = (
 _REASONS = tuple(
     re.compile(pattern)
     for pattern in (
-        "|".join(signature.pattern for signature in SIGNATURES),
         r"\w(Exception|Error): ",
         r"""\b(FATAL|PANIC|CRITICAL|ERROR)\b|(?i:\b(fatal|panic|error)[:\]]|level"?[=:]"?(fatal|panic|error))""",
         r"(?i)\b(fatal|panic|error)\b",
         r"\S",
     )
 )
-"""Patterns of a line that says why a program stopped, from the most to the least reliable."""
+"""Further patterns of a line that says why a program stopped, from the most to the least reliable."""
 _PROGRAMMING_ERROR = re.compile(
     rf"^panic: runtime error: |Segmentation fault|by signal:? 11\b|^Exception in thread .*({JAVA_BUGS})"
     r"|^index out of bounds: |: index out of bounds: "  # Rust
     rf"|^( +\| )?{python_tracebacks.PROGRAMMING_ERROR}",
     re.MULTILINE,
 )
+_WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
+"""The checks between a run's episodes ask about the same files again and again."""
 
 
 def is_programming_error(output: str) -> bool:
@@ -83,6 +85,17 @@ def is_programming_error(output: str) -> bool:
 
 def reports(file: LogFile) -> Iterator[Report]:
     """The reports of bugs in one log file, in order."""
+    if file in _WITHOUT_REPORTS:
+        return
+    is_clean = True
+    for report in _find_reports(file):
+        is_clean = False
+        yield report
+    if is_clean:
+        _WITHOUT_REPORTS.add(file)
+
+
+def _find_reports(file: LogFile) -> Iterator[Report]:
     patterns = [(kind, re.compile(pattern)) for kind, substring, pattern in SIGNATURES if substring in file.text]
     announcements = [text for text in python_tracebacks.ANNOUNCEMENTS if text in file.text]
     if not patterns and not announcements:
@@ -107,12 +120,17 @@ def reports(file: LogFile) -> Iterator[Report]:
 def reason(lines: Sequence[str]) -> str:
     """The message that most likely says why a program stopped: the last one that the most reliable pattern matches."""
     texts = list(map(python_tracebacks.without_margin, lines))
-    for pattern in _REASONS:
+    tests: list[Callable[[str], object]] = [_has_signature, *(pattern.search for pattern in _REASONS)]
+    for says_why in tests:
         for index in reversed(range(len(texts))):
-            if pattern.search(texts[index]):
+            if says_why(texts[index]):
                 message = texts[_message_at(texts, python_tracebacks.culprit_around(lines, index))]
                 return " ".join(line.strip() for line in message)
     return ""
+
+
+def _has_signature(line: str) -> bool:
+    return any(substring in line and re.search(pattern, line) for _, substring, pattern in SIGNATURES)
 
 
 def _message_at(lines: Sequence[str], index: int) -> slice:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from functools import cached_property
 from operator import attrgetter
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
@@ -50,6 +51,7 @@ class LogFile:
         self.node, _, self.process = source.partition(".")
         self.incarnation = incarnation
         self._offset_ns = offset_ns
+        self._hits: dict[re.Pattern[str], list[tuple[LogLine, re.Match[str]]]] = {}
         text = path.read_bytes().decode("utf-8", "replace").replace("\r\n", "\n")
         self.text = COLOUR.sub("", text) if "\x1b" in text else text
 
@@ -76,6 +78,11 @@ class LogFile:
 
     def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
+        if pattern not in self._hits:
+            self._hits[pattern] = list(self._search(pattern))
+        return iter(self._hits[pattern])
+
+    def _search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         for stamp, text in self._rows:
             match = pattern.search(text)
             if match and text[-1:] == "\n" and len(text) < LONGEST_LINE:
@@ -91,13 +98,31 @@ def _ending_by_zero(start_up: list[tuple[str, str]]) -> list[tuple[str, str]]:
     return [(f"{float(stamp) - shift_s:.9f}", text) for stamp, text in start_up]
 
 
-class Logs:
-    """The output of all nodes of a run. ``offset_ns`` is added to every stamp."""
+class _Version(NamedTuple):
+    """A ``LogFile`` is the same as long as these are."""
 
-    def __init__(self, directory: Path, offset_ns: int = 0) -> None:
+    path: Path
+    size: int
+    modified_ns: int
+    offset_ns: int
+
+
+class Logs:
+    """The output of all nodes of a run. ``offset_ns`` is added to every stamp.
+
+    ``earlier`` was read from the same run while it went on. Its files that have not changed since are not parsed again.
+    """
+
+    def __init__(self, directory: Path, offset_ns: int = 0, earlier: "Logs | None" = None) -> None:
         named = ((path, _FILE_NAME.fullmatch(path.name)) for path in (directory / "logs").glob("*.log"))
         files = sorted((name["source"], int(name["incarnation"]), path) for path, name in named if name)
-        self.files = [LogFile(path, source, incarnation, offset_ns) for source, incarnation, path in files]
+        known = earlier._by_version if earlier else {}
+        self._by_version: dict[_Version, LogFile] = {}
+        for source, incarnation, path in files:
+            status = path.stat()
+            version = _Version(path, status.st_size, status.st_mtime_ns, offset_ns)
+            self._by_version[version] = known.get(version) or LogFile(path, source, incarnation, offset_ns)
+        self.files = list(self._by_version.values())
 
     @cached_property
     def lines(self) -> list[LogLine]:
