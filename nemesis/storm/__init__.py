@@ -14,6 +14,7 @@ one. ``memory`` holds what the campaign has seen and tried, and ``tuning`` the c
 
 The search adapts to the program. ``effects`` checks what a stimulus has achieved, ``ladders`` lengthens it until that
 is enough, ``sizes`` and ``fitting`` find the system's limits, and ``traps`` keeps faults armed at its rare steps.
+``transfer_sweep`` tests those of a state transfer one fault kind at a time.
 
 Measure every change with ``python -m benchmarks.search compare``. A mechanism without a measured benefit goes.
 """

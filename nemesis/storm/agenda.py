@@ -9,12 +9,11 @@ from nemesis.storm.memory import NODE_RESTART, PLAYED, SURGE, TRANSFER
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.stimuli import Stimulus
+from nemesis.storm.transfer_sweep import due_test, tests_begun
 from nemesis.storm.tuning import (
     CENTRAL,
     EARLY_ALLOWANCE,
     EARLY_CHANCE,
-    EARLY_COST,
-    EARLY_EFFECTS,
     EARLY_SHARE,
     NORMAL,
     SHARPNESS,
@@ -43,8 +42,10 @@ def early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
     # A ladder's attempts depend on each other, so they begin first.
     if SURGE in stimuli and is_climbing(scene, SURGE) and Trait.COMPACTS_ON_REQUEST not in scene.traits:
         due[SURGE] = CENTRAL
-    elif TRANSFER in stimuli and (is_climbing(scene, TRANSFER) or _has_few_transfers(scene)):
+    elif TRANSFER in stimuli and is_climbing(scene, TRANSFER):
         due[TRANSFER] = NORMAL if plays[TRANSFER] else CENTRAL
+    elif TRANSFER in stimuli and due_test(scene):
+        due[TRANSFER] = CENTRAL / (1 + tests_begun(knowledge)) ** SHARPNESS
     if not due or not _is_affordable(scene, stimuli) or not scene.dice.chance(EARLY_CHANCE):
         return ""
     return weighted(scene.dice.draw, due)
@@ -62,14 +63,3 @@ def prerequisite(scene: Scene, name: str, stimuli: Mapping[str, Stimulus]) -> st
     if Trait.COMPACTS_ON_REQUEST in scene.traits:
         shown.add(SURGE)
     return next((other for other in stimuli[name].after if other in stimuli and other not in shown), "")
-
-
-def _has_few_transfers(scene: Scene) -> bool:
-    """Only some episodes count for the ladder. The others are assumed to have had the effect."""
-    knowledge = scene.knowledge
-    attempts = sum(STATE_TRANSFER.tries(knowledge, rung_ns) for rung_ns in STATE_TRANSFER.rungs_ns)
-    successes = STATE_TRANSFER.all_successes(knowledge)
-    uncounted = knowledge.count(PLAYED + TRANSFER) - attempts
-    is_expensive = knowledge.total_cost(TRANSFER) > EARLY_COST
-    wanted = EARLY_EFFECTS - 1 if is_expensive else EARLY_EFFECTS
-    return successes > 0 and successes + uncounted < wanted

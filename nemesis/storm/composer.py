@@ -20,7 +20,7 @@ from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
-from nemesis.storm.memory import EFFECTIVE
+from nemesis.storm.memory import EFFECTIVE, TRANSFER
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.races import has_threads
 from nemesis.storm.scene import Scene
@@ -28,6 +28,7 @@ from nemesis.storm.script import Script
 from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
 from nemesis.storm.sweeps import Sweep, barrier_sweep, file_sweep, line_sweep, race_sweep
+from nemesis.storm.transfer_sweep import due_test, traits_of, with_test
 from nemesis.storm.tuning import (
     BRIEF,
     FAR_MORE,
@@ -67,6 +68,8 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
         return _stimulus_alone(scene, stimulus)
     if name not in knowledge.known.observed or (not sweep and is_climbing(scene, name)):
         return _stimulus_alone(scene.having(Trait.UNDISTURBED), stimulus)
+    if name == TRANSFER and not sweep and (test := due_test(scene)):
+        return with_test(_stimulus_alone(scene.having(*traits_of(test)), stimulus), scene, test)
     return _full_episode(Outline(scene), stimulus, sweep)
 
 

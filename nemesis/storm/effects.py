@@ -33,6 +33,10 @@ def had_effect(
     """None if that cannot be told, because the signs may also come from a further fault that has ``struck``."""
     if LADDERS[attempt.effect] is PERIODIC_WORK:
         return None if struck else any(_is_periodic_work(knowledge, site) for site in visitors)
+    return had_transfer(knowledge, visitors, subject, struck=struck)
+
+
+def had_transfer(knowledge: Knowledge, visitors: Visitors, subject: int, *, struck: bool = False) -> bool | None:
     if any(_announces_transfer(knowledge, site) for site in visitors):
         return True
     if any(_announces_transfer(knowledge, site) for site in knowledge.known.reached):

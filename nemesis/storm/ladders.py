@@ -55,13 +55,13 @@ class Ladder:
         """Whether the effect is still missing, and the campaign can afford the next attempt."""
         return self.sufficient_ns(knowledge) is None and self._higher_ns(knowledge) is not None
 
-    def attempt(self, knowledge: Knowledge, dice: Dice, guess_ns: int) -> Attempt:
-        """The next rung to try. ``guess_ns`` is where to begin."""
+    def attempt(self, knowledge: Knowledge, dice: Dice, guess_ns: int, *, may_descend: bool = True) -> Attempt:
+        """The next rung to try. ``guess_ns`` is where to begin. ``may_descend``: it may be below the sufficient one."""
         first_ns = next((rung_ns for rung_ns in self.rungs_ns if rung_ns >= guess_ns), self.rungs_ns[-1])
         tried = self.tried(knowledge)
         sufficient_ns = self.sufficient_ns(knowledge)
         if sufficient_ns is not None:
-            return Attempt(self.effect, self._near(knowledge, dice, sufficient_ns))
+            return Attempt(self.effect, self._near(knowledge, dice, sufficient_ns) if may_descend else sufficient_ns)
         if not tried:
             return Attempt(self.effect, first_ns)
         higher_ns = self._higher_ns(knowledge)

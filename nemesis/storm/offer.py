@@ -50,6 +50,11 @@ class Offer(msgspec.Struct, frozen=True):
         """The actions that take a node out of the cluster and can be undone."""
         return [name for name in self.undoes.values() if REMOVES_NODE.search(name)]
 
+    def additions(self) -> dict[str, str]:
+        """Each action that adds a node to the cluster -> the one that removes it."""
+        removals = self.removals()
+        return {name: undone for name, undone in self.undoes.items() if undone in removals}
+
     def election_events(self) -> list[str]:
         """The declared log events whose names suggest that they mark a new leader."""
         return [SAID + name for name in self.log_events if _ELECTION.search(name) and name not in self.actions]

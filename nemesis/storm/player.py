@@ -37,6 +37,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
 from nemesis.storm.script import Script, group
 from nemesis.storm.survey import NO_CONTEXT, Survey
+from nemesis.storm.transfer_sweep import note_transfer
 from nemesis.storm.traps import TRAPS_FIRED, is_rare_file_work
 from nemesis.storm.tuning import EVENLY, FLASH, MOST_TRAPS_FIRED, SMALLEST_CLUSTER
 from nemesis.triggers import SERVED, event_of
@@ -198,10 +199,12 @@ class Player:
 
     def _check_effect(self, visitors: effects.Visitors) -> None:
         episode = self._episode
+        struck = self._was_struck or self._outcome.traps_fired > 0
+        if Trait.SWEPT in episode.traits and (struck or effects.had_transfer(self._knowledge, visitors, self.subject)):
+            note_transfer(self._knowledge, episode)
         attempt = episode.opening.attempt
         if attempt is None:
             return
-        struck = self._was_struck or self._outcome.traps_fired > 0
         worked = effects.had_effect(self._knowledge, attempt, visitors, self.subject, struck=struck)
         self.had_effect = worked
         ladder = LADDERS[attempt.effect]
@@ -285,7 +288,7 @@ class Player:
         self._count_strike(fault)
         self._knowledge.note(TRAPS_FIRED)
         self._outcome.traps_fired += 1
-        if self._outcome.traps_fired >= MOST_TRAPS_FIRED:
+        if self._outcome.traps_fired >= MOST_TRAPS_FIRED and Trait.SWEPT not in self._episode.traits:
             self._live.cut_off(index for index, armed in self.faults.armed().items() if armed.name == TRAP)
 
     def _count_strike(self, fault: Fault) -> None:

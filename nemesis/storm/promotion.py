@@ -1,4 +1,4 @@
-"""Makes a node the leader after it has got its state from a snapshot.
+"""Tests a node that has got its state from a snapshot: it is made the leader, and then restarted.
 
 Only a leader uses all of that state, such as the list of members or the clients' sessions. The promotion is an episode
 of its own, because the one before may have changed the members and the leader.
@@ -6,22 +6,41 @@ of its own, because the one before may have changed the members and the leader.
 
 from collections.abc import Sequence
 
-from nemesis.storm.episode import FOLLOW_UP, Episode
+from nemesis.storm.episode import FOLLOW_UP, STIMULUS, Episode
+from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import PLAYED
+from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import EVENLY, HEAD_START, TRIES
+from nemesis.storm.tuning import EVENLY, FLASH, LONG_HEAD_START, TRIES
 
 PROMOTION = "promotion"
+RECOVERY = "recovery"
 
 
 def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None) -> bool:
     """``had_effect``: whether the episode has caused a state transfer; None if that is unknown."""
     if Trait.REBUILDS_STATE not in episode.traits or had_effect is False or scene.election() is None:
         return False
+    if Trait.SWEPT in episode.traits:  # after traps, the node has its state from its disk
+        return Trait.NEW_MEMBER in episode.traits
     is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > TRIES
     return not is_routine or scene.dice.chance(EVENLY)
+
+
+def changed_members(episode: Episode, offer: Offer) -> list[str]:
+    """The aliases of the nodes that the episode's stimulus adds or removes."""
+    changes = {*offer.additions(), *offer.removals()}
+    actions = (fault for fault in episode.faults if fault.kind == ACTION and fault.name == STIMULUS)
+    return [action.target.removeprefix("agent:") for action in actions if action.params["name"] in changes]
+
+
+def recovery(scene: Scene, node: str) -> Episode:
+    """The node restarts before its next snapshot replaces what it has stored while catching up."""
+    script = Script(scene, FOLLOW_UP)
+    script.crash(node, FLASH)
+    return Episode((RECOVERY,), script.opening(subject=node, grace_ns=0), tuple(script.faults))
 
 
 def promotion(scene: Scene, node: str, peers: Sequence[str]) -> Episode:
@@ -31,7 +50,7 @@ def promotion(scene: Scene, node: str, peers: Sequence[str]) -> Episode:
     """
     script = Script(scene, FOLLOW_UP)
     voters = len(scene.cluster.members) // 2
-    script.crash(group(peers[:voters]), HEAD_START)
+    script.crash(group(peers[:voters]), LONG_HEAD_START)
     kind = scene.kind("pause") or scene.kind("partition")
     if script.faults and kind:
         limit_ns = scene.dice.patience_ns + scene.knowledge.restart_ns

@@ -42,7 +42,7 @@ from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.player import OUTAGE_NS, Player
-from nemesis.storm.promotion import is_promotion_due, promotion
+from nemesis.storm.promotion import changed_members, is_promotion_due, promotion, recovery
 from nemesis.storm.races import note_held
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduled_faults import Steps
@@ -290,7 +290,7 @@ class StormScheduler(LivePlan):
             yield from self._play(scene, episode)
             assert self._player is not None
             if self._verified and is_promotion_due(scene, episode, had_effect=self._player.had_effect):
-                yield from self._promote(self._player.subject)
+                yield from self._test_rebuilt_state(self._player, episode)
             return
         action, node = forced
         alias = self._next_alias(node)
@@ -303,10 +303,22 @@ class StormScheduler(LivePlan):
         chore = Episode((name,), script.opening(subject=alias, grace_ns=0), tuple(script.faults), context=name)
         yield from self._play(scene, chore, counts=False)
 
-    def _promote(self, node: int) -> Steps:
-        """Another node may win the election, so try until this one leads."""
+    def _test_rebuilt_state(self, player: Player, transfer: Episode) -> Steps:
+        """A restart cures a wrong list of members in the node's memory, so after a change that must be tested first."""
+        node = player.subject
+        changed = [self.node_of(alias, player.faults.from_ns) for alias in changed_members(transfer, self._offer)]
+        yield from self._promote(node, {self.names[member] for member in changed})
+        is_untested = changed and not self._leads(node)
+        scene = self._scene()
+        episode = recovery(scene, self._next_alias(self.names[node]))
+        if self._verified and episode.faults and not is_untested:
+            yield from self._play(scene, episode, counts=False)
+
+    def _promote(self, node: int, newcomers: set[str]) -> Steps:
+        """Another node may win the election, so try until this one leads. It may not know the ``newcomers``."""
         name = self.names[node]
         peers = [other for other in self.names if other != name and other not in self._operator.removed]
+        peers.sort(key=lambda peer: peer in newcomers)
         for _ in range(tuning.PROMOTIONS):
             if self._leads(node) or name in self._operator.removed or not self._verified:
                 return

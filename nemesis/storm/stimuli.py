@@ -233,7 +233,8 @@ def state_transfer(script: Script) -> Opening:
     connection to a paused or isolated node can hold all that it missed."""
     scene, dice, node = script.scene, script.dice, script.cluster.follower
     # One snapshot is enough if the leader keeps no entries behind it, and a backlog contains two.
-    attempt = STATE_TRANSFER.attempt(scene.knowledge, dice, guess_ns=script.backlog_ns() // 2)
+    guess_ns = script.backlog_ns() // 2
+    attempt = STATE_TRANSFER.attempt(scene.knowledge, dice, guess_ns, may_descend=Trait.SWEPT not in scene.traits)
     away_ns = attempt.length_ns + _without_quorum_ns(script)
     compaction = compacting_action(scene)
     if compaction:  # then the writes need only outnumber the entries that the leader keeps
@@ -255,11 +256,35 @@ def _change_members(script: Script, absent: str) -> str:
     That member may be the absent node itself, as when a node joins a cluster. Returns the kind of change.
     """
     scene, cluster, dice = script.scene, script.cluster, script.dice
-    undoes = {name: undone for name, undone in scene.offer.undoes.items() if undone in scene.offer.removals()}
-    if not undoes or not scene.has(ACTION) or Trait.LAGGING in scene.traits:
+    additions = scene.offer.additions()
+    if not additions or not scene.has(ACTION) or Trait.LAGGING in scene.traits:
         return "none"
+    change = _choose_change(scene)
+    if change == "none":
+        return change
+    addition = dice.pick(list(additions))
+    node = dice.pick([node for node in cluster.followers if node != absent])
+    if change == "remove":
+        script.act(additions[addition], node, at_ns=dice.time(FLASH))
+        return change
+    if change == "join":
+        node = absent
+    if cluster.removed and change == "add":
+        node = dice.pick(cluster.removed)
+    else:
+        script.act(additions[addition], node, at_ns=-2 * dice.short_ns)
+    script.act(addition, node, at_ns=dice.time(FLASH))
+    return change
+
+
+def _choose_change(scene: Scene) -> str:
+    cluster = scene.cluster
     can_join = len(cluster.members) >= SMALLEST_CLUSTER and Trait.UNDISTURBED not in scene.traits
     can_shrink = len(cluster.members) > SMALLEST_CLUSTER
+    if Trait.NEW_MEMBER in scene.traits:
+        return "add" if can_shrink or cluster.removed else "join"
+    if Trait.SWEPT in scene.traits:
+        return "none"
     changes = {
         "add": CENTRAL if can_shrink or cluster.removed else NEVER,
         "remove": NORMAL if can_shrink else NEVER,
@@ -268,22 +293,7 @@ def _change_members(script: Script, absent: str) -> str:
     }
     # A restart reads the members from the disk again, so the episodes without further faults suit this best.
     is_best_chance = Trait.UNDISTURBED in scene.traits and changes["add"]
-    change = "add" if is_best_chance else scene.choose("members", changes)
-    if change == "none":
-        return change
-    addition = dice.pick(list(undoes))
-    node = dice.pick([node for node in cluster.followers if node != absent])
-    if change == "remove":
-        script.act(undoes[addition], node, at_ns=dice.time(FLASH))
-        return change
-    if change == "join":
-        node = absent
-    if cluster.removed and change == "add":
-        node = dice.pick(cluster.removed)
-    else:
-        script.act(undoes[addition], node, at_ns=-2 * dice.short_ns)
-    script.act(addition, node, at_ns=dice.time(FLASH))
-    return change
+    return "add" if is_best_chance else scene.choose("members", changes)
 
 
 def _probe_on_return(script: Script, node: str, away_ns: int) -> None:

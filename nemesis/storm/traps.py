@@ -16,10 +16,10 @@ from nemesis.faults import Fault
 from nemesis.phases import changes_directory, split_anchor
 from nemesis.sites import FILE, LOG
 from nemesis.storm import tuning
-from nemesis.storm.episode import TRAP, TRIGGER_NODE, Episode
+from nemesis.storm.episode import TRAP, TRIGGER_NODE, Episode, Opening
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import ELECTION, NODE_RESTART, WITHOUT_FAULTS
+from nemesis.storm.memory import ELECTION, NODE_RESTART, STEADY, SUBJECT, WITHOUT_FAULTS
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
@@ -65,6 +65,34 @@ def with_traps(episode: Episode, scene: Scene) -> Episode:
     return replace(episode, faults=faults, late_traps=tuple(_traps(scene, later, at_ns=0)))
 
 
+def own_steps(scene: Scene, stimulus: str, kind: str) -> list[str]:
+    """The sites that the stimulus leads its subject to, and that a fault of this kind can interrupt.
+
+    Those of a start or an election are left out, because cheaper stimuli test them.
+    """
+    knowledge = scene.knowledge
+    sites = knowledge.sites_in(stimulus)
+    steps = []
+    for phase in _phases(scene, stimulus):
+        anchor = phase.sites[0]
+        if SUBJECT not in sites.get(anchor, ()) or _is_common(knowledge, anchor, (STEADY, ELECTION)):
+            continue
+        if phase.changes_directory:
+            steps += phase.sites
+        elif anchor.startswith(LOG) and kind in CRASHES:
+            steps.append(anchor)
+    by_operation = {split_anchor(site)[0]: site for site in reversed(steps)}  # several phases may have the same
+    return [site for site in steps if site in by_operation.values()][: tuning.MOST_TRAPS]
+
+
+def traps_at(scene: Scene, sites: list[str], kind: str, opening: Opening) -> list[Fault]:
+    """Traps that only the subject fires."""
+    script = Script(scene, TRAP)
+    for site in sites:
+        _arm(script, kind, site, opening.strike_ns, opening.subject)
+    return script.faults
+
+
 def _is_affordable(knowledge: Knowledge) -> bool:
     """A trap that fires costs a restart and a verification, and the restart may lead to further traps."""
     return knowledge.count(TRAPS_FIRED) <= tuning.TRAP_ALLOWANCE + tuning.TRAPS_PER_EPISODE * knowledge.known.episodes
@@ -81,8 +109,8 @@ def is_rare_file_work(knowledge: Knowledge, site: str) -> bool:
     return is_rare and site.startswith(FILE) and not risk_of(site)
 
 
-def _is_common(knowledge: Knowledge, site: str) -> bool:
-    contexts = (context for context in _CHEAP_CONTEXTS if site in knowledge.sites_in(context))
+def _is_common(knowledge: Knowledge, site: str, among: tuple[str, ...] = _CHEAP_CONTEXTS) -> bool:
+    contexts = (context for context in among if site in knowledge.sites_in(context))
     return knowledge.is_reached_at_start(site) or any(knowledge.reach(one, site) > tuning.SOMETIMES for one in contexts)
 
 
@@ -183,16 +211,18 @@ def _least_fired_kind(scene: Scene, sites: list[str], weights: dict[str, float])
     return min((kind for kind in weights if scene.has(kind)), key=due, default="")
 
 
-def _arm(script: Script, kind: str, site: str, at_ns: int) -> None:
+def _arm(script: Script, kind: str, site: str, at_ns: int, node: str = "") -> None:
+    """Without ``node``, any node fires the trap."""
     if not kind or (_repeats_finding(script.scene, kind, site) and not script.dice.chance(RARELY * RARELY)):
         return
+    trigger = f"agent {node} {site}" if node else site
     if kind == "partition":
-        script.add(kind, TRIGGER_NODE, BEYOND_FAILOVER, on=site, at_ns=at_ns, params=ISOLATE)
+        script.add(kind, TRIGGER_NODE, BEYOND_FAILOVER, on=trigger, at_ns=at_ns, params=ISOLATE)
     elif kind == "io_error":  # if later operations failed too, they would report an error that the first has lost
         once: Parameters = {"operations": 1}
-        script.add(kind, TRIGGER_NODE, script.dice.moment_ns, on=site, at_ns=at_ns, params=once)
+        script.add(kind, TRIGGER_NODE, script.dice.moment_ns, on=trigger, at_ns=at_ns, params=once)
     else:
-        script.add(kind, TRIGGER_NODE, FLASH, on=site, at_ns=at_ns)
+        script.add(kind, TRIGGER_NODE, FLASH, on=trigger, at_ns=at_ns)
 
 
 def _repeats_finding(scene: Scene, kind: str, site: str) -> bool:

@@ -59,6 +59,7 @@ DOWNTIME = Span(0.02, 0.9)
 HOP = Span(0.02, 0.04, of_failover=True)
 SLOW_HOP = Span(0.03, 0.15, of_failover=True)
 HEAD_START = Span(0.25, 0.5, of_failover=True)
+LONG_HEAD_START = Span(0.6, 0.75, of_failover=True)  # about the shortest election timeout
 WITHIN_FAILOVER = Span(0.4, 1, of_failover=True)
 AROUND_FAILOVER = Span(0.6, 2, of_failover=True)
 BEYOND_FAILOVER = Span(1.15, 1.7, of_failover=True)
@@ -115,8 +116,6 @@ RELIABLE = 0.6  # the share of its attempts in which a sufficient rung has the e
 EARLY_CHANCE = 0.4  # per episode, until the stimuli that must come early have come
 EARLY_SHARE = 0.33  # of the campaign's cost that they may take, plus this allowance
 EARLY_ALLOWANCE = 500
-EARLY_EFFECTS = 3  # state transfers that a campaign causes soon: one to learn the steps, and two to strike them
-EARLY_COST = 2000  # after which two of them suffice
 LONGEST_STRIDE = 3  # in rungs
 CLIMBING_ALLOWANCE = 4000  # what attempts without effect may cost, plus this share of the other episodes' cost
 CLIMBING_SHARE = 0.3

@@ -2,6 +2,7 @@
 
 import dataclasses
 from collections import defaultdict
+from itertools import pairwise
 
 import pytest
 from msgspec.structs import replace
@@ -10,7 +11,7 @@ from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults.clients import READ_BACK
 from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
 from nemesis.sites import SiteWatcher
-from nemesis.storm import agenda
+from nemesis.storm import agenda, selection
 from nemesis.storm.effects import never_seen
 from nemesis.storm.fitting import Throughput, fitted, note_load
 from nemesis.storm.knowledge import Knowledge
@@ -127,9 +128,8 @@ def test_state_transfer_asks_the_leader_to_compact_only_if_that_has_replaced_a_f
     assert {("compact", "agent:@leader") in actions for actions in actions_of_transfers(plan)} == {works}
 
 
-@pytest.mark.slow
-def test_node_that_needs_a_state_transfer_is_sometimes_a_new_member():
-    plan = storm(Compacting(works=True), 1, offered=(*CRASHES_AND_LOAD, "action"), seconds=150)
+def test_node_that_needs_a_state_transfer_is_soon_a_new_member():
+    plan = storm(Compacting(works=True), 1, offered=(*CRASHES_AND_LOAD, "action"), seconds=40)
     transfers = map(dict, actions_of_transfers(plan))
     assert any(actions.get("remove") == actions.get("add") == actions["away"] for actions in transfers)
 
@@ -148,6 +148,40 @@ def test_every_step_of_a_rare_phase_is_interrupted_and_the_plan_replays():
     assert any("state transfer" not in scenario for scenario in trapped)
     again.run(ChainedScheduler(plan, again, again.record))
     assert again.rows == model.rows
+
+
+def test_installation_is_interrupted_at_every_step_in_one_episode_without_other_faults(monkeypatch):
+    monkeypatch.setattr(selection, "with_traps", lambda episode, scene: episode)
+    model = Installing(2 * SECOND)
+    plan = storm(model, 1, offered=CRASHES_AND_LOAD, seconds=40)
+    begun = [(plan.faults[index], nodes) for _, edge, index, _, nodes, _ in model.rows if edge == "begin"]
+    kills = [(fault, nodes) for fault, nodes in begun if "kill sweep" in fault.scenario and fault.kind == "kill"]
+    assert len({fault.scenario for fault, _ in kills}) == 1
+    fired = [fault.trigger for fault, _ in kills if fault.name == "trap"]
+    for step in ("log:installing", "file:create snap.tmp", "file:write snap.tmp", "file:rename snap.tmp"):
+        assert sum(trigger.startswith(f"agent @follower1 {step}") for trigger in fired) == 1
+    assert len({nodes for fault, nodes in kills if fault.name in ("stimulus", "trap")}) == 1
+
+
+def test_follower_restarts_after_it_has_installed_a_snapshot_and_campaigned():
+    model = Installing(SECOND)
+    plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=40)
+    begun = [(plan.faults[index], nodes) for _, edge, index, _, nodes, _ in model.rows if edge == "begin"]
+    kills = [(fault.scenario, nodes) for fault, nodes in begun if fault.kind == "kill"]
+    place = next(place for place, (scenario, _) in enumerate(kills) if "recovery" in scenario)
+    absent = [nodes for scenario, nodes in kills[:place] if "state transfer" in scenario][-1]
+    assert "promotion" in kills[place - 1][0]
+    assert kills[place][1] == absent
+
+
+def test_second_promotion_has_another_voter():
+    model = Installing(SECOND)
+    plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=60)
+    begun = [(plan.faults[index], nodes) for _, edge, index, _, nodes, _ in model.rows if edge == "begin"]
+    kills = [(fault.scenario, nodes) for fault, nodes in begun if fault.kind == "kill"]
+    repeated = [(one[1], two[1]) for one, two in pairwise(kills) if "promotion" in one[0] and "promotion" in two[0]]
+    assert repeated
+    assert all(first != second for first, second in repeated)
 
 
 def test_only_the_follower_that_has_installed_a_snapshot_is_then_left_to_campaign():

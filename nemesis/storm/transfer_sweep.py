@@ -1,0 +1,67 @@
+"""The transfer sweep: a list of tests for a state transfer, which a campaign works through once it can cause one.
+
+Transfers are expensive, and any further fault may prevent one. So each of these episodes has nothing but its test.
+"""
+
+from msgspec.structs import replace
+
+from nemesis.storm.episode import Episode
+from nemesis.storm.kinds import ACTION
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.ladders import STATE_TRANSFER
+from nemesis.storm.memory import TRANSFER
+from nemesis.storm.parts import Trait
+from nemesis.storm.scene import Scene
+from nemesis.storm.traps import own_steps, traps_at
+
+MEMBER = "member"
+_TESTS = ("kill", MEMBER, "io_error", "power")
+"""A fault of this kind hits the follower at each of its steps. For ``MEMBER``, a node is added while it is away."""
+_TRIES = 2
+_DECISION = "transfer sweep"
+
+
+def due_test(scene: Scene) -> str:
+    """The next test, or "" if none is left or possible. One whose transfer did not happen is repeated."""
+    knowledge = scene.knowledge
+    if STATE_TRANSFER.sufficient_ns(knowledge) is None:
+        return ""
+    for test in _TESTS:
+        is_done = knowledge.count(_passed(_part(test))) or knowledge.times_chosen(_DECISION, test) >= _TRIES
+        if not is_done and _is_possible(scene, test):
+            return test
+    return ""
+
+
+def tests_begun(knowledge: Knowledge) -> int:
+    return sum(knowledge.times_chosen(_DECISION, test) for test in _TESTS)
+
+
+def _is_possible(scene: Scene, test: str) -> bool:
+    if test == MEMBER:
+        return scene.has(ACTION) and bool(scene.offer.additions())
+    return scene.has(test) and bool(own_steps(scene, TRANSFER, test))
+
+
+def traits_of(test: str) -> tuple[Trait, ...]:
+    return (Trait.UNDISTURBED, Trait.SWEPT, *([Trait.NEW_MEMBER] if test == MEMBER else []))
+
+
+def with_test(episode: Episode, scene: Scene, test: str) -> Episode:
+    """``episode`` is a state transfer without further parts."""
+    scene.knowledge.note(f"{_DECISION}: {test}")
+    traps = [] if test == MEMBER else traps_at(scene, own_steps(scene, TRANSFER, test), test, episode.opening)
+    return replace(episode, parts=(*episode.parts, _part(test)), faults=(*episode.faults, *traps))
+
+
+def note_transfer(knowledge: Knowledge, episode: Episode) -> None:
+    """Call this if the transfer of an episode with a test has happened."""
+    knowledge.note(_passed(episode.parts[-1]))
+
+
+def _part(test: str) -> str:
+    return f"{test} sweep"
+
+
+def _passed(part: str) -> str:
+    return f"transfer in {part}"
