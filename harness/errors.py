@@ -48,4 +48,11 @@ def writing_to(path: object, option: str = "--store") -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise UserError(f"cannot write to {path}: {error.strerror}; choose another path with {option}") from error
+        raise UserError(f"cannot write to {path}: {_reason(error)}; choose another path with {option}") from error
+
+
+def _reason(error: OSError) -> str:
+    match error.args:
+        case [[(_source, _destination, first_reason), *_]]:  # shutil.copytree lists each file that it could not copy
+            return str(first_reason)
+    return error.strerror or str(error)

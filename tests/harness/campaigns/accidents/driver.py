@@ -32,6 +32,9 @@ from tests.processes import wait_until
 TEMPORARY = (Path("temporary"), Path("/dev/shm"))
 ACCIDENTS_A_NIGHT = (4, 9)
 """The fewest and the most, including the one that ends the night."""
+DISK_MB = 64
+MB_PER_ACCIDENT = 1
+"""Each night's campaign keeps its own copy of the findings, so more nights need a larger disk."""
 EARLY_END_SHARE = 0.15
 """This share of the nights ends while the command is still starting."""
 
@@ -67,16 +70,17 @@ class Driver:
         self.replayed = set()
 
     def run(self, accidents):
-        self.prepare()
+        self.prepare(accidents)
         while self.accidents < accidents:
             self.night_of_accidents(min(self.random.randint(*ACCIDENTS_A_NIGHT), accidents - self.accidents))
         self.last_night()
         print(f"survived {self.accidents} accidents in {self.nights} nights; findings: {sorted(self.titles)}")
 
-    def prepare(self):
+    def prepare(self, accidents):
+        size = f"size={DISK_MB + accidents * MB_PER_ACCIDENT}m"
         for directory in (STORE, *TEMPORARY):
             directory.mkdir(exist_ok=True)
-            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "small", directory], check=True)
+            subprocess.run(["mount", "-t", "tmpfs", "-o", size, "small", directory], check=True)
         os.environ["TMPDIR"] = str(TEMPORARY[0].absolute())
         if self.subject.has_program:
             _build_program()
