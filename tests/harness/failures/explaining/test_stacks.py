@@ -110,6 +110,10 @@ def test_python_stacks_and_sources_without_secrets(tmp_path, monkeypatch):
     ],
 )
 def test_go_stacks(tmp_path, options):
+    require("go")
+    releases = subprocess.check_output(["go", "list", "-f", "{{context.ReleaseTags}}", "runtime"], text=True)
+    if "go1.18" not in releases:  # stacks show inlined functions only from that version on
+        options += " -gcflags=-l"
     source = build(tmp_path, "server.go", f"go build -o server {options}")
     explanation = explain(tmp_path, tmp_path / "server")
     check_places(explanation, source)

@@ -52,15 +52,14 @@ def _swapping(self, commands, at_once=64, call_many=Client.call_many):
 
 Client.call_many = _swapping
 """
-NEVER_DIALS_AGAIN = """
+SERVES_WITHOUT_SYNCS = """
 
-def _close_for_good(self, connection, close=NodeNetwork._close):
-    close(self, connection)
-    if connection.sender != NO_NODE and connection.dialed != NO_NODE:
-        self._dialers[connection.dialed].is_connected = True
+def _run_without_syncs(*arguments, run_node=run_node):
+    os.fsync = os.fdatasync = lambda fd: None
+    run_node(*arguments)
 
 
-NodeNetwork._close = _close_for_good
+run_node = _run_without_syncs
 """
 KEEPS_SOCKETS = """
 
@@ -167,7 +166,7 @@ def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
 
 @pytest.mark.nightly
 def test_bug_that_only_the_tcp_server_has_fails_the_gate(project):
-    append(project, "paxos_impl/process/tcp/node_network.py", NEVER_DIALS_AGAIN)
+    append(project, "paxos_impl/process/tcp/server.py", SERVES_WITHOUT_SYNCS)
     result = judged(project, 1)
     (broken,) = result.broken
     assert (result.exit_code, broken.what) == (1, "the TCP server")

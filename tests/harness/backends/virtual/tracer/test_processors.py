@@ -71,7 +71,7 @@ func main() {
 # Its writes are deferred. They must arrive in order, fill the window, and fail after a shutdown or a reset.
 GO_WRITER = """package main
 
-import ("bytes"; "fmt"; "io"; "net"; "syscall"; "time")
+import ("bytes"; "fmt"; "io/ioutil"; "net"; "syscall"; "time")
 
 func connect(listener net.Listener) (int, *net.TCPConn) {
     fd, _ := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
@@ -93,7 +93,7 @@ func main() {
         sent = append(sent, data[:count]...)
     }
     syscall.Shutdown(fd, syscall.SHUT_WR)
-    received, _ := io.ReadAll(peer)
+    received, _ := ioutil.ReadAll(peer)
     fmt.Println(bytes.Equal(sent, received))
     fd, _ = connect(listener)
     syscall.Shutdown(fd, syscall.SHUT_WR)
