@@ -27,7 +27,7 @@ class Cluster:
 
     def __init__(self, size: int, removed: Collection[str] = ()) -> None:
         all_followers = follower_aliases(size)
-        self.followers = [node for node in all_followers if node not in removed] or all_followers
+        self.followers = [node for node in all_followers if node not in removed]
         self.removed = [node for node in all_followers if node not in self.followers]
         self.members = [LEADER, *self.followers]
         self.nodes = [*self.members, *self.removed]

@@ -179,3 +179,11 @@ def test_action_is_followed_by_a_crash_of_every_node_at_a_site_of_its_own(scene)
             assert [trigger.agent for trigger in triggers] == scene.cluster.members
             struck.add(frozenset(trigger.kind for trigger in triggers))
     assert frozenset(sites) in struck
+
+
+def test_sole_member_gets_no_stimulus_that_needs_followers(scene):
+    kinds = (*KINDS, "action", "pause", "delay", "withhold", "io_error", "clock_jump")
+    offer = Offer(kinds, actions=("add", "remove"), undoes={"add": "remove"}, names_leader=True)
+    alone = Cluster(3, removed=["@follower1", "@follower2"])
+    played = episodes(replace(scene, offer=offer, kinds=dict.fromkeys(kinds, 1.0), cluster=alone), 300)
+    assert {STIMULI[episode.stimulus].min_nodes for episode in played if episode.stimulus in STIMULI} == {1}
