@@ -286,6 +286,7 @@ class Player:
 
     def _count_trap(self, fault: Fault) -> None:
         self._count_strike(fault)
+        self._survey.drop_context()
         self._knowledge.note(TRAPS_FIRED)
         self._outcome.traps_fired += 1
         if self._outcome.traps_fired >= MOST_TRAPS_FIRED and Trait.SWEPT not in self._episode.traits:

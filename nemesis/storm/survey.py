@@ -83,6 +83,10 @@ class Survey:
             return  # the breakpoints at the rare lines are still set
         self._code_host.survey_code({site for site in skipped if site.startswith(CODE)})
 
+    def drop_context(self) -> None:
+        """Something else has interfered, so the current recording says nothing about its context."""
+        self._context = NO_CONTEXT
+
     def end(self, roles: Mapping[int, str], *, election: bool = False) -> None:
         """Store the sites reached since the last call.
 

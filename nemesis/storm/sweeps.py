@@ -17,7 +17,7 @@ from nemesis.storm.barriers import cut_repeatedly
 from nemesis.storm.dice import clamp
 from nemesis.storm.kinds import CRASHES, INTERLEAVE, STALL
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import BASELINE, STALL_AND_CRASH, SUBJECT
+from nemesis.storm.memory import BASELINE, STALL_AND_CRASH, SUBJECT, TRANSFER
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.races import LINES_PER_RACE, RACE_SWEEP_SHARE, race, untried_meetings
 from nemesis.storm.scene import Scene
@@ -111,6 +111,8 @@ def _stimulus_for(scene: Scene, site: str, scores: Mapping[str, float]) -> str:
     for name, score in scores.items():
         sweeps = knowledge.count(f"swept in {name}: {site}")
         weights[name] = score / knowledge.cost(name) ** 2 / (1 + sweeps) ** tuning.SHARPNESS
+    if TRANSFER in weights:  # it has a sweep of its own
+        weights[TRANSFER] *= tuning.FAR_LESS
     stimulus = weighted(scene.dice.draw, weights)
     knowledge.note(f"swept in {stimulus}: {site}")
     return stimulus

@@ -15,7 +15,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.traps import own_steps, traps_at
 
 MEMBER = "member"
-_TESTS = ("kill", MEMBER, "io_error", "power")
+_TESTS = ("kill", MEMBER, "io_error")
 """A fault of this kind hits the follower at each of its steps. For ``MEMBER``, a node is added while it is away."""
 _TRIES = 2
 _DECISION = "transfer sweep"

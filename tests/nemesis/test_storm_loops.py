@@ -163,6 +163,20 @@ def test_installation_is_interrupted_at_every_step_in_one_episode_without_other_
     assert len({nodes for fault, nodes in kills if fault.name in ("stimulus", "trap")}) == 1
 
 
+def test_sites_of_the_restarts_that_traps_cause_are_not_credited_to_the_stimulus():
+    class Resuming(Installing):
+        def _tick(self, scheduler):
+            for node, step in list(self.steps.items()):
+                if step == -1 and self.interrupted_after and node not in self.down:
+                    self.sites.log_lines(node, b"found an unfinished download")
+            super()._tick(scheduler)
+
+    memory = Memory()
+    storm(Resuming(2 * SECOND), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)
+    assert "log:found an unfinished download" in memory.reached
+    assert "log:found an unfinished download" not in memory.sites["state transfer"]
+
+
 def test_follower_restarts_after_it_has_installed_a_snapshot_and_campaigned():
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=40)
