@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError, writing_to
+from harness.files import write_atomically
 from harness.masking import concealed_arguments
 from harness.runs.record.campaign_database import is_campaign
 from harness.runs.record.own_commit import own_commit
@@ -65,8 +66,9 @@ def link_latest(store: Path, directory: Path) -> None:
 
 
 def write_plan(directory: Path, plan: Plan) -> Path:
+    """A run replaces its plan by what it has executed. If the disk is full then, the first one must stay readable."""
     path = directory / "plan.json"
-    path.write_bytes(encode_plan(plan))
+    write_atomically(path, encode_plan(plan))
     return path
 
 

@@ -1,5 +1,9 @@
 """A generated run ends soon after its first violation, and its stored plan replays exactly."""
 
+import errno
+import os
+from pathlib import Path
+
 import pytest
 from msgspec.structs import replace
 
@@ -74,3 +78,18 @@ def test_a_correct_system_and_an_older_plan_run_to_the_end(tmp_path, on_restart,
     done = run(replace(plan, virtual=replace(plan.virtual, end_early=end_early)), tmp_path)
     assert done.results.verdict == verdict
     assert done.results.healed_ns >= 10 * SECOND
+
+
+@pytest.mark.slow
+def test_run_is_disturbed_if_its_executed_plan_does_not_fit_on_the_disk(tmp_path, monkeypatch):
+    write_bytes = Path.write_bytes
+
+    def write_a_part(path, data):
+        if path.name.startswith("plan.json") and b"scenario" in data and path.with_name("env.json").exists():
+            write_bytes(path, data[:50])
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        return write_bytes(path, data)
+
+    monkeypatch.setattr(Path, "write_bytes", write_a_part)
+    done = run(storm_plan(tmp_path, PANIC, seconds=10), tmp_path)
+    assert done.disturbance == "the disk was full"
