@@ -10,6 +10,12 @@ UV_EVERY_PYTHON := --universal --python-version 3.11 --upgrade
 USUAL := not slow and not nightly
 # With unpinned versions, deprecation warnings between third-party packages must not fail the tests.
 WARNED := -W default::DeprecationWarning
+# These tests depend on how the pinned msgspec writes a schema, and reports the signatures of its own methods.
+UNPINNED := $(WARNED) --deselect 'tests/harness/devtools/documents/test_pages.py::test_a_generated_page_is_not_stale[schemas/plan.schema.json]' \
+	--deselect tests/reports/test_machine_readers.py::test_the_committed_schema_is_not_stale \
+	--deselect tests/released/test_released_names.py::test_released_callables_accept_their_old_arguments
+# Older versions of Hypothesis warn about their own random generator if the garbage collector has frozen it.
+OLD_HYPOTHESIS := -W 'ignore:It looks like `register_random`'
 TORTURE_RUN := --duration 50s
 TORTURE_ROLES := --duration 25s
 # Lockstep needs real processes, and so Linux.
@@ -100,12 +106,12 @@ test-oldest: set-up ## run the tests with the oldest versions of all packages th
 	@mkdir -p build && $(subst --all-extras,--extra dev,$(UV_COMPILE)) --resolution lowest-direct --only-binary :all: --python $(BIN)/python \
 		--output-file build/oldest.txt
 	@VENV=.venv-oldest CONSTRAINTS=build/oldest.txt PYTHON="$(PYTHON)" .ci/set-up
-	@.venv-oldest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(WARNED)
+	@.venv-oldest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(UNPINNED) $(OLD_HYPOTHESIS)
 
 test-newest: set-up ## run the tests with the newest versions of all packages
 	@mkdir -p build && $(UV_COMPILE) $(UV_EVERY_PYTHON) --output-file build/newest.txt
 	@VENV=.venv-newest CONSTRAINTS=build/newest.txt PYTHON="$(PYTHON)" .ci/set-up
-	@.venv-newest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(WARNED) --hypothesis-profile explore
+	@.venv-newest/bin/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)" $(UNPINNED) --hypothesis-profile explore
 
 test-toolchains: set-up ## run the tests that depend on the version of Python, Go or Java, on those of conda-forge
 	@.ci/test-on $(TOOLCHAINS)
