@@ -128,6 +128,7 @@ def test_state_transfer_asks_the_leader_to_compact_only_if_that_has_replaced_a_f
     assert {("compact", "agent:@leader") in actions for actions in actions_of_transfers(plan)} == {works}
 
 
+@pytest.mark.slow
 def test_node_that_needs_a_state_transfer_is_soon_a_new_member():
     plan = storm(Compacting(works=True), 1, offered=(*CRASHES_AND_LOAD, "action"), seconds=40)
     transfers = map(dict, actions_of_transfers(plan))
@@ -150,6 +151,7 @@ def test_every_step_of_a_rare_phase_is_interrupted_and_the_plan_replays():
     assert again.rows == model.rows
 
 
+@pytest.mark.slow
 def test_installation_is_interrupted_at_every_step_in_one_episode_without_other_faults(monkeypatch):
     monkeypatch.setattr(selection, "with_traps", lambda episode, scene: episode)
     model = Installing(2 * SECOND)
@@ -163,6 +165,7 @@ def test_installation_is_interrupted_at_every_step_in_one_episode_without_other_
     assert len({nodes for fault, nodes in kills if fault.name in ("stimulus", "trap")}) == 1
 
 
+@pytest.mark.slow
 def test_sites_of_the_restarts_that_traps_cause_are_not_credited_to_the_stimulus():
     class Resuming(Installing):
         def _tick(self, scheduler):
@@ -177,6 +180,7 @@ def test_sites_of_the_restarts_that_traps_cause_are_not_credited_to_the_stimulus
     assert "log:found an unfinished download" not in memory.sites["state transfer"]
 
 
+@pytest.mark.slow
 def test_follower_restarts_after_it_has_installed_a_snapshot_and_campaigned():
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=40)
@@ -188,6 +192,7 @@ def test_follower_restarts_after_it_has_installed_a_snapshot_and_campaigned():
     assert kills[place][1] == absent
 
 
+@pytest.mark.slow
 def test_second_promotion_has_another_voter():
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=60)
