@@ -3,11 +3,14 @@
 Only actions whose names suggest a snapshot are considered. One is used once it has created, replaced or removed a file.
 """
 
+from nemesis.disk_risks import risk_of
 from nemesis.phases import changes_directory
+from nemesis.sites import FILE
 from nemesis.storm.effects import STATE_WORDS
 from nemesis.storm.kinds import ACTION
-from nemesis.storm.memory import SUBJECT, Roles
+from nemesis.storm.memory import STEADY, SUBJECT, SURGE, Roles
 from nemesis.storm.scene import Scene
+from nemesis.storm.tuning import EVENLY
 
 
 def likely_stimuli(scene: Scene) -> list[str]:
@@ -17,11 +20,25 @@ def likely_stimuli(scene: Scene) -> list[str]:
 
 def compacting_action(scene: Scene) -> str:
     """The action's name, or "" if none is known."""
-    for stimulus in likely_stimuli(scene):
-        sites = scene.knowledge.sites_in(stimulus)
-        if any(changes_directory(site) and _is_caused(roles) for site, roles in sites.items()):
-            return stimulus.removeprefix(f"{ACTION} ")
-    return ""
+    actions = (stimulus.removeprefix(f"{ACTION} ") for stimulus in likely_stimuli(scene))
+    return next((action for action in actions if changes_own_files(scene, action)), "")
+
+
+def changes_own_files(scene: Scene, action: str) -> bool:
+    """Whether the action has made the node that it was run on create, replace or remove a file."""
+    sites = scene.knowledge.sites_in(f"{ACTION} {action}")
+    return any(changes_directory(site) and _is_caused(roles) for site, roles in sites.items())
+
+
+def snapshot_steps(scene: Scene) -> list[str]:
+    """The file operations of a node's own snapshot: those of the compacting action, or without one those of a surge."""
+    knowledge = scene.knowledge
+    action = compacting_action(scene)
+    context = f"{ACTION} {action}" if action else SURGE
+    routine = {site for site in knowledge.sites_in(STEADY) if knowledge.reach(STEADY, site) > EVENLY}
+    own = [site for site, roles in knowledge.sites_in(context).items() if SUBJECT in roles or not action]
+    operations = [site for site in own if site.startswith(FILE) and not risk_of(site) and site not in routine]
+    return [site for site in operations if knowledge.reach(context, site) > EVENLY]
 
 
 def _is_caused(roles: Roles) -> bool:

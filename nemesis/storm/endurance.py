@@ -81,7 +81,9 @@ def minority_away(script: Script) -> Opening:
     present = [node for node in script.cluster.members if node not in absent]
     targets = [LEADER] if LEADER in present else present
     rate = requests * SECOND // hold_ns // len(targets)
-    size = sizes.value_bytes(scene, requests * EVENLY, tuning.BATCH_BYTES[1]) if dice.chance(EVENLY) else 0
+    # A queue for the absent node fills only after the buffers of its connection, which short values rarely exhaust.
+    has_large_values = dice.chance(EVENLY) or is_first
+    size = sizes.value_bytes(scene, requests * EVENLY, tuning.BATCH_BYTES[1]) if has_large_values else 0
     script.surge(group(targets), hold_ns, params={"per_second": max(1, rate), "reads": EVENLY, "value_bytes": size})
     if kind not in CRASHES:
         script.add_uncommitted(absent[0], early=False)

@@ -199,8 +199,10 @@ class Player:
 
     def _check_effect(self, visitors: effects.Visitors) -> None:
         episode = self._episode
-        struck = self._was_struck or self._outcome.traps_fired > 0
-        if Trait.SWEPT in episode.traits and (struck or effects.had_transfer(self._knowledge, visitors, self.subject)):
+        trapped = self._outcome.traps_fired > 0
+        struck = self._was_struck or trapped
+        # A sweep's traps wait at the steps of a transfer, whereas its strikes begin without one too.
+        if Trait.SWEPT in episode.traits and (trapped or effects.had_transfer(self._knowledge, visitors, self.subject)):
             note_transfer(self._knowledge, episode)
         attempt = episode.opening.attempt
         if attempt is None:

@@ -4,20 +4,17 @@ A snapshot that an action asks for usually finds its node idle, and with too sho
 """
 
 from nemesis.aliases import LEADER
-from nemesis.disk_risks import risk_of
 from nemesis.plan import SECOND
-from nemesis.sites import FILE
 from nemesis.storm import tuning
-from nemesis.storm.compaction import compacting_action
+from nemesis.storm.compaction import compacting_action, snapshot_steps
 from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.ladders import STATE_TRANSFER
-from nemesis.storm.memory import SUBJECT, SURGE
+from nemesis.storm.memory import SURGE
 from nemesis.storm.races import interleave_work_of
-from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
 from nemesis.storm.sizes import value_bytes
-from nemesis.storm.tuning import EVENLY, FLASH, HEAD_START, NORMAL, SMALLEST_CLUSTER, WRITES_TOGETHER
+from nemesis.storm.tuning import FLASH, HEAD_START, NORMAL, SMALLEST_CLUSTER, WRITES_TOGETHER
 
 
 def busy_snapshot(script: Script) -> Opening:
@@ -60,19 +57,9 @@ def failed_snapshot(script: Script) -> Opening:
     size = value_bytes(scene, scene.knowledge.surge_rate * length_ns / SECOND, max(tuning.SURGE_BYTES))
     script.surge(LEADER, length_ns, params={"together": max(WRITES_TOGETHER), "value_bytes": size})
     at_ns = length_ns + dice.moment_ns
-    steps = dict.fromkeys(_steps(scene, compaction), NORMAL)
+    steps = dict.fromkeys(snapshot_steps(scene), NORMAL)
     for node in script.cluster.members if steps else ():
         trigger = f"agent {node} {scene.choose('failed step', steps)}"
         script.add("io_error", TRIGGER_NODE, dice.moment_ns, on=trigger, at_ns=at_ns, params={"operations": 1})
         script.act(compaction, node, at_ns=at_ns)
     return script.opening()
-
-
-def _steps(scene: Scene, action: str) -> list[str]:
-    """The file operations that the action makes its own node do."""
-    knowledge = scene.knowledge
-    context = f"{ACTION} {action}"
-    usual = knowledge.usual_sites()
-    own = [site for site, roles in knowledge.sites_in(context).items() if SUBJECT in roles and site not in usual]
-    operations = [site for site in own if site.startswith(FILE) and not risk_of(site)]
-    return [site for site in operations if knowledge.reach(context, site) > EVENLY]

@@ -13,7 +13,7 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
 from nemesis.storm.comeback import comeback
-from nemesis.storm.compaction import compacting_action
+from nemesis.storm.compaction import changes_own_files, compacting_action
 from nemesis.storm.endurance import growing_lag, large_batch, minority_away
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, INTERLEAVE, OUTAGES, WITHHOLD
@@ -276,6 +276,10 @@ def _change_members(script: Script, absent: str) -> str:
         node = dice.pick(cluster.removed)
     else:
         script.act(additions[addition], node, at_ns=-2 * dice.short_ns)
+    compaction = compacting_action(scene)
+    if change == "join" and compaction:
+        # Otherwise the crash may make it forget its removal, and it returns to the members that it knows.
+        script.act(compaction, node, at_ns=-dice.short_ns)
     script.act(addition, node, at_ns=dice.time(FLASH))
     return change
 
@@ -332,12 +336,7 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
     """
     scene = script.scene
     dice = script.dice
-    cluster = script.cluster
-    if not node:
-        lagging = Trait.LAGGING in scene.traits
-        nodes = dict.fromkeys((LEADER, cluster.follower), NORMAL)
-        nodes[cluster.members[-1]] = MAJOR if lagging else NORMAL
-        node = scene.choose("subject beside a lagging minority" if lagging else "subject", nodes)
+    node = node or _subject_of_action(scene, name)
     script.act(name, node)
     # The system may go on working long after the request, but a crash can wait for the log event of its end.
     is_crashed = Trait.CRASH in scene.traits
@@ -348,6 +347,17 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
         lead_ns = 0 if dice.chance(RARELY) else dice.time(SHORT)
         script.probe("all", lead_ns + dice.time(MEDIUM), tuning.BURST_REQUESTS, at_ns=-lead_ns)
     return Opening(subject=node, window_ns=dice.moment_ns // 2, grace_ns=grace_ns)
+
+
+def _subject_of_action(scene: Scene, action: str) -> str:
+    """Often a node that is away, such as one to be removed, unless the action needs that node itself to work."""
+    cluster = scene.cluster
+    nodes = dict.fromkeys((LEADER, cluster.follower), NORMAL)
+    if Trait.LAGGING not in scene.traits:
+        return scene.choose("subject", nodes | {cluster.members[-1]: NORMAL})
+    if not changes_own_files(scene, action):
+        nodes[cluster.members[-1]] = MAJOR
+    return scene.choose("subject beside a lagging minority", nodes)
 
 
 def action_stimulus(name: str, node: str = "", weight: float = NORMAL) -> dict[str, Stimulus]:
@@ -420,6 +430,7 @@ STIMULI: dict[str, Stimulus] = {
         affinity={Trait.NO_SURGES: NEVER},
         requires=Trait.SPARE_NODES,
         early=1,
+        after=("large batch",),  # which finds out how large a value may be
     ),
     "growing lag": Part(growing_lag, weight=MINOR, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE, early=2),
     "large batch": Part(large_batch, weight=MINOR, needs=("surge",), traits=_INTRICATE, early=3),

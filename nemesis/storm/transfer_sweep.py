@@ -6,7 +6,7 @@ Transfers are expensive, and any further fault may prevent one. So each of these
 from msgspec.structs import replace
 
 from nemesis.storm.episode import STIMULUS, STRIKE, Aim, Episode
-from nemesis.storm.kinds import ACTION, WITHHOLD
+from nemesis.storm.kinds import ACTION, STALL, WITHHOLD
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.late_requests import withhold_requests
@@ -15,12 +15,13 @@ from nemesis.storm.old_messages import overtaken
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
+from nemesis.storm.slow_snapshot import can_slow_snapshot, with_slow_snapshot
 from nemesis.storm.traps import own_steps, traps_at
 
 MEMBER = "member"
-_TESTS = ("kill", MEMBER, WITHHOLD, "io_error")
-"""For ``MEMBER``, a node is added while the follower is away. With ``WITHHOLD``, old messages follow the transfer.
-A fault of another kind hits the follower at each of its steps."""
+_TESTS = ("kill", MEMBER, STALL, WITHHOLD, "io_error")
+"""For ``MEMBER``, a node is added while the follower is away. ``STALL`` holds up the follower's own snapshot.
+With ``WITHHOLD``, old messages follow the transfer. A fault of another kind hits the follower at each of its steps."""
 _TRIES = 2
 _DECISION = "transfer sweep"
 
@@ -44,6 +45,8 @@ def tests_begun(knowledge: Knowledge) -> int:
 def _is_possible(scene: Scene, test: str) -> bool:
     if test == MEMBER:
         return scene.has(ACTION) and bool(scene.offer.additions())
+    if test == STALL:
+        return can_slow_snapshot(scene)
     if test == WITHHOLD:
         return scene.has(WITHHOLD)
     return scene.has(test) and bool(own_steps(scene, TRANSFER, test))
@@ -59,6 +62,8 @@ def with_test(episode: Episode, scene: Scene, test: str) -> Episode:
     episode = replace(episode, parts=(*episode.parts, _part(test)))
     if test == MEMBER:
         return episode
+    if test == STALL:
+        return with_slow_snapshot(episode, scene)
     if test == WITHHOLD:
         return _with_old_messages(episode, scene)
     traps = traps_at(scene, own_steps(scene, TRANSFER, test), test, episode.opening)

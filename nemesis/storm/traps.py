@@ -68,12 +68,13 @@ def with_traps(episode: Episode, scene: Scene) -> Episode:
 def own_steps(scene: Scene, stimulus: str, kind: str) -> list[str]:
     """The sites that the stimulus leads its subject to, and that a fault of this kind can interrupt.
 
-    Those of a start or an election are left out, because cheaper stimuli test them.
+    Those of a start or an election are left out, because cheaper stimuli test them. An operation that is in
+    several phases counts in each: a node may save its own snapshot and a received one in the same way.
     """
     knowledge = scene.knowledge
     sites = knowledge.sites_in(stimulus)
     steps = []
-    for phase in _phases(scene, stimulus):
+    for phase in _most_typical_first(_phases(scene, stimulus)):
         anchor = phase.sites[0]
         if SUBJECT not in sites.get(anchor, ()) or _is_common(knowledge, anchor, (STEADY, ELECTION)):
             continue
@@ -81,8 +82,12 @@ def own_steps(scene: Scene, stimulus: str, kind: str) -> list[str]:
             steps += phase.sites
         elif anchor.startswith(LOG) and kind in CRASHES:
             steps.append(anchor)
-    by_operation = {split_anchor(site)[0]: site for site in reversed(steps)}  # several phases may have the same
-    return [site for site in steps if site in by_operation.values()][: tuning.MOST_TRAPS]
+    return steps[: tuning.MOST_TRAPS_IN_SWEEP]
+
+
+def _most_typical_first(phases: list[_Phase]) -> list[_Phase]:
+    """By how much more likely this episode is to reach them than others are."""
+    return sorted(phases, key=lambda phase: -phase.chance / phase.share)
 
 
 def traps_at(scene: Scene, sites: list[str], kind: str, opening: Opening) -> list[Fault]:
@@ -166,7 +171,7 @@ def _arm_every_step(script: Script, phases: list[_Phase], at_ns: int) -> None:
     tests: Counter[tuple[str, str]] = Counter()
     for site, kinds in knowledge.known.strikes.items():
         tests.update({(split_anchor(site)[0], kind): number for kind, number in kinds.items()})
-    for phase in sorted(phases, key=lambda phase: -phase.chance / phase.share):
+    for phase in _most_typical_first(phases):
         kind = _least_fired_kind(scene, phase.sites, _KINDS_AT_FILES)
         luck = script.dice.draw()
         for site in phase.sites if kind else ():

@@ -152,6 +152,7 @@ MOST_WEAR = 30
 TRAP_ALLOWANCE = 12  # traps that may fire in a campaign, plus this many for each episode
 TRAPS_PER_EPISODE = 0.15
 MOST_TRAPS = 24
+MOST_TRAPS_IN_SWEEP = 48
 MOST_TRAPS_FIRED = 8  # in one episode
 
 # Strikes.

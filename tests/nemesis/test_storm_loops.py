@@ -21,14 +21,14 @@ from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.storm.sizes import largest_value
 from nemesis.storm.stimuli import STIMULI
-from tests.nemesis.test_storm import Model, plan_of, storm
+from tests.nemesis.test_storm import TICK_NS, Model, plan_of, storm
 
 INSTALLATION = (("create", "snap.tmp"), ("write", "snap.tmp"), ("rename", "snap.tmp", "snap"))
 CRASHES_AND_LOAD = ("kill", "surge")
 
 
 class Installing(Model):
-    """A node that was down for ``needed_ns`` installs a snapshot, and begins again if it is interrupted."""
+    """A node that has missed ``needed_ns`` of service installs a snapshot, and begins again if it is interrupted."""
 
     def __init__(self, needed_ns, announcement=b"installing snapshot"):
         super().__init__()
@@ -57,6 +57,9 @@ class Installing(Model):
 
     def _tick(self, scheduler):
         super()._tick(scheduler)
+        if not self._healthy(self.leads):  # nothing is written, so nothing is missed
+            for node in self.down & self.left_ns.keys():
+                self.left_ns[node] += TICK_NS
         for node in sorted(self.steps.keys() - self.down):
             step = self.steps[node] = self.steps[node] + 1
             if step == 0:

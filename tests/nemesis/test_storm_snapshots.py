@@ -1,0 +1,129 @@
+"""Episodes around snapshots, for a program that saves its own and the received ones with the same file operations."""
+
+from dataclasses import replace
+
+import pytest
+
+from nemesis.draws import stream
+from nemesis.plan import SECOND
+from nemesis.storm.composer import compose
+from nemesis.storm.dice import Dice
+from nemesis.storm.episode import STIMULUS
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.ladders import STATE_TRANSFER
+from nemesis.storm.memory import OTHER, STEADY, SUBJECT, SURGE, TRANSFER, Hits, Memory
+from nemesis.storm.offer import Offer
+from nemesis.storm.parts import Trait
+from nemesis.storm.scene import Cluster, Scene
+from nemesis.storm.script import Script
+from nemesis.storm.sizes import note_trial
+from nemesis.storm.stimuli import STIMULI, operator_action
+
+KINDS = ("kill", "partition", "surge", "action", "stall", "io_error")
+APPEND = ("file:write log", "file:sync log")
+SAVE = ("file:create snap.tmp", "file:sync snap.tmp", "file:rename snap.tmp -> snap")
+SAVING, INSTALLING = "log:saving snapshot", "log:installing snapshot"
+
+
+def scene_with(*actions):
+    """A campaign that has seen every stimulus, and can cause a state transfer."""
+    sites = {
+        STEADY: dict.fromkeys(APPEND, OTHER),
+        SURGE: dict.fromkeys((*APPEND, SAVING, *SAVE), OTHER),
+        "action snapshot": dict.fromkeys((*APPEND, SAVING, *SAVE), SUBJECT),
+        TRANSFER: dict.fromkeys((*APPEND, SAVING, INSTALLING, *SAVE), SUBJECT),
+    }
+    hits = {context: {site: {role: Hits(1, 1)} for site, role in roles.items()} for context, roles in sites.items()}
+    reached = {}
+    for anchor, episodes in {SAVING: 10, INSTALLING: 1}.items():
+        reached |= dict.fromkeys([anchor, *(f"{step} following {anchor}" for step in SAVE)], episodes)
+    knowledge = Knowledge()
+    knowledge.add(Memory(episodes=20, observed=dict.fromkeys([*STIMULI, *sites], 1), sites=hits, reached=reached))
+    STATE_TRANSFER.note(knowledge, STATE_TRANSFER.rungs_ns[5], cost=100, worked=True)
+    offer = Offer(
+        KINDS,
+        actions=actions,
+        undoes={"add": "remove"} if "add" in actions else {},
+        names_leader=True,
+        failover_ns=10 * SECOND,
+        outage_limit_ns=30 * SECOND,
+        max_value_bytes=1000,
+    )
+    return Scene(offer, dict.fromkeys(KINDS, 1.0), Cluster(3), knowledge, Dice(stream("test"), SECOND))
+
+
+def play(scene, stimulus):
+    return compose(scene, {stimulus: STIMULI[stimulus]})
+
+
+def swept(scene, test):
+    episodes = (play(scene, TRANSFER) for _ in range(10))
+    return next(episode for episode in episodes if f"{test} sweep" in episode.parts)
+
+
+def of_kind(episode, kind):
+    return [fault for fault in episode.faults if fault.kind == kind]
+
+
+def end_ns(fault):
+    return fault.at_ns + fault.duration_ns
+
+
+@pytest.mark.parametrize("kind", ["kill", "io_error"])
+def test_sweep_interrupts_the_installation_although_own_snapshots_have_the_same_steps(kind):
+    triggers = {fault.trigger for fault in of_kind(swept(scene_with(), kind), kind)}
+    assert triggers >= {f"agent @follower1 {step} following {INSTALLING}" for step in SAVE}
+
+
+def test_snapshots_are_made_to_fail_although_a_surge_reaches_their_steps_too():
+    errors = of_kind(play(scene_with("snapshot"), "failed snapshot"), "io_error")
+    assert {error.trigger.split(" ", 2)[2] for error in errors} == set(SAVE)
+
+
+def test_requested_snapshot_is_held_from_before_the_transfer_until_after_it():
+    episode = swept(scene_with("snapshot"), "stall")
+    (down,), (cut,), (stall,) = (of_kind(episode, kind) for kind in ("kill", "partition", "stall"))
+    (request,) = [action for action in of_kind(episode, "action") if action.target == down.target]
+    assert stall.trigger == "agent @follower1 file:sync snap.tmp"
+    assert cut.at_ns < end_ns(down) < stall.wait_ns <= request.at_ns < end_ns(cut)
+    assert request.at_ns + stall.duration_ns > end_ns(cut) + episode.opening.grace_ns
+    assert [(fault.kind, fault.target) for fault in episode.after_recovery] == [("kill", down.target)]
+
+
+def test_without_an_action_the_follower_is_cut_off_when_writes_have_led_to_its_snapshot():
+    episode = swept(scene_with(), "stall")
+    (cut,), (stall,) = of_kind(episode, "partition"), of_kind(episode, "stall")
+    assert not of_kind(episode, "kill")
+    assert stall.trigger == "agent @follower1 file:sync snap.tmp"
+    assert (cut.target, cut.trigger) == ("agent:@follower1", f"fault:{stall.name}")
+    assert any(surge.trigger == cut.trigger for surge in of_kind(episode, "surge"))
+    assert stall.duration_ns > cut.duration_ns + episode.opening.grace_ns
+
+
+def test_node_stores_its_removal_before_it_goes_down_and_is_added_again():
+    episode = swept(scene_with("snapshot", "add", "remove"), "member")
+    own = [fault for fault in episode.faults if fault.target == "agent:@follower1" and fault.name == STIMULUS]
+    own.sort(key=lambda fault: fault.at_ns)
+    assert [fault.params.get("name", fault.kind) for fault in own] == ["remove", "snapshot", "kill", "add"]
+
+
+@pytest.mark.parametrize(("action", "runs_on_absent_node"), [("snapshot", False), ("remove", True)])
+def test_node_that_is_away_is_not_asked_for_work_on_its_own_files(action, runs_on_absent_node):
+    scene = scene_with(action).having(Trait.LAGGING)
+    subjects = {operator_action(action, "", Script(scene, STIMULUS)).subject for _ in range(10)}
+    assert (scene.cluster.minority[0] in subjects) == runs_on_absent_node
+
+
+def test_first_long_outage_waits_for_the_trials_of_sizes():
+    scene = scene_with()
+    del scene.knowledge.known.observed["large batch"]
+    stimuli = {name: STIMULI[name] for name in ("minority away", "large batch")}
+    assert {compose(scene, stimuli).stimulus for _ in range(30)} == {"large batch"}
+
+
+def test_first_long_outage_has_large_values():
+    scene = scene_with()
+    note_trial(scene.knowledge, 1000, accepted=True)
+    for seed in range(8):
+        episode = play(replace(scene, dice=Dice(stream(seed), SECOND)), "minority away")
+        assert any(surge.params.get("value_bytes") for surge in of_kind(episode, "surge"))
