@@ -10,6 +10,7 @@ from nemesis.storm.episode import FOLLOW_UP, STIMULUS, Episode
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import PLAYED
 from nemesis.storm.offer import Offer
+from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
@@ -55,4 +56,15 @@ def promotion(scene: Scene, node: str, peers: Sequence[str]) -> Episode:
     if script.faults and kind:
         limit_ns = scene.dice.patience_ns + scene.knowledge.restart_ns
         script.take_away(group(peers[voters:]), limit_ns, kind, ISOLATE, until=scene.election())
+        _separate(script, peers[:voters], limit_ns)
     return Episode((PROMOTION,), script.opening(subject=node, grace_ns=0), tuple(script.faults))
+
+
+def _separate(script: Script, voters: Sequence[str], limit_ns: int) -> None:
+    """The node may lose its head start, as when its first requests go into the voters' old connections.
+
+    But a winner needs every vote, so no voter can win if the first one and the others do not reach each other.
+    """
+    if len(voters) > 1:
+        cut: Parameters = {"way": "both", "peer": voters[0], "probability": 1.0}
+        script.add("drop", group(voters[1:]), limit_ns, params=cut, until=script.scene.election())

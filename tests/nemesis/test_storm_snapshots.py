@@ -14,6 +14,7 @@ from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import OTHER, STEADY, SUBJECT, SURGE, TRANSFER, Hits, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Trait
+from nemesis.storm.promotion import promotion
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.sizes import note_trial
@@ -63,6 +64,10 @@ def swept(scene, test):
 
 def of_kind(episode, kind):
     return [fault for fault in episode.faults if fault.kind == kind]
+
+
+def targets_of(fault):
+    return set(fault.target.removeprefix("agent:").split(","))
 
 
 def end_ns(fault):
@@ -127,3 +132,17 @@ def test_first_long_outage_has_large_values():
     for seed in range(8):
         episode = play(replace(scene, dice=Dice(stream(seed), SECOND)), "minority away")
         assert any(surge.params.get("value_bytes") for surge in of_kind(episode, "surge"))
+
+
+@pytest.mark.parametrize("size", [4, 5, 7])
+def test_only_the_promoted_node_reaches_a_majority(size):
+    scene = replace(scene_with(), cluster=Cluster(size), kinds=dict.fromkeys(("kill", "pause", "drop"), 1.0))
+    scene = replace(scene, offer=Offer(tuple(scene.kinds), log_events=("elected",)))
+    node, *peers = scene.cluster.members
+    episode = promotion(scene, node, peers)
+    (paused,), (cut,) = of_kind(episode, "pause"), of_kind(episode, "drop")
+    running = set(scene.cluster.members) - targets_of(paused)
+    links = [{one, cut.params["peer"]} for one in targets_of(cut)]
+    reached = {one: sum({one, other} not in links for other in running) for one in running}
+    assert [one for one in running if 2 * reached[one] > size] == [node]
+    assert cut.until == paused.until
