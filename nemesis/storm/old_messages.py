@@ -89,6 +89,7 @@ def _to_deposed_leader(script: Script, aim: Aim) -> None:
         script.add("pause", LEADER, limit_ns, on=STRUCK, until=election, linger_ns=linger_ns, name=BACKGROUND)
         _cut_off(script, LEADER, limit_ns, spread_ns, **replaced)
         replaced["after_ns"] += max(0, linger_ns - tuning.IN_FLIGHT_NS)
+        script.surge(LEADER, tuning.IN_FLIGHT_NS, params=tuning.WAITING_READS, **replaced)
         script.probe(LEADER, spread_ns, **replaced)
     else:
         heard_ns = dice.time(BRIEF)
@@ -111,7 +112,8 @@ def _keep_requests_in_flight(script: Script, aim: Aim) -> None:
     length_ns = lead_ns + aim.opening.window_ns
     when: dict[str, Any] = {"at_ns": aim.opening.strike_ns - lead_ns, "until": STRUCK}
     script.delay(LEADER, length_ns, by=hop_ns, way="out", name=BACKGROUND, **when)
-    script.probe(group(script.cluster.followers) if dice.chance(USUALLY) else "all", length_ns, **when)
+    senders = group(script.cluster.followers) if dice.chance(USUALLY) else "all"
+    script.probe(senders, length_ns, tuning.BURST_REQUESTS, **when)
 
 
 def _to_candidate(script: Script, aim: Aim) -> None:

@@ -104,6 +104,7 @@ ONE_WRITER = {"clients": 1, "per_second": 500}
 LIGHT_WRITES = {"clients": 2, "per_second": 30}
 PATIENT_WRITES = {"clients": 24, "per_second": 30}  # enough clients to keep the rate while the answers are late
 BUSY_WRITES = {"clients": 8, "per_second": 80}
+WAITING_READS = {"clients": 8, "per_second": 200, "reads": 1.0}  # at a node that is about to resume
 PROBE_CLIENTS = 8
 PROBE_REQUESTS = 8  # per ``Dice.short_ns``
 BURST_REQUESTS = 25  # likewise, around an operator action, whose windows are a few messages long

@@ -1,0 +1,44 @@
+"""A deposed leader can serve a stale read only if one is waiting when its old messages arrive."""
+
+import pytest
+
+from nemesis.draws import stream
+from nemesis.plan import SECOND
+from nemesis.storm.dice import Dice
+from nemesis.storm.episode import STRIKE, Aim, Opening
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.offer import Offer
+from nemesis.storm.old_messages import after_an_election
+from nemesis.storm.scene import Cluster, Scene
+from nemesis.storm.script import Script
+
+LEADER = "agent:@leader"
+ELECTED = "said:elected"
+
+
+def strikes_at_the_leader(kinds):
+    offer = Offer(kinds, moments=("sent",), log_events=("elected",))
+    scene = Scene(offer, dict.fromkeys(kinds, 1.0), Cluster(3), Knowledge(), Dice(stream("test"), SECOND))
+    for _ in range(12):
+        script = Script(scene, STRIKE)
+        after_an_election(script, Aim("withhold", Opening(SECOND, SECOND)))
+        withheld = next(fault for fault in script.faults if fault.kind == "withhold")
+        if withheld.target == LEADER:
+            yield withheld, script.faults
+
+
+def reads_before(surge, release_ns):
+    """How many reads the surge sends between the election and that time after it."""
+    length_ns = min(surge.duration_ns, release_ns - surge.after_ns)
+    return surge.params.get("reads", 0) * surge.params["per_second"] * length_ns / SECOND
+
+
+@pytest.mark.parametrize("is_paused", [True, False])
+def test_deposed_leader_gets_several_reads_between_the_election_and_its_old_messages(is_paused):
+    strikes = strikes_at_the_leader(("withhold", "partition", "surge", "pause"))
+    chosen = [strike for strike in strikes if any(fault.kind == "pause" for fault in strike[1]) == is_paused]
+    assert chosen
+    for withheld, faults in chosen:
+        surges = [fault for fault in faults if (fault.kind, fault.target, fault.trigger) == ("surge", LEADER, ELECTED)]
+        assert withheld.until == ELECTED
+        assert sum(reads_before(surge, withheld.linger_ns) for surge in surges) >= 4
