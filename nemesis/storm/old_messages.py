@@ -52,7 +52,8 @@ def overtaken(script: Script, aim: Aim) -> Hit:
 
 def after_an_election(script: Script, aim: Aim) -> Hit:
     """The receiver is cut off while its messages are withheld, and gets them when the others have chosen a leader."""
-    role = script.scene.choose("receiver", {"leader": NORMAL, "follower": NORMAL})
+    # The leader has two cases to share its turns between.
+    role = script.scene.choose("receiver", {"leader": MAJOR, "follower": NORMAL})
     if role == "leader":
         _to_deposed_leader(script, aim)
     else:

@@ -28,6 +28,7 @@ from nemesis.storm.tuning import (
     BEYOND_FAILOVER,
     BRIEF,
     CENTRAL,
+    DOMINANT,
     EVENLY,
     FAR_LESS,
     FAR_MORE,
@@ -318,7 +319,7 @@ STRIKES: dict[str, Strike] = {
     ),
     "messages after an election": Part(
         after_an_election,
-        weight=CENTRAL,
+        weight=DOMINANT,
         needs=(WITHHOLD,),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.PRECISE, Trait.INTRICATE, Trait.MINORITY_DOWN),
