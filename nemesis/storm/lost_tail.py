@@ -19,7 +19,8 @@ _REMOVAL = "removal"
 def lost_tail(script: Script) -> Opening:
     """The leader is cut off, and takes writes or a change of the members until it is replaced."""
     scene = script.scene
-    can_remove = scene.has(ACTION) and bool(scene.offer.removals())
+    # A short campaign has only one such episode, which should be the usual case.
+    can_remove = scene.has(ACTION) and bool(scene.offer.removals()) and scene.times_chosen("tail", _WRITES) > 0
     script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
     tail = scene.choose("tail", {_WRITES: MAJOR, _REMOVAL: NORMAL if can_remove else NEVER})
     return _tail_of_writes(script) if tail == _WRITES else _tail_with_removal(script)

@@ -28,7 +28,6 @@ from nemesis.storm.tuning import (
     BEYOND_FAILOVER,
     BRIEF,
     CENTRAL,
-    DOMINANT,
     EVENLY,
     FAR_LESS,
     FAR_MORE,
@@ -286,6 +285,7 @@ def _recovery_steps(scene: Scene, aim: Aim) -> tuple[dict[str, float], dict[str,
 
 
 _INTERRUPTING = (Trait.PRECISE, Trait.INTERRUPTS)
+AFTER_AN_ELECTION = "messages after an election"
 STRIKES: dict[str, Strike] = {
     "": Part(
         lambda script, aim: Hit(),
@@ -317,9 +317,9 @@ STRIKES: dict[str, Strike] = {
         traits=(Trait.PRECISE,),
         affinity={Trait.INTRICATE: NEVER, Trait.PERIODIC: NEVER, Trait.RETRIED: FAR_MORE, Trait.FAULTLESS: FAR_MORE},
     ),
-    "messages after an election": Part(
+    AFTER_AN_ELECTION: Part(
         after_an_election,
-        weight=DOMINANT,
+        weight=CENTRAL,
         needs=(WITHHOLD,),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.PRECISE, Trait.INTRICATE, Trait.MINORITY_DOWN),

@@ -17,12 +17,12 @@ from nemesis.storm.barriers import cut_repeatedly
 from nemesis.storm.dice import clamp
 from nemesis.storm.kinds import CRASHES, INTERLEAVE, STALL
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import BASELINE, STALL_AND_CRASH, SUBJECT, TRANSFER
+from nemesis.storm.memory import BASELINE, FRESH, STALL_AND_CRASH, STEADY, SUBJECT, TRANSFER, Totals
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.races import LINES_PER_RACE, RACE_SWEEP_SHARE, race, untried_meetings
 from nemesis.storm.scene import Scene
 from nemesis.storm.stimuli import Stimulus
-from nemesis.storm.strikes import Strike, at_any_site, at_given_site
+from nemesis.storm.strikes import AFTER_AN_ELECTION, STRIKES, Strike, at_any_site, at_given_site
 from nemesis.storm.tuning import LESS, MAJOR, MINOR, NEVER, NORMAL
 
 _KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": NORMAL}
@@ -36,6 +36,18 @@ class Sweep(NamedTuple):
     stimulus: str
     strike: Strike
     follow_up_trait: Trait | None = None
+
+
+def overdue_old_messages(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
+    """The sweeps of a large program leave few free choices. They must not crowd out this test of the protocol."""
+    strike = STRIKES[AFTER_AN_ELECTION]
+    is_possible = STEADY in stimuli and scene.has(*strike.needs) and len(scene.cluster.members) >= strike.min_nodes
+    parts = scene.knowledge.known.parts
+    spent = parts.get(AFTER_AN_ELECTION, Totals()).cost
+    is_overdue = spent < tuning.OLD_MESSAGES_SHARE * parts.get(FRESH, Totals()).cost
+    if not is_possible or not is_overdue or not scene.dice.chance(tuning.EVENLY):
+        return None
+    return Sweep(AFTER_AN_ELECTION, STEADY, strike)
 
 
 def line_sweep(scene: Scene) -> Sweep | None:

@@ -4,21 +4,30 @@ import pytest
 
 from nemesis.draws import stream
 from nemesis.plan import SECOND
+from nemesis.storm.composer import compose
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STRIKE, Aim, Opening
 from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.memory import FRESH, PLAYED, Memory, Totals
 from nemesis.storm.offer import Offer
 from nemesis.storm.old_messages import after_an_election
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
+from nemesis.storm.stimuli import STIMULI
+from nemesis.storm.strikes import AFTER_AN_ELECTION
 
 LEADER = "agent:@leader"
 ELECTED = "said:elected"
 
 
-def strikes_at_the_leader(kinds):
+def new_scene():
+    kinds = ("withhold", "partition", "surge", "pause")
     offer = Offer(kinds, moments=("sent",), log_events=("elected",))
-    scene = Scene(offer, dict.fromkeys(kinds, 1.0), Cluster(3), Knowledge(), Dice(stream("test"), SECOND))
+    return Scene(offer, dict.fromkeys(kinds, 1.0), Cluster(3), Knowledge(), Dice(stream("test"), SECOND))
+
+
+def strikes_at_the_leader():
+    scene = new_scene()
     for _ in range(12):
         script = Script(scene, STRIKE)
         after_an_election(script, Aim("withhold", Opening(SECOND, SECOND)))
@@ -35,10 +44,20 @@ def reads_before(surge, release_ns):
 
 @pytest.mark.parametrize("is_paused", [True, False])
 def test_deposed_leader_gets_several_reads_between_the_election_and_its_old_messages(is_paused):
-    strikes = strikes_at_the_leader(("withhold", "partition", "surge", "pause"))
+    strikes = strikes_at_the_leader()
     chosen = [strike for strike in strikes if any(fault.kind == "pause" for fault in strike[1]) == is_paused]
     assert chosen
     for withheld, faults in chosen:
         surges = [fault for fault in faults if (fault.kind, fault.target, fault.trigger) == ("surge", LEADER, ELECTED)]
         assert withheld.until == ELECTED
         assert sum(reads_before(surge, withheld.linger_ns) for surge in surges) >= 4
+
+
+@pytest.mark.parametrize(("cost", "is_preferred"), [(100, True), (1000, False)])
+def test_old_messages_are_preferred_only_while_they_are_behind_their_share_of_the_cost(cost, is_preferred):
+    scene = new_scene()
+    parts = {FRESH: Totals(cost=10_000), AFTER_AN_ELECTION: Totals(cost=cost)}
+    played = {PLAYED + name: 10 for name in STIMULI}
+    scene.knowledge.add(Memory(observed=dict.fromkeys(STIMULI, 1), parts=parts, tried=played))
+    chosen = sum(AFTER_AN_ELECTION in compose(scene).parts for _ in range(100))
+    assert (chosen > 30) == is_preferred, chosen
