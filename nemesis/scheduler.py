@@ -103,13 +103,14 @@ class Scheduler:
         The nodes in ``broken`` stay down, paused or isolated until the next call,
         provided that the faults on them affect no other node.
         """
+        was_healed = self.healed
+        self.healed = True  # already now, because a node that resumes may reach a trigger at once
         self._due.clear()
         for index in reversed(list(self._active)):
             disabled = self._disabled_by(self._active[index])
             if not disabled or not broken.issuperset(disabled):
                 self._end(index)
-        if not self.healed:
-            self.healed = True
+        if not was_healed:
             for index in self._triggers.waiting():
                 self._note_not_begun(index, "did not fire")
             for index in sorted(self._triggered_by):

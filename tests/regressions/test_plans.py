@@ -12,6 +12,7 @@ from harness.paxos.backends.simulated.simulation import Simulation, simulate
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from nemesis.faults import Fault
 from nemesis.plan import load_plan
+from nemesis.strategies import generate
 from paxos_impl.messages import Command, Truncated
 from paxos_impl.parts import CORRECT
 from paxos_impl.proposer import Proposer
@@ -89,6 +90,9 @@ WHAT_WENT_WRONG = {
         "A checker joined the first pages of a repeated promise with the last one of another answer, which divided the "
         "slots otherwise, and missed a vote."
     ),
+    "a-fault-begins-during-the-heal": (
+        "The heal resumed a node, which fired the corruption of its disk. With the node that stayed down, no majority was left."
+    ),
     "one-slot-a-page-and-a-slow-disk": "A checker did not allow a learner the syncs between its pages.",
 }
 SLOW = ("values-kept-for-a-peer-that-asks-no-more", "copies-of-promises-multiply", "no-checksum-in-a-replicas-turn")
@@ -104,6 +108,15 @@ def test_plan_that_once_failed_now_passes(path: Path) -> None:
 
 def test_each_regression_plan_has_a_description_of_its_bug() -> None:
     assert {path.stem for path in PLANS} == set(WHAT_WENT_WRONG)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [179862087110208, 179862088020041])
+def test_readers_do_not_starve_in_a_cluster_with_a_tiny_queue_or_batch(seed):
+    plan = generate("portfolio", seed)
+    assert plan.cluster.reads != "log"
+    assert 1 in (plan.limits.queue_commands, plan.limits.batch_bytes)
+    assert violations_of(plan) == []
 
 
 class _GivesUp(Proposer):

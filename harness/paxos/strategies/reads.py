@@ -22,6 +22,8 @@ from nemesis.triggers import ordinal
 SHARE = 0.06
 """The share of the portfolio's plans that use read-index or lease reads."""
 _MODES: tuple[Reads, ...] = ("index", "lease")
+_FEW_CLIENTS = 8
+_SMALL_BATCH_BYTES = 200
 _MIX = {"read": 0.7, "write": 0.25, "append": 0.05}
 _KEEPS_FAULTS = 0.5
 """The share of these plans that keep their original faults."""
@@ -77,7 +79,9 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
 def _read_heavy(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Many clients read a few keys and retry quickly, so that some still ask an old leader. Heartbeats may be rare."""
     rate = choice(draw, (120.0, 300.0))
-    clients = choice(draw, (8, 24))
+    clients = choice(draw, (_FEW_CLIENTS, 24))
+    if plan.limits.queue_commands < clients or plan.limits.batch_bytes <= _SMALL_BATCH_BYTES:
+        clients = _FEW_CLIENTS  # served one at a time, more would starve even without faults
     keys = choice(draw, (1, 1, 2))
     plan = frame.with_load(plan, clients=clients, rate=rate, keys=keys, mix=_MIX)
     plan = frame.with_limits(plan, batch_commands=64)  # needed to serve so many clients
