@@ -104,7 +104,7 @@ class Scheduler:
         provided that the faults on them affect no other node.
         """
         was_healed = self.healed
-        self.healed = True  # already now, because a node that resumes may reach a trigger at once
+        self.healed = True  # set first, because a node that resumes may reach a trigger at once
         self._due.clear()
         for index in reversed(list(self._active)):
             disabled = self._disabled_by(self._active[index])

@@ -52,7 +52,7 @@ def overtaken(script: Script, aim: Aim) -> Hit:
 
 def after_an_election(script: Script, aim: Aim) -> Hit:
     """The receiver is cut off while its messages are withheld, and gets them when the others have chosen a leader."""
-    # The leader has two cases to share its turns between.
+    # The leader is chosen twice as often, because it has two variants: paused and running.
     role = script.scene.choose("receiver", {"leader": MAJOR, "follower": NORMAL})
     if role == "leader":
         _to_deposed_leader(script, aim)

@@ -45,7 +45,7 @@ def _request_on_return(script: Script, opening: Opening) -> None:
 
 def _cut_off_in_snapshot(script: Script, opening: Opening) -> None:
     """Writes lead to the follower's snapshot. It cannot crash then, so a partition makes it miss the next ones."""
-    # Its connections hold some of them.
+    # Twice the usual length, because its connections buffer some of those writes.
     away_ns = 2 * (STATE_TRANSFER.sufficient_ns(script.scene.knowledge) or script.backlog_ns())
     script.pile_up(script.backlog_ns(), until=STRUCK)
     _stall(script, opening, away_ns, name=STRIKE)

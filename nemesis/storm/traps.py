@@ -86,7 +86,7 @@ def own_steps(scene: Scene, stimulus: str, kind: str) -> list[str]:
 
 
 def _most_typical_first(phases: list[_Phase]) -> list[_Phase]:
-    """By how much more likely this episode is to reach them than others are."""
+    """Sort the phases by their chance in this episode, relative to their share of all episodes."""
     return sorted(phases, key=lambda phase: -phase.chance / phase.share)
 
 

@@ -11,7 +11,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import Memory
 from tests.nemesis.test_storm import parts_of, storm
-from tests.nemesis.test_storm_loops import Compacting
+from tests.nemesis.test_storm_loops import Compacting, Installing
 
 KINDS = ("kill", "partition", "surge", "action", "delay", "withhold", "interleave", "io_error")
 COMPLETE_TESTS = ("lost tail", "late requests", "busy snapshot", "failed snapshot")
@@ -142,3 +142,11 @@ def test_length_that_has_worked_only_once_gets_a_margin_if_the_transfer_must_hap
         STATE_TRANSFER.note(knowledge, rung_ns, cost=100, worked=True)
         lengths_ns.append(STATE_TRANSFER.attempt(knowledge, dice, SECOND, must_work=True).length_ns)
     assert lengths_ns == [higher_ns, rung_ns]
+
+
+def test_withhold_sweep_is_repeated_if_its_transfer_does_not_happen():
+    knowledge = Knowledge(Memory())
+    STATE_TRANSFER.note(knowledge, STATE_TRANSFER.rungs_ns[0], cost=100, worked=True)
+    never_installs = Installing(needed_ns=1000 * SECOND)
+    plan = storm(never_installs, 1, offered=("kill", "surge", "withhold"), seconds=30, known=knowledge.known)
+    assert len({fault.scenario for fault in plan.faults if "withhold sweep" in fault.scenario}) == 2
