@@ -14,6 +14,10 @@ ABLATIONS = {
     "race-sweep": {"storm/sweeps.py": "def race_sweep(scene, stimuli): return None"},
     "barrier-sweep": {"storm/sweeps.py": "def barrier_sweep(scene, stimuli): return None"},
     "append-sweep": {"storm/sweeps.py": "def append_sweep(scene, stimuli): return None"},
+    "send-sweep": {"storm/sweeps.py": "def send_sweep(scene, stimuli): return None"},
+    "memory-tests": {
+        "storm/stimuli.py": "del STIMULI['forgotten vote'], STIMULI['interrupted actions'], STIMULI['hung start']"
+    },
     "transfer-sweep": {"storm/transfer_sweep.py": "def due_test(scene): return ''"},
     "pairs": {"storm/stimuli.py": "del STIMULI['eventful absence'], STIMULI['needed disk fails']"},
     "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from nemesis.aliases import LEADER
 from nemesis.storm import tuning
 from nemesis.storm.episode import FOLLOW_UP, RELEASED, STRUCK, WHOLE_EPISODE, Opening
-from nemesis.storm.kinds import ACTION, DEGRADING, ERRORS, INTERLEAVE, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, DEGRADING, ERRORS, INTERLEAVE, OUTAGES
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.races import interleaved_threads
@@ -53,7 +53,9 @@ def lagging_minority(script: Script, opening: Opening) -> None:
         lead_ns = dice.time(MEDIUM)
         at_ns -= lead_ns
         script.light_writes(LEADER, lead_ns, at_ns=at_ns)
-    script.take_away(group(script.cluster.minority), WHOLE_EPISODE, at_ns=at_ns, until=_damage_done(script.scene))
+    # A paused node would find the writes in its connections.
+    kind = script.scene.kind("partition", *CRASHES)
+    script.take_away(group(script.cluster.minority), WHOLE_EPISODE, kind, at_ns=at_ns, until=_damage_done(script.scene))
 
 
 def _damage_done(scene: Scene) -> str:
@@ -202,6 +204,7 @@ BACKGROUNDS: dict[str, Background] = {
             Trait.RACES: FAR_MORE,
             Trait.UNSTRUCK: LESS,
             Trait.DEPOSES: MORE,
+            Trait.SOLE_WITNESS: NEVER,
         },
     ),
     "lagging minority": Part(

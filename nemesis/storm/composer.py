@@ -35,6 +35,7 @@ from nemesis.storm.sweeps import (
     line_sweep,
     overdue_old_messages,
     race_sweep,
+    send_sweep,
 )
 from nemesis.storm.transfer_sweep import due_test, traits_of, with_test
 from nemesis.storm.tuning import (
@@ -134,6 +135,7 @@ def _due_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     predictable = {name: stimulus for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits}
     return (
         append_sweep(scene, predictable)
+        or send_sweep(scene, predictable)
         or barrier_sweep(scene, predictable)
         or overdue_old_messages(scene, predictable)
         or race_sweep(scene, predictable)
@@ -236,10 +238,11 @@ def _with_probe(episode: Episode, scene: Scene) -> Episode:
 
 def _choose_backgrounds(outline: Outline) -> list[Background]:
     backgrounds = [outline.choose("background", BACKGROUNDS)]
-    if outline.scene.dice.chance(RARELY):
+    if outline.scene.dice.chance(RARELY) and Trait.SOLE_WITNESS not in outline.scene.traits:
         backgrounds.append(outline.choose("second background", BACKGROUNDS))
     for name, odds in outline.scene.weights(CONDITIONS).items():
-        if outline.scene.choose(name, {"yes": odds, "no": NORMAL}) == "yes":
+        # If they took turns like other choices, those with equal odds would always come together.
+        if outline.scene.dice.chance(odds / (odds + NORMAL)):
             outline.take(name)
             backgrounds.append(CONDITIONS[name])
     return backgrounds

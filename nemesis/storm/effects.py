@@ -21,7 +21,7 @@ Visitors = Mapping[str, Collection[int]]
 """Site -> the nodes that have reached it in an episode."""
 
 NEW_LEADER = "a new leader"
-PROMOTED = "the election of a node that had caught up"
+PROMOTED = "the election of a chosen node"
 SERVICE = "writes while a minority is away"
 STATE_WORDS = re.compile(r"snap|checkpoint|compact|state transfer|full ?(re)?sync|install", re.IGNORECASE)
 _COPYING = re.compile(r"install|receiv|\bsen[dt]|transfer|download|fetch|full ?(re)?sync", re.IGNORECASE)

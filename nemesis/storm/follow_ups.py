@@ -102,7 +102,9 @@ def rely_on_it(stages: Stages, hit: Hit) -> None:
         after_ns = script.dice.instant()
     elif class_of(hit.kind) != Trait.CRASH and script.dice.chance(USUALLY):
         script.crash(TRIGGER_NODE, on=hit.event, after_ns=after_ns)
-    script.take_away_until_served(_others(script.scene), SHORT, on=hit.event, after_ns=after_ns)
+    # After a partition, the leader still gets the acknowledgements that are under way, and answers its clients.
+    kind = script.scene.kind("partition") if Trait.SOLE_WITNESS in script.scene.traits else None
+    script.take_away_until_served(_others(script.scene), SHORT, kind, on=hit.event, after_ns=after_ns)
 
 
 def go_on_without_it(stages: Stages, hit: Hit) -> None:
@@ -184,7 +186,7 @@ FOLLOW_UPS: dict[str, FollowUp] = {
         weight=NORMAL,
         needs=OUTAGES,
         min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.FOLLOWED, Trait.NEW_QUORUM),
+        traits=(Trait.FOLLOWED, Trait.NEW_QUORUM, Trait.RELIES),
         affinity={
             Trait.CRASH: MORE,
             Trait.ERROR: MORE,

@@ -63,8 +63,12 @@ class Trait(StrEnum):
     """The struck node crashes shortly after the strike."""
     RECOVERS_AGAIN = "recovers again"
     """After a verification, the struck node restarts once more, and the cluster depends on its disk."""
+    RELIES = "relies"
+    """Right after the strike, the cluster depends on the struck node."""
     NEW_QUORUM = "new quorum"
     """After the strike, other nodes form the quorum than before."""
+    SOLE_WITNESS = "sole witness"
+    """The strike shows something only if a minority has missed the writes before it."""
     RACES = "races"
     """Threads are interleaved in place of a strike."""
 
@@ -110,6 +114,7 @@ class Part(Generic[Build]):
     weight: float = NORMAL
     needs: tuple[str, ...] = ()
     """One of these fault kinds must be enabled."""
+    needs_all: tuple[str, ...] = ()
     min_nodes: int = 1
     traits: tuple[Trait, ...] = ()
     affinity: Mapping[Trait, float] = field(default_factory=dict)

@@ -63,6 +63,7 @@ class Player:
         self._interrupted: set[int] = set()
         """The nodes that have crashed amid rare work on their files, and have recovered from that only once."""
         self._restarts_at_once = False
+        self.restarted: set[int] = set()
         self.had_effect: bool | None = None
         """Whether the stimulus has had its effect; None if that is unknown."""
         self._bytes_before = live.bytes_sent()
@@ -263,6 +264,7 @@ class Player:
         self.faults.on_begin(fault)
         if fault.kind in CRASHES:
             outcome.restarts += len(targets)
+            self.restarted.update(targets)
             self._survivors.difference_update(targets)
             self._interrupted.difference_update(targets)
             is_interrupted = trigger_node in targets and is_rare_file_work(self._knowledge, site_of(fault))

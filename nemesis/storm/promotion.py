@@ -1,11 +1,13 @@
-"""Tests a node that has got its state from a snapshot: it is made the leader, and then restarted.
+"""Makes a node the leader, because only a leader uses all of its state.
 
-Only a leader uses all of that state, such as the list of members or the clients' sessions. The promotion is an episode
-of its own, because the one before may have changed the members and the leader.
+That tests a node which has got its state from a snapshot, such as the list of members or the clients' sessions, and one
+which has been deposed amid an operator action. The promotion is an episode of its own, because the one before may have
+changed the members and the leader.
 """
 
 from collections.abc import Sequence
 
+from nemesis.aliases import LEADER
 from nemesis.storm.episode import FOLLOW_UP, STIMULUS, Episode
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import PLAYED
@@ -14,7 +16,7 @@ from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import EVENLY, FLASH, LONG_HEAD_START, TRIES
+from nemesis.storm.tuning import EVENLY, FLASH, LONG_HEAD_START, SOMETIMES, TRIES
 
 PROMOTION = "promotion"
 RECOVERY = "recovery"
@@ -28,6 +30,14 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
         return Trait.NEW_MEMBER in episode.traits
     is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > TRIES
     return not is_routine or scene.dice.chance(EVENLY)
+
+
+def is_return_due(scene: Scene, episode: Episode) -> bool:
+    """Whether a leader that the episode has deposed should lead again. An action may have left it in a rare state."""
+    if scene.election() is None or not any(fault.kind == ACTION for fault in episode.faults):
+        return False
+    is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > 1
+    return not is_routine or Trait.SELF_CONTAINED in episode.traits or scene.dice.chance(SOMETIMES)
 
 
 def changed_members(episode: Episode, offer: Offer) -> list[str]:
@@ -47,16 +57,21 @@ def recovery(scene: Scene, node: str) -> Episode:
 def promotion(scene: Scene, node: str, peers: Sequence[str]) -> Episode:
     """Just enough voters restart, so that they follow no leader and their timers expire late. The others pause.
 
-    The voters are the first of the ``peers``.
+    The voters are the first of the ``peers``. They also miss some writes, which bars them from winning in most protocols.
     """
     script = Script(scene, FOLLOW_UP)
-    voters = len(scene.cluster.members) // 2
-    script.crash(group(peers[:voters]), LONG_HEAD_START)
+    count = len(scene.cluster.members) // 2
+    voters, others = peers[:count], peers[count:]
+    writing_ns = 0 if LEADER in voters else scene.dice.moment_ns
+    crash = scene.kind("kill") or scene.crash_kind()  # after a power cut, the node's requests go into dead connections
+    script.add(crash, group(voters), writing_ns + scene.dice.time(LONG_HEAD_START))
     kind = scene.kind("pause") or scene.kind("partition")
     if script.faults and kind:
+        if writing_ns:
+            script.light_writes(LEADER, writing_ns)
         limit_ns = scene.dice.patience_ns + scene.knowledge.restart_ns
-        script.take_away(group(peers[voters:]), limit_ns, kind, ISOLATE, until=scene.election())
-        _separate(script, peers[:voters], limit_ns)
+        script.take_away(group(others), limit_ns, kind, ISOLATE, at_ns=writing_ns, until=scene.election())
+        _separate(script, voters, limit_ns)
     return Episode((PROMOTION,), script.opening(subject=node, grace_ns=0), tuple(script.faults))
 
 

@@ -72,9 +72,9 @@ class Scene:
         """The parts that are possible here, weighted by their affinities."""
         weights = {}
         for name, part in parts.items():
-            possible = len(self.cluster.members) >= part.min_nodes and (not part.needs or self.has(*part.needs))
+            has_kinds = (not part.needs or self.has(*part.needs)) and all(map(self.has, part.needs_all))
             weight = part.weight_with(self.traits)
-            if possible and weight:
+            if len(self.cluster.members) >= part.min_nodes and has_kinds and weight:
                 weights[name] = weight
         return weights
 

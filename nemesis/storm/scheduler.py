@@ -42,7 +42,7 @@ from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.player import OUTAGE_NS, Player
-from nemesis.storm.promotion import changed_members, is_promotion_due, promotion, recovery
+from nemesis.storm.promotion import changed_members, is_promotion_due, is_return_due, promotion, recovery
 from nemesis.storm.races import note_held
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduled_faults import Steps
@@ -291,6 +291,8 @@ class StormScheduler(LivePlan):
             assert self._player is not None
             if self._verified and is_promotion_due(scene, episode, had_effect=self._player.had_effect):
                 yield from self._test_rebuilt_state(self._player, episode)
+            elif self._verified and is_return_due(scene, episode):
+                yield from self._bring_back_leader(self._player)
             return
         action, node = forced
         alias = self._next_alias(node)
@@ -314,11 +316,17 @@ class StormScheduler(LivePlan):
         if self._verified and episode.faults and not is_untested:
             yield from self._play(scene, episode, counts=False)
 
+    def _bring_back_leader(self, player: Player) -> Steps:
+        """If the episode has deposed the leader without restarting it, let it lead again with what it remembers."""
+        node = self.node_of(LEADER, player.faults.from_ns)
+        if node not in player.restarted:
+            yield from self._promote(node, newcomers=set())
+
     def _promote(self, node: int, newcomers: set[str]) -> Steps:
         """Another node may win the election, so try until this one leads. It may not know the ``newcomers``."""
         name = self.names[node]
         peers = [other for other in self.names if other != name and other not in self._operator.removed]
-        peers.sort(key=lambda peer: peer in newcomers)
+        peers.sort(key=lambda peer: (peer in newcomers, self._next_alias(peer) == LEADER))
         for _ in range(tuning.PROMOTIONS):
             if self._leads(node) or name in self._operator.removed or not self._verified:
                 return

@@ -12,6 +12,7 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
+from nemesis.storm.amnesia import forgotten_vote
 from nemesis.storm.comeback import comeback
 from nemesis.storm.compaction import changes_own_files, compacting_action
 from nemesis.storm.endurance import growing_lag, large_batch, minority_away
@@ -52,6 +53,7 @@ from nemesis.storm.tuning import (
     SOMETIMES,
     USUALLY,
 )
+from nemesis.storm.unfinished import hung_start, interrupted_actions
 from nemesis.triggers import FAILOVER, ordinal
 
 Stimulus = Part[Callable[[Script], Opening]]
@@ -465,6 +467,32 @@ STIMULI: dict[str, Stimulus] = {
         requires=Trait.COMPACTS_ON_REQUEST,
         early=1,
         after=("large batch", TRANSFER),
+    ),
+    "forgotten vote": Part(
+        forgotten_vote,
+        weight=MINOR,
+        needs_all=("power", "partition"),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=_COMPLETE,
+        requires=Trait.ELECTIONS_VISIBLE,
+        early=1,
+    ),
+    "interrupted actions": Part(
+        interrupted_actions,
+        weight=MINOR,
+        needs_all=(ACTION, "partition", "pause"),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=_COMPLETE,
+        requires=Trait.ELECTIONS_VISIBLE,
+        early=1,
+    ),
+    "hung start": Part(
+        hung_start,
+        weight=MINOR * MINOR,
+        needs_all=("kill", "delay", "pause", "power"),
+        min_nodes=PAIR,
+        traits=_COMPLETE,
+        early=1,
     ),
     "long outage": Part(
         long_outage,

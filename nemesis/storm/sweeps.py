@@ -9,16 +9,17 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from nemesis.disk_risks import SYNC_UNORDERED, risk_of
+from nemesis.disk_risks import SEND_UNSYNCED, SYNC_UNORDERED, risk_of
 from nemesis.draws import weighted
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
+from nemesis.storm.amnesia import cut_after_send
 from nemesis.storm.barriers import cut_repeatedly
 from nemesis.storm.crash_loop import tear_repeatedly
 from nemesis.storm.dice import clamp
 from nemesis.storm.kinds import CRASHES, INTERLEAVE, STALL
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import BASELINE, FRESH, STALL_AND_CRASH, STEADY, SUBJECT, TRANSFER, Totals
+from nemesis.storm.memory import BASELINE, FRESH, OTHER, STALL_AND_CRASH, STEADY, SUBJECT, TRANSFER, Totals
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.races import LINES_PER_RACE, RACE_SWEEP_SHARE, race, untried_meetings
 from nemesis.storm.scene import Scene
@@ -108,6 +109,27 @@ def append_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     strike: Strike = Part(partial(tear_repeatedly, due[0]), needs=("power",), traits=traits)
     can_rely = len(scene.cluster.members) >= tuning.SMALLEST_CLUSTER
     return Sweep("append sweep", STEADY, strike, Trait.RECOVERS_AGAIN if can_rely else Trait.CHECKS_FIRST)
+
+
+def send_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
+    """If followers send messages while their logs are not synced, test early whether those acknowledge anything."""
+    can_rely = scene.has("partition") and len(scene.cluster.members) >= tuning.SMALLEST_CLUSTER
+    if not scene.has("power") or not can_rely or STEADY not in stimuli:
+        return None
+    knowledge = scene.knowledge
+    sites = [append.replace("write", SEND_UNSYNCED, 1) for append in _appends(knowledge)]
+    due = [site for site in sites if knowledge.count(f"send sweep: {site}") < tuning.SEND_SWEEPS]
+    due = [site for site in due if _is_reached_by_followers(knowledge, site)]
+    if not due or not scene.dice.chance(tuning.SOMETIMES):
+        return None
+    knowledge.note(f"send sweep: {due[0]}")
+    traits = (Trait.PRECISE, Trait.DURABILITY, Trait.SOLE_WITNESS)
+    strike: Strike = Part(partial(cut_after_send, due[0]), needs=("power",), traits=traits)
+    return Sweep("send sweep", STEADY, strike, Trait.RELIES)
+
+
+def _is_reached_by_followers(knowledge: Knowledge, site: str) -> bool:
+    return any(OTHER in sites.get(site, ()) for sites in knowledge.known.sites.values())
 
 
 def _appends(knowledge: Knowledge) -> list[str]:

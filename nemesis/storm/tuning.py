@@ -98,6 +98,11 @@ TEARS = 3  # in one episode
 WRITES_BETWEEN_TEARS = (2, 8)
 FILES_TORN = 2  # those that are written most often
 
+# Messages about unsynced data.
+SEND_SWEEPS = 2  # at each site
+SENDS_BEFORE_CUT = (2, 4)
+BATCHING_SYNC_NS = (8 * MILLISECOND, 25 * MILLISECOND)
+
 # Load.
 FULL_SURGE_NS = 2500 * MILLISECOND  # shows a system's periodic work, such as snapshots
 SURGE_RATE = 250

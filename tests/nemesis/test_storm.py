@@ -342,8 +342,9 @@ def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quor
     for _, rows, begin, end in episodes:
         leaders = [row[4] for row in rows if row[1] == "leader" and begin[0] < row[0] <= end[0]]
         if len(leaders) == 2 and leaders[-1] == begin[4]:
-            cut = [row for row in rows if row[3] == "partition" and row[0] <= end[0]][-1]
-            assert cut[1] == "begin"
+            partitions = [row for row in rows if row[3] == "partition" and row[0] <= end[0]]
+            cut = [row for row in partitions if row[1] == "begin"][-1]
+            assert ("end", cut[2]) not in [row[1:3] for row in partitions]
             assert begin[4][0] in cut[4]
             assert len(cut[4]) == nodes // 2
             comebacks += 1

@@ -214,7 +214,8 @@ def test_follower_restarts_after_it_has_installed_a_snapshot_and_campaigned():
 
 
 @pytest.mark.slow
-def test_second_promotion_has_another_voter():
+def test_second_promotion_has_another_voter(monkeypatch):
+    monkeypatch.setattr(StormScheduler, "_leads", lambda self, node: False)
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=60)
     begun = [(plan.faults[index], nodes) for _, edge, index, _, nodes, _ in model.rows if edge == "begin"]

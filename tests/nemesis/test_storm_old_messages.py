@@ -4,6 +4,7 @@ import pytest
 
 from nemesis.draws import stream
 from nemesis.plan import SECOND
+from nemesis.storm import agenda
 from nemesis.storm.composer import compose
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STRIKE, Aim, Opening
@@ -54,7 +55,8 @@ def test_deposed_leader_gets_several_reads_between_the_election_and_its_old_mess
 
 
 @pytest.mark.parametrize(("cost", "is_preferred"), [(100, True), (1000, False)])
-def test_old_messages_are_preferred_only_while_they_are_behind_their_share_of_the_cost(cost, is_preferred):
+def test_old_messages_are_preferred_only_while_they_are_behind_their_share_of_the_cost(cost, is_preferred, monkeypatch):
+    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)
     scene = new_scene()
     parts = {FRESH: Totals(cost=10_000), AFTER_AN_ELECTION: Totals(cost=cost)}
     played = {PLAYED + name: 10 for name in STIMULI}

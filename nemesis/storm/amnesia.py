@@ -1,0 +1,47 @@
+"""Tests whether a node has stored what it has told others. It loses power just after it has sent that.
+
+Its peers would hide the loss by telling it again. So those that know are cut off in the same instant, and the node is
+left with those that do not. A partition suits that best, because it still delivers the messages that are under way.
+"""
+
+from nemesis.aliases import LEADER
+from nemesis.draws import between
+from nemesis.storm import tuning
+from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit, Opening
+from nemesis.storm.parameters import Parameters
+from nemesis.storm.script import ISOLATE, Script
+from nemesis.storm.tuning import FLASH, HEAD_START, SHORT
+from nemesis.triggers import ordinal
+
+_LOST: Parameters = {"unsynced": "lost"}
+
+
+def forgotten_vote(script: Script) -> Opening:
+    """The voters of a new leader lose power. The old leader has missed that election, and asks them for the same term.
+
+    Its timer expires first, because it restarts before them.
+    """
+    scene, dice = script.scene, script.dice
+    election = scene.election()
+    assert election is not None
+    script.add(scene.kind("kill") or "power", LEADER, script.election_limit_ns(), until=election)
+    script.add("power", f"others:{LEADER}", HEAD_START, on=election, params=_LOST)
+    linger_ns = dice.time(SHORT)
+    script.take_away_until_served(TRIGGER_NODE, linger_ns, scene.kind("partition"), shape=ISOLATE, on=election)
+    script.light_writes(TRIGGER_NODE, dice.moment_ns, on=election)
+    return script.opening(subject=LEADER, grace_ns=0)
+
+
+def cut_after_send(site: str, script: Script, aim: Aim) -> Hit:
+    """``site`` is a message that a node sends while its log is not synced. That is harmless for some records.
+
+    Slow syncs and busy clients make batches that mix several kinds of records.
+    """
+    dice, node = script.dice, script.cluster.follower
+    at_ns = aim.opening.strike_ns
+    sync_ns = dice.time_between(*tuning.BATCHING_SYNC_NS)
+    script.add("slow_sync", node, dice.short_ns, at_ns=at_ns, params={"delay_ns": sync_ns}, name=BACKGROUND)
+    script.surge(LEADER, dice.short_ns, at_ns=at_ns, until=STRUCK)
+    trigger = f"{ordinal(between(dice.draw, *tuning.SENDS_BEFORE_CUT))} agent {node} {site}"
+    script.add("power", TRIGGER_NODE, FLASH, on=trigger, at_ns=at_ns + 2 * sync_ns, params=_LOST)
+    return Hit("power")

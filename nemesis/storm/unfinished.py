@@ -1,0 +1,42 @@
+"""Stimuli that leave work half done on nodes that stay up. A restart would clear whatever that leaves in their memory."""
+
+from nemesis.aliases import LEADER
+from nemesis.draws import sample
+from nemesis.storm import tuning
+from nemesis.storm.episode import Opening
+from nemesis.storm.script import MUTE, Script
+from nemesis.storm.tuning import FLASH, MAJOR, NORMAL, SHORT, WITHIN_FAILOVER
+
+
+def interrupted_actions(script: Script) -> Opening:
+    """The leader begins operator actions and requests that it cannot finish, and is paused until it has been replaced.
+
+    So it may step down before their timeouts expire. It is made the leader again afterwards (``promotion.py``).
+    """
+    scene, dice = script.scene, script.dice
+    lasting = {*scene.offer.undoes, *scene.offer.undoes.values()}
+    names = [name for name in scene.action_weights() if name not in lasting or dice.chance(tuning.RARELY)]
+    script.add("partition", LEADER, 2 * dice.moment_ns, params=MUTE)
+    script.probe_all(dice.moment_ns)
+    for name in sample(dice.draw, names, tuning.ALTERNATIVES):
+        node = scene.choose(f"subject of {name}", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+        script.act(name, node, at_ns=dice.time(FLASH))
+    script.depose(LEADER, SHORT, "pause", at_ns=dice.moment_ns)
+    return script.opening(subject=LEADER, grace_ns=0)
+
+
+def hung_start(script: Script) -> Opening:
+    """A node restarts, hangs while its connections are being opened, and then loses power.
+
+    Its kernel completes them in both directions. So its peers wait for a greeting or an answer, and get no reset.
+    """
+    dice = script.dice
+    node = script.scene.choose("hung node", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+    started_ns = dice.time(FLASH)
+    hangs_ns = started_ns + dice.moment_ns + script.scene.knowledge.restart_ns
+    dies_ns = 2 * hangs_ns + dice.time(WITHIN_FAILOVER)
+    script.add("kill", node, started_ns)
+    script.delay(node, hangs_ns, by=hangs_ns)
+    script.add("pause", node, dies_ns - hangs_ns + started_ns, at_ns=hangs_ns)
+    script.add("power", node, FLASH, at_ns=dies_ns)
+    return script.opening(subject=node, grace_ns=0)
