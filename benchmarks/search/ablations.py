@@ -8,6 +8,11 @@ import click
 
 SOURCE = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tests/blind_bugs")
 
+
+def _without_stimuli(*names: str) -> dict[str, str]:
+    return {"storm/stimuli.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
+
+
 ABLATIONS = {
     "file-sweep": {"storm/sweeps.py": "def file_sweep(scene, stimuli): return None"},
     "line-sweep": {"storm/sweeps.py": "def line_sweep(scene): return None"},
@@ -15,18 +20,14 @@ ABLATIONS = {
     "barrier-sweep": {"storm/sweeps.py": "def barrier_sweep(scene, stimuli): return None"},
     "append-sweep": {"storm/sweeps.py": "def append_sweep(scene, stimuli): return None"},
     "send-sweep": {"storm/sweeps.py": "def send_sweep(scene, stimuli): return None"},
-    "memory-tests": {
-        "storm/stimuli.py": "del STIMULI['forgotten vote'], STIMULI['interrupted actions'], STIMULI['hung start']"
-    },
+    "memory-tests": _without_stimuli("forgotten vote", "interrupted actions", "late replies", "hung start"),
     "transfer-sweep": {"storm/transfer_sweep.py": "def due_test(scene): return ''"},
-    "pairs": {"storm/stimuli.py": "del STIMULI['eventful absence'], STIMULI['needed disk fails']"},
-    "comeback": {"storm/stimuli.py": "del STIMULI['comeback']"},
+    "pairs": _without_stimuli("eventful absence", "needed disk fails"),
+    "comeback": _without_stimuli("comeback"),
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
     "traps": {"storm/traps.py": "def with_traps(episode, scene): return episode"},
-    "endurance": {"storm/stimuli.py": "del STIMULI['minority away'], STIMULI['growing lag'], STIMULI['large batch']"},
-    "state-changes": {
-        "storm/stimuli.py": "for name in ('lost tail', 'late requests', 'busy snapshot', 'failed snapshot'): del STIMULI[name]"
-    },
+    "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
+    "state-changes": _without_stimuli("lost tail", "lost removal", "late requests", "busy snapshot", "failed snapshot"),
     "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
     "interleaving": {"storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {

@@ -1,5 +1,6 @@
 """The stimuli that a campaign plays early. They are expensive, so a short campaign would hardly choose them freely."""
 
+import math
 from collections.abc import Mapping
 
 from nemesis.draws import weighted
@@ -12,9 +13,11 @@ from nemesis.storm.stimuli import Stimulus
 from nemesis.storm.transfer_sweep import due_test, tests_begun
 from nemesis.storm.tuning import (
     CENTRAL,
+    DOMINANT,
     EARLY_ALLOWANCE,
     EARLY_CHANCE,
     EARLY_SHARE,
+    LESS,
     NORMAL,
     SHARPNESS,
     USUALLY,
@@ -29,27 +32,35 @@ def is_climbing(scene: Scene, stimulus: str) -> bool:
     return ladder is not None and scene.has("surge") and ladder.is_climbing(scene.knowledge)
 
 
-def early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
-    """Sometimes one that is due, and otherwise "". Cheap episodes find most bugs, so they keep most of the time."""
-    knowledge = scene.knowledge
-    # These are cheap, and traps and ladders depend on what they show.
+def due_survey(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
+    """Usually a cheap stimulus whose sites traps and ladders need, if one has not been observed yet; otherwise ""."""
     surveys = [name for name in (NODE_RESTART, *likely_stimuli(scene)) if name in stimuli]
-    unseen = [name for name in surveys if name not in knowledge.known.observed]
-    if unseen and scene.dice.chance(USUALLY):
-        return unseen[0]
+    unseen = [name for name in surveys if name not in scene.knowledge.known.observed]
+    return unseen[0] if unseen and scene.dice.chance(USUALLY) else ""
+
+
+def early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
+    """Usually one that is due, and otherwise ""."""
+    knowledge = scene.knowledge
     plays = {name: knowledge.count(PLAYED + name) for name in stimuli}
     ready = {name: part for name, part in stimuli.items() if part.postponed_by not in scene.traits}
-    due = {name: 1 / (1 + plays[name]) ** SHARPNESS for name, part in ready.items() if plays[name] < part.early}
+    due = {name: _urgency(part, plays[name]) for name, part in ready.items() if plays[name] < part.early}
     # A ladder's attempts depend on each other, so they begin first.
     if SURGE in stimuli and is_climbing(scene, SURGE) and Trait.COMPACTS_ON_REQUEST not in scene.traits:
         due[SURGE] = CENTRAL
     elif TRANSFER in stimuli and is_climbing(scene, TRANSFER):
         due[TRANSFER] = NORMAL if plays[TRANSFER] else CENTRAL
     elif TRANSFER in stimuli and due_test(scene):
-        due[TRANSFER] = CENTRAL / (1 + tests_begun(knowledge))
+        due[TRANSFER] = DOMINANT / (1 + tests_begun(knowledge)) ** 2
     if not due or not _is_affordable(scene, stimuli) or not scene.dice.chance(EARLY_CHANCE):
         return ""
     return weighted(scene.dice.draw, due)
+
+
+def _urgency(stimulus: Stimulus, plays: int) -> float:
+    """A slow program may not get through the whole agenda, so expensive stimuli and repetitions tend to come last."""
+    weight = LESS if Trait.LENGTHY in stimulus.traits else NORMAL
+    return weight / math.pow(1 + plays, SHARPNESS)
 
 
 def _is_affordable(scene: Scene, stimuli: Mapping[str, Stimulus]) -> bool:

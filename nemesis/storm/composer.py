@@ -12,9 +12,9 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace as replace_fields
 
-from nemesis.storm.agenda import early_stimulus, is_climbing, prerequisite
+from nemesis.storm.agenda import due_survey, early_stimulus, is_climbing, prerequisite
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
-from nemesis.storm.compaction import compacting_action
+from nemesis.storm.compaction import compacting_action, snapshot_steps
 from nemesis.storm.effects import SERVICE, failed_tries
 from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
@@ -29,13 +29,11 @@ from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
 from nemesis.storm.sweeps import (
     Sweep,
-    append_sweep,
-    barrier_sweep,
+    early_sweep,
     file_sweep,
     line_sweep,
     overdue_old_messages,
     race_sweep,
-    send_sweep,
 )
 from nemesis.storm.transfer_sweep import due_test, traits_of, with_test
 from nemesis.storm.tuning import (
@@ -63,8 +61,7 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     # Cheap stimuli are preferred. A sweep, if one is due, chooses the stimulus and the strike itself.
     weights = {name: weight / math.sqrt(knowledge.cost(name)) for name, weight in scene.weights(stimuli).items()}
     possible = {name: stimuli[name] for name in weights}
-    name = "" if only else early_stimulus(scene, possible)
-    sweep = None if only or name else _due_sweep(scene, possible)
+    name, sweep = ("", None) if only else _due(scene, possible)
     if sweep:
         name = sweep.stimulus
     else:
@@ -131,13 +128,17 @@ class Outline:
         return weight
 
 
-def _due_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
+def _due(scene: Scene, stimuli: Mapping[str, Stimulus]) -> tuple[str, Sweep | None]:
+    """The stimulus or else the sweep that takes precedence over a free choice, if there is one."""
+    if survey := due_survey(scene, stimuli):
+        return survey, None
     predictable = {name: stimulus for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits}
-    return (
-        append_sweep(scene, predictable)
-        or send_sweep(scene, predictable)
-        or barrier_sweep(scene, predictable)
-        or overdue_old_messages(scene, predictable)
+    if sweep := early_sweep(scene, predictable):
+        return "", sweep
+    if stimulus := early_stimulus(scene, stimuli):
+        return stimulus, None
+    return "", (
+        overdue_old_messages(scene, predictable)
         or race_sweep(scene, predictable)
         or line_sweep(scene)
         or file_sweep(scene, predictable)
@@ -148,6 +149,8 @@ def _system_traits(scene: Scene) -> list[Trait]:
     holds = {
         Trait.NO_SURGES: not scene.has("surge"),
         Trait.COMPACTS_ON_REQUEST: bool(compacting_action(scene)),
+        Trait.KNOWS_SNAPSHOTS: bool(snapshot_steps(scene)),
+        Trait.REMOVES_MEMBERS: bool(scene.offer.removals()),
         Trait.THREADS: has_threads(scene.knowledge),
         Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
         Trait.NO_FAILOVER: not scene.offer.failover_ns,

@@ -1,7 +1,4 @@
-"""A stimulus in which requests that the followers have forwarded reach the leader long after their retries.
-
-Every node must then recognize them as duplicates, including one that has got its state from a snapshot meanwhile.
-"""
+"""Stimuli in which requests that the followers have forwarded, or the replies to them, arrive late."""
 
 from nemesis.aliases import LEADER
 from nemesis.storm import tuning
@@ -13,7 +10,10 @@ from nemesis.storm.tuning import BEYOND_FAILOVER, FLASH
 
 
 def late_requests(script: Script) -> Opening:
-    """If an action takes a snapshot, a follower also restarts from one before the requests arrive."""
+    """The requests reach the leader long after their retries, and every node must recognize them as duplicates.
+
+    If an action takes a snapshot, a follower also restarts from one before they arrive.
+    """
     dice, node = script.dice, script.cluster.follower
     retried_ns = dice.time(BEYOND_FAILOVER) + dice.short_ns
     held_ns = retried_ns
@@ -25,6 +25,25 @@ def late_requests(script: Script) -> Opening:
     # A duplicate shows only if its key has been written again, and it may be harmless until its session has moved on.
     script.light_writes(group(script.cluster.followers), dice.short_ns, at_ns=retried_ns - dice.short_ns)
     return script.opening(subject=LEADER)
+
+
+def late_replies(script: Script) -> Opening:
+    """A follower forwards writes, and restarts before its slow peers have committed them. It forwards new requests.
+
+    It has also restarted just before, so that both incarnations may give their requests the same numbers.
+    """
+    dice, node = script.dice, script.cluster.follower
+    started_ns = dice.moment_ns + script.scene.knowledge.restart_ns
+    life_ns = started_ns + dice.moment_ns
+    sync_ns = dice.moment_ns + life_ns
+    peers = group(script.cluster.peers_of(node))
+    script.add("slow_sync", peers, sync_ns, at_ns=started_ns, params={"delay_ns": sync_ns})
+    for restart_ns, reads in ((0, 0.0), (life_ns, tuning.EVENLY)):
+        script.add("kill", node, 0, at_ns=restart_ns)
+        script.surge(
+            node, life_ns - tuning.IN_FLIGHT_NS, at_ns=restart_ns, params={**tuning.PATIENT_BURST, "reads": reads}
+        )
+    return script.opening(subject=node, grace_ns=0)
 
 
 def withhold_requests(script: Script, senders: list[str], length_ns: int, at_ns: int = 0) -> None:

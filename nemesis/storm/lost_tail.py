@@ -1,4 +1,4 @@
-"""A stimulus in which a node stores entries that are never committed, and a later leader overwrites them.
+"""Stimuli in which a node stores entries that are never committed, and a later leader overwrites them.
 
 A log usually only grows. Whatever a node derives from it, such as the synced length or the members, must now go back.
 """
@@ -8,26 +8,16 @@ from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
 from nemesis.storm.episode import FOLLOW_UP, Opening
 from nemesis.storm.follow_ups import depend_on_its_disk
-from nemesis.storm.kinds import ACTION
 from nemesis.storm.script import ISOLATE, Script
-from nemesis.storm.tuning import FLASH, MAJOR, NEVER, NORMAL, SHORT, USUALLY
-
-_WRITES = "writes"
-_REMOVAL = "removal"
+from nemesis.storm.tuning import FLASH, SHORT, USUALLY
 
 
 def lost_tail(script: Script) -> Opening:
-    """The leader is cut off, and takes writes or a change of the members until it is replaced."""
-    scene = script.scene
-    # A short campaign has only one such episode, which should be the usual case.
-    can_remove = scene.has(ACTION) and bool(scene.offer.removals()) and scene.times_chosen("tail", _WRITES) > 0
+    """The leader is cut off, and takes more writes than will replace them.
+
+    The cluster then depends on what the node has stored in their place.
+    """
     script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
-    tail = scene.choose("tail", {_WRITES: MAJOR, _REMOVAL: NORMAL if can_remove else NEVER})
-    return _tail_of_writes(script) if tail == _WRITES else _tail_with_removal(script)
-
-
-def _tail_of_writes(script: Script) -> Opening:
-    """The tail is longer than what replaces it. The cluster then depends on what the node has stored in its place."""
     script.add_uncommitted(LEADER, early=False, writes=max(tuning.BURST_CLIENTS))
     if script.dice.chance(USUALLY):  # otherwise the node may pass the writes on to its successor
         script.crash(LEADER, FLASH, at_ns=tuning.BURST_NS + script.dice.within(script.dice.moment_ns))
@@ -36,9 +26,13 @@ def _tail_of_writes(script: Script) -> Opening:
     return script.opening(subject=LEADER, afterwards=tuple(afterwards.faults))
 
 
-def _tail_with_removal(script: Script) -> Opening:
-    """If possible, the members that the node must return to are only in its snapshot."""
+def lost_removal(script: Script) -> Opening:
+    """The leader is cut off, and is asked to remove a member.
+
+    If possible, the members that it must return to are only in its snapshot.
+    """
     scene, dice = script.scene, script.dice
+    script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
     if compaction := compacting_action(scene):
         script.act(compaction, LEADER, at_ns=-dice.short_ns)
     script.act(dice.pick(scene.offer.removals()), script.cluster.follower, at_ns=dice.time(FLASH))

@@ -8,28 +8,43 @@ from nemesis.aliases import LEADER
 from nemesis.draws import sample
 from nemesis.storm import tuning
 from nemesis.storm.episode import WHOLE_EPISODE, Opening
-from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
-from nemesis.storm.tuning import BRIEF, CENTRAL, FLASH, MAJOR, MEDIUM, MINOR, NORMAL, SHORT, USUALLY
+from nemesis.storm.tuning import (
+    BEYOND_FAILOVER,
+    BRIEF,
+    CENTRAL,
+    FLASH,
+    MAJOR,
+    MEDIUM,
+    MINOR,
+    NEVER,
+    NORMAL,
+    SHORT,
+    USUALLY,
+)
 
 _FOLLOWER_WITH_ACTIONS = "follower, actions"
 _LEADER_WITH_ACTIONS = "leader, actions"
 _CLOCK_BACK = "leader, clock back"
 _CLOCKS_AHEAD = "leader, other clocks ahead"
+_ERROR_WEIGHTS = {"sync_error": CENTRAL, "io_error": NORMAL, "disk_full": NORMAL}
+"""A failed sync is the hardest to handle, because a retry succeeds."""
 
 
 def eventful_absence(script: Script) -> Opening:
     """Operators act on an unavailable node, or wall clocks step while the leader is cut off."""
     scene, dice = script.scene, script.dice
-    pair = scene.choose("pair", _pairs(scene))
+    pair = scene.take_turns("pair", _pairs(scene))
+    gentle = tuple(kind for kind in OUTAGES if kind not in CRASHES)
     if pair == _FOLLOWER_WITH_ACTIONS:
         node = script.cluster.follower
         busy_ns = _run_actions(script, node)
-        script.take_away(node, busy_ns + dice.time(MEDIUM), _outage(scene, pair, OUTAGES))
+        # The actions time out meanwhile. A node that was only cut off may start an election, which would clear their state.
+        script.take_away(node, busy_ns + dice.time(BEYOND_FAILOVER), _outage(scene, pair, (*CRASHES, *gentle)))
         return script.opening(subject=node)
     # A leader that crashes forgets whatever happens to it.
-    gentle = tuple(kind for kind in OUTAGES if kind not in CRASHES)
     script.depose(LEADER, MEDIUM, _outage(scene, pair, gentle))
     script.probe_all(dice.moment_ns, at_ns=-dice.moment_ns)  # it may hold a lease only while it has requests
     if event := scene.election():
@@ -42,17 +57,18 @@ def eventful_absence(script: Script) -> Opening:
 
 
 def _pairs(scene: Scene) -> dict[str, float]:
-    pairs: dict[str, float] = {}
-    if scene.has(ACTION):
-        pairs |= {_FOLLOWER_WITH_ACTIONS: NORMAL, _LEADER_WITH_ACTIONS: MINOR}
-    if scene.has("clock_jump"):
-        pairs |= {_CLOCK_BACK: NORMAL, _CLOCKS_AHEAD: MINOR}
-    return pairs
+    has_actions, has_clocks = scene.has(ACTION), scene.has("clock_jump")
+    return {
+        _FOLLOWER_WITH_ACTIONS: NORMAL if has_actions else NEVER,
+        _CLOCK_BACK: NORMAL if has_clocks else NEVER,
+        _LEADER_WITH_ACTIONS: MINOR if has_actions else NEVER,
+        _CLOCKS_AHEAD: MINOR if has_clocks else NEVER,
+    }
 
 
 def _outage(scene: Scene, pair: str, among: tuple[str, ...]) -> str | None:
-    weights = {kind: weight for kind, weight in scene.kinds.items() if kind in among}
-    return scene.choose(f"outage of {pair}", weights) if weights else None
+    weights = {kind: scene.kinds[kind] for kind in among if scene.has(kind)}
+    return scene.take_turns(f"outage of {pair}", weights) if weights else None
 
 
 def _run_actions(script: Script, absent: str) -> int:
@@ -63,7 +79,8 @@ def _run_actions(script: Script, absent: str) -> int:
     at_ns = 0
     for name in sample(dice.draw, names, tuning.ALTERNATIVES):
         at_ns += dice.time(BRIEF)
-        script.act(name, absent if dice.chance(USUALLY) else "", at_ns=at_ns)
+        subject = script.scene.take_turns(f"subject of {name} without {absent}", {absent: CENTRAL, "": NORMAL})
+        script.act(name, subject, at_ns=at_ns)
     return at_ns
 
 
@@ -86,9 +103,7 @@ def needed_disk_fails(script: Script) -> Opening:
     keep committing while the disk is slow, so that the failure hits a backlog of several pages.
     """
     scene, dice, cluster = script.scene, script.dice, script.cluster
-    kinds = {kind: CENTRAL if kind == "sync_error" else NORMAL for kind in ERRORS if scene.has(kind)}
-    untried = {kind: kinds[kind] for kind in kinds if not scene.times_chosen("error", kind)}
-    kind = scene.choose("error", untried or kinds)  # a failed sync is the hardest to handle, because a retry succeeds
+    kind = scene.take_turns("error", {kind: weight for kind, weight in _ERROR_WEIGHTS.items() if scene.has(kind)})
     node = scene.choose(f"disk of {kind}", {cluster.follower: MAJOR, LEADER: NORMAL})
     error_ns = dice.time(MEDIUM)
     if scene.choose(f"minority at {kind}", {"leaves first": NORMAL, "leaves afterwards": NORMAL}) == "leaves first":

@@ -21,6 +21,8 @@ class Trait(StrEnum):
     """Its writes cause that work."""
     INTRICATE = "intricate"
     """It is a complete test, which a strike would mostly disturb."""
+    LENGTHY = "lengthy"
+    """It lasts many failovers, under load."""
     DEPOSES = "deposes"
     """Its first outage lasts until the leader is replaced, and so measures the failover time."""
     OPERATOR = "operator"
@@ -83,6 +85,9 @@ class Trait(StrEnum):
     # Traits of the system and the run.
     NO_SURGES = "no surges"
     COMPACTS_ON_REQUEST = "compacts on request"
+    KNOWS_SNAPSHOTS = "knows snapshots"
+    """The file operations of a node's own snapshot are known."""
+    REMOVES_MEMBERS = "removes members"
     THREADS = "threads"
     ONE_PROCESSOR = "one processor"
     """Source lines are known, but this run cannot stall a thread at one while others go on."""

@@ -83,7 +83,8 @@ class Player:
         yield from self._until_struck()
         has_missed = episode.has_strike and not self._was_struck  # then the later faults have nothing to expose
 
-        self._survey.begin(aftermath(episode.hit.kind) if self._was_struck else NO_CONTEXT, all_lines=True)
+        if not self._works_into_verification:
+            self._survey.begin(aftermath(episode.hit.kind) if self._was_struck else NO_CONTEXT, all_lines=True)
         if not has_missed:
             self.faults.add_now(self._bound(episode.during_recovery))
             yield self.poll_settled
@@ -166,7 +167,13 @@ class Player:
         if failover_ns is not None:
             self._knowledge.add(Memory(failovers_ns=[failover_ns]))
         saw_one_election = failover_ns is not None and _is_simple_stimulus(episode)
-        self._survey.end(self.roles(episode.opening.subject), election=saw_one_election)
+        if not self._works_into_verification:
+            self._survey.end(self.roles(episode.opening.subject), election=saw_one_election)
+
+    @property
+    def _works_into_verification(self) -> bool:
+        """A follower may begin to catch up only after an election or a long back-off. Those sites count too."""
+        return Trait.RETRIED in self._episode.traits and not self._was_struck
 
     def verify(self) -> Steps:
         """End the faults, and verify that the system works before another fault can accidentally unstick a node."""

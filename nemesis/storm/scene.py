@@ -65,6 +65,11 @@ class Scene:
         """The option that has been tried least with this stimulus, relative to its weight."""
         return self.knowledge.choose(f"{decision} in {self.stimulus}", weights, self.dice.draw)
 
+    def take_turns(self, decision: str, weights: Mapping[str, float]) -> str:
+        """Like ``choose``, but first each option once, in the given order. A short campaign gets only to the first ones."""
+        untried = [option for option, weight in weights.items() if weight and not self.times_chosen(decision, option)]
+        return self.choose(decision, {untried[0]: NORMAL} if untried else weights)
+
     def times_chosen(self, decision: str, option: str) -> int:
         return self.knowledge.times_chosen(f"{decision} in {self.stimulus}", option)
 

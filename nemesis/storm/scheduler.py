@@ -256,9 +256,14 @@ class StormScheduler(LivePlan):
         self._survey.end({self.node_of(LEADER, self.now_ns): LEADING} if self._offer.names_leader else {})
         self._survey.take_discoveries()  # discards them, so that the first episode is not credited with them
         can_fail_over = len(self.names) >= PAIR and self._kinds.keys() & OUTAGES and self._offer.failover_ns
-        if can_fail_over and self._knowledge.count(MEASURED) < tuning.MEASUREMENTS:
-            yield from self._measure_failover() if self._offer.names_leader else self._measure_outages()
-            self._knowledge.note(MEASURED)
+        measurements = self._knowledge.count(MEASURED)
+        if not can_fail_over or measurements >= tuning.MEASUREMENTS:
+            return
+        yield from self._measure_failover() if self._offer.names_leader else self._measure_outages()
+        self._knowledge.note(MEASURED)
+        # A cluster's first failover is often its slowest, because the followers have yet to connect to each other.
+        if measurements and self._offer.names_leader and self._knowledge.failover_ns and self._verified:
+            yield from self._measure_failover()
 
     def _measure_capacity(self) -> Steps:
         """If the system seems to lag behind the steady load, watch it for longer. Later runs then send less."""

@@ -49,17 +49,26 @@ def _keep_retrying(script: Script, length_ns: int) -> None:
 
 
 def failed_snapshot(script: Script) -> Opening:
-    """After enough writes for a compaction, each node's snapshot fails at another step. Survivors restart as usual."""
+    """Each node's snapshot fails at another step. Survivors restart as usual."""
     scene, dice = script.scene, script.dice
     compaction = compacting_action(scene)
-    length_ns = STATE_TRANSFER.sufficient_ns(scene.knowledge) or script.backlog_ns()
-    # Many programs remove only whole segments of their logs, which short values would not fill.
-    size = value_bytes(scene, scene.knowledge.surge_rate * length_ns / SECOND, max(tuning.SURGE_BYTES))
-    script.surge(LEADER, length_ns, params={"together": max(WRITES_TOGETHER), "value_bytes": size})
-    at_ns = length_ns + dice.moment_ns
+    at_ns = 0
+    if not compaction:  # the next snapshot would repair the disk
+        _fill_log(script, script.backlog_ns(tuning.PERIODS_IN_BACKLOG / 2))
+    elif scene.take_turns("log", {"long": NORMAL, "short": NORMAL}) == "long":
+        length_ns = STATE_TRANSFER.sufficient_ns(scene.knowledge) or script.backlog_ns()
+        _fill_log(script, length_ns)
+        at_ns = length_ns + dice.moment_ns
     steps = dict.fromkeys(snapshot_steps(scene), NORMAL)
-    for node in script.cluster.members if steps else ():
-        trigger = f"agent {node} {scene.choose('failed step', steps)}"
+    for node in script.cluster.members:
+        trigger = f"agent {node} {scene.take_turns('failed step', steps)}"
         script.add("io_error", TRIGGER_NODE, dice.moment_ns, on=trigger, at_ns=at_ns, params={"operations": 1})
-        script.act(compaction, node, at_ns=at_ns)
+        if compaction:
+            script.act(compaction, node, at_ns=at_ns)
     return script.opening()
+
+
+def _fill_log(script: Script, length_ns: int) -> None:
+    """Many programs remove only whole segments of their logs, which short values would not fill."""
+    size = value_bytes(script.scene, script.scene.knowledge.surge_rate * length_ns / SECOND, max(tuning.SURGE_BYTES))
+    script.surge(LEADER, length_ns, params={"together": max(WRITES_TOGETHER), "value_bytes": size})

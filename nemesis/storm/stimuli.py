@@ -19,8 +19,8 @@ from nemesis.storm.endurance import growing_lag, large_batch, minority_away
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, INTERLEAVE, OUTAGES, WITHHOLD
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.late_requests import late_requests
-from nemesis.storm.lost_tail import lost_tail
+from nemesis.storm.late_requests import late_replies, late_requests
+from nemesis.storm.lost_tail import lost_removal, lost_tail
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
 from nemesis.storm.pairs import eventful_absence, needed_disk_fails
 from nemesis.storm.parts import Part, Trait
@@ -314,6 +314,8 @@ def _probe_on_return(script: Script, node: str, away_ns: int) -> None:
 def _rejoin_ns(script: Script) -> int:
     """How long a follower may take to begin catching up. If the quorum was lost meanwhile, an election comes first."""
     election_ns = script.dice.patience_ns if Trait.LAGGING in script.scene.traits else 0
+    if Trait.UNSTRUCK not in script.scene.traits:  # its return may cause one too, and a strike must outlast that
+        election_ns = max(election_ns, script.dice.failover_ns)
     return election_ns + script.dice.short_ns + script.scene.knowledge.recovery_ns
 
 
@@ -402,7 +404,12 @@ STIMULI: dict[str, Stimulus] = {
         requires=Trait.ELECTIONS_VISIBLE,
     ),
     "eventful absence": Part(
-        eventful_absence, weight=MAJOR, needs=(ACTION, "clock_jump"), min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE
+        eventful_absence,
+        weight=MAJOR,
+        needs=(ACTION, "clock_jump"),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=_INTRICATE,
+        early=2,
     ),
     "needed disk fails": Part(
         needed_disk_fails, weight=MAJOR, needs=ERRORS, min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE, early=3
@@ -428,25 +435,45 @@ STIMULI: dict[str, Stimulus] = {
         weight=MINOR * MINOR,
         needs=("partition", "pause", "kill"),
         min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.REBUILDS_STATE, *_COMPLETE),
+        traits=(Trait.REBUILDS_STATE, Trait.LENGTHY, *_COMPLETE),
         affinity={Trait.NO_SURGES: NEVER},
         requires=Trait.SPARE_NODES,
         early=1,
         after=("large batch",),  # which finds out how large a value may be
     ),
-    "growing lag": Part(growing_lag, weight=MINOR, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE, early=2),
+    "growing lag": Part(
+        growing_lag, weight=MINOR, needs=("delay",), min_nodes=PAIR, traits=(Trait.LENGTHY, *_INTRICATE), early=2
+    ),
     "large batch": Part(large_batch, weight=MINOR, needs=("surge",), traits=_INTRICATE, early=3),
     "lost tail": Part(
         lost_tail,
         weight=MINOR * MINOR,
         needs=("partition",),
         min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.DEPOSES, *_COMPLETE),
+        affinity={Trait.NO_FAILOVER: NEVER},
+        early=1,
+    ),
+    "lost removal": Part(
+        lost_removal,
+        weight=MARGINAL,
+        needs_all=("partition", ACTION),
+        min_nodes=SMALLEST_CLUSTER,
         traits=_COMPLETE,
         affinity={Trait.NO_FAILOVER: NEVER},
+        requires=Trait.REMOVES_MEMBERS,
         early=1,
     ),
     "late requests": Part(
         late_requests, weight=MINOR * MINOR, needs=(WITHHOLD,), min_nodes=PAIR, traits=_COMPLETE, early=1
+    ),
+    "late replies": Part(
+        late_replies,
+        weight=MINOR * MINOR,
+        needs_all=("kill", "slow_sync", "surge"),
+        min_nodes=PAIR,
+        traits=_COMPLETE,
+        early=1,
     ),
     "busy snapshot": Part(
         busy_snapshot,
@@ -464,8 +491,8 @@ STIMULI: dict[str, Stimulus] = {
         needs=("io_error",),
         traits=_COMPLETE,
         affinity={Trait.NO_SURGES: NEVER},
-        requires=Trait.COMPACTS_ON_REQUEST,
-        early=1,
+        requires=Trait.KNOWS_SNAPSHOTS,
+        early=2,
         after=("large batch", TRANSFER),
     ),
     "forgotten vote": Part(
@@ -475,7 +502,7 @@ STIMULI: dict[str, Stimulus] = {
         min_nodes=SMALLEST_CLUSTER,
         traits=_COMPLETE,
         requires=Trait.ELECTIONS_VISIBLE,
-        early=1,
+        early=2,  # a split vote spoils it
     ),
     "interrupted actions": Part(
         interrupted_actions,

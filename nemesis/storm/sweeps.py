@@ -78,6 +78,13 @@ def race_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     return Sweep("race sweep", stimulus, strike)
 
 
+def early_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
+    """Sometimes one of the sweeps that need only a few episodes, until they are done."""
+    if not scene.dice.chance(tuning.EARLY_SWEEP_CHANCE):
+        return None
+    return append_sweep(scene, stimuli) or send_sweep(scene, stimuli) or barrier_sweep(scene, stimuli)
+
+
 def barrier_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     """Test the syncs that cover several writes as soon as they are known. Few other power cuts fall into one."""
     if not (scene.has("power") and scene.offer.reordering_modes):
@@ -87,7 +94,7 @@ def barrier_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None
     sites = [site for site in scores if risk_of(site) == SYNC_UNORDERED]
     sweeps = {site: knowledge.count(f"barrier sweep: {site}") for site in sites}
     due = [site for site in sites if sweeps[site] < tuning.BARRIER_SWEEPS]
-    if not due or not scene.dice.chance(tuning.EVENLY):
+    if not due:
         return None
     site = min(due, key=sweeps.__getitem__)
     knowledge.note(f"barrier sweep: {site}")
@@ -102,7 +109,7 @@ def append_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
         return None
     knowledge = scene.knowledge
     due = [site for site in _appends(knowledge) if not knowledge.count(f"append sweep: {site}")]
-    if not due or not scene.dice.chance(tuning.EVENLY):
+    if not due:
         return None
     knowledge.note(f"append sweep: {due[0]}")
     traits = (Trait.PRECISE, Trait.DURABILITY, Trait.REPEATED, Trait.MINORITY_DOWN)
@@ -120,7 +127,7 @@ def send_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     sites = [append.replace("write", SEND_UNSYNCED, 1) for append in _appends(knowledge)]
     due = [site for site in sites if knowledge.count(f"send sweep: {site}") < tuning.SEND_SWEEPS]
     due = [site for site in due if _is_reached_by_followers(knowledge, site)]
-    if not due or not scene.dice.chance(tuning.SOMETIMES):
+    if not due:
         return None
     knowledge.note(f"send sweep: {due[0]}")
     traits = (Trait.PRECISE, Trait.DURABILITY, Trait.SOLE_WITNESS)

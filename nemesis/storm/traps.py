@@ -157,8 +157,17 @@ def _phases(scene: Scene, stimulus: str) -> list[_Phase]:
         if knowledge.is_reached_at_start(anchor):
             share = 1  # every trap that fires leads there
         reach = knowledge.reach(stimulus, anchor) if anchor in knowledge.sites_in(stimulus) else 0
-        phases.append(_Phase([anchor, *steps.get(anchor, ())], share, max(share, reach), _is_common(knowledge, anchor)))
+        sites = [anchor, *steps.get(anchor, ())]
+        is_common = _is_common(knowledge, anchor) or _only_repeats_election(knowledge, sites)
+        phases.append(_Phase(sites, share, max(share, reach), is_common))
     return phases
+
+
+def _only_repeats_election(knowledge: Knowledge, sites: list[str]) -> bool:
+    """Whether the phase changes only the files that an election does. Its anchor then just happened to come first."""
+    changes = [split_anchor(site)[0] for site in sites if changes_directory(site)]
+    in_election = knowledge.sites_in(ELECTION)
+    return bool(changes) and all(site in in_election and knowledge.reliability(ELECTION, site) for site in changes)
 
 
 def _arm_every_step(script: Script, phases: list[_Phase], at_ns: int) -> None:

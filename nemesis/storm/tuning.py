@@ -113,6 +113,7 @@ PERIODS_IN_BACKLOG = 2.5
 ONE_WRITER = {"clients": 1, "per_second": 500}
 LIGHT_WRITES = {"clients": 2, "per_second": 30}
 PATIENT_WRITES = {"clients": 24, "per_second": 30}  # enough clients to keep the rate while the answers are late
+PATIENT_BURST = {"clients": 48, "per_second": 120}
 BUSY_WRITES = {"clients": 8, "per_second": 80}
 WAITING_READS = {"clients": 8, "per_second": 200, "reads": 1.0}  # at a node that is about to resume
 PROBE_CLIENTS = 8
@@ -125,8 +126,9 @@ BURST_RATE = 25  # per client
 
 # Closed loops.
 RELIABLE = 0.6  # the share of its attempts in which a sufficient rung has the effect
-EARLY_CHANCE = 0.5  # per episode, until the stimuli that must come early have come
-EARLY_SHARE = 0.6  # of the campaign's cost that they may take, plus this allowance
+EARLY_CHANCE = 0.75  # per episode, until the stimuli that must come early have come
+EARLY_SWEEP_CHANCE = 0.2
+EARLY_SHARE = 0.75  # of the campaign's cost that they may take, plus this allowance
 EARLY_ALLOWANCE = 500
 FIRST_SWEEP_ROUND = 200  # episodes, after which the transfer sweep begins again
 LONGEST_STRIDE = 3  # in rungs

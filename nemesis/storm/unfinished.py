@@ -19,7 +19,7 @@ def interrupted_actions(script: Script) -> Opening:
     script.add("partition", LEADER, 2 * dice.moment_ns, params=MUTE)
     script.probe_all(dice.moment_ns)
     for name in sample(dice.draw, names, tuning.ALTERNATIVES):
-        node = scene.choose(f"subject of {name}", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+        node = scene.take_turns(f"subject of {name}", {script.cluster.follower: MAJOR, LEADER: NORMAL})
         script.act(name, node, at_ns=dice.time(FLASH))
     script.depose(LEADER, SHORT, "pause", at_ns=dice.moment_ns)
     return script.opening(subject=LEADER, grace_ns=0)
@@ -31,7 +31,7 @@ def hung_start(script: Script) -> Opening:
     Its kernel completes them in both directions. So its peers wait for a greeting or an answer, and get no reset.
     """
     dice = script.dice
-    node = script.scene.choose("hung node", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+    node = script.scene.take_turns("hung node", {script.cluster.follower: MAJOR, LEADER: NORMAL})
     started_ns = dice.time(FLASH)
     hangs_ns = started_ns + dice.moment_ns + script.scene.knowledge.restart_ns
     dies_ns = 2 * hangs_ns + dice.time(WITHIN_FAILOVER)

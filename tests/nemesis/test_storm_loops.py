@@ -376,3 +376,37 @@ def test_slow_removal_is_awaited_and_not_repeated_on_another_node():
     plan = storm(SlowOperator(5), 1, offered=("action", "kill"), known=memory, seconds=4)
     first_episodes = list(dict.fromkeys(fault.scenario for fault in plan.faults))[1:3]
     assert ["action remove" in scenario for scenario in first_episodes] == [True, False]
+
+
+def test_steps_of_a_transfer_are_learned_although_it_begins_only_during_the_verification():
+    class BackingOff(Installing):
+        def restart(self, agents):
+            super().restart(agents)
+            self.steps |= {node: -60 for node in agents if node in self.steps}
+            return {}
+
+        def _tick(self, scheduler):
+            waiting = {node: step + 1 for node, step in self.steps.items() if step < -1}
+            self.steps = {node: step for node, step in self.steps.items() if node not in waiting}
+            super()._tick(scheduler)
+            self.steps |= waiting
+
+    memory = Memory()
+    storm(BackingOff(SECOND), 1, offered=CRASHES_AND_LOAD, seconds=20, known=memory)
+    (sightings,) = memory.sites["state transfer"]["log:installing snapshot"].values()
+    assert sightings.nodes >= sum(count for key, count in memory.tried.items() if key.startswith("led to a state"))
+
+
+def test_slow_first_failover_of_each_run_does_not_set_the_scale():
+    class SlowAtFirst(Model):
+        def _tick(self, scheduler):
+            self.failover_ns = 300 * MILLISECOND if self.failovers() else 2 * SECOND
+            super()._tick(scheduler)
+
+    memory = Memory()
+    for seed in range(2):
+        model = SlowAtFirst()
+        plan = plan_of(seconds=1, seed=seed, storm=Storm(scenarios=1))
+        offer = Offer(("partition",), names_leader=True, failover_ns=45 * SECOND)
+        model.run(StormScheduler(plan, model, model.record, offer, known=memory))
+    assert Knowledge(memory).failover_ns < SECOND

@@ -127,3 +127,27 @@ def test_restarted_node_hangs_before_it_has_heard_anything_and_then_loses_power(
     assert kill.nodes == delay.nodes == pause.nodes == power.nodes
     assert delay.begin_ns <= kill.end_ns < pause.begin_ns <= delay.end_ns
     assert pause.begin_ns + 100 * MILLISECOND < power.begin_ns <= pause.end_ns
+
+
+def test_follower_forwards_requests_in_two_incarnations_while_its_peers_sync_slowly(episodes):
+    episode = first(episodes, "late replies")
+    (slow,), restarts, bursts = map(episode.of_kind, ("slow_sync", "kill", "surge"))
+    assert len(restarts) == len(bursts) == 2
+    assert all(fault.nodes == {"n1", "n2", "n3"} - slow.nodes for fault in restarts + bursts)
+    assert slow.begin_ns < bursts[0].end_ns < restarts[1].begin_ns <= bursts[1].begin_ns < slow.end_ns
+
+
+def test_leader_is_asked_to_remove_a_member_while_it_is_cut_off(episodes):
+    episode = first(episodes, "lost removal")
+    (cut,), (removal,) = episode.of_kind("partition"), episode.of_kind("action")
+    assert cut.nodes == {episode.leader} != removal.nodes
+    assert cut.begin_ns < removal.begin_ns < episode.elections[0][0]
+
+
+def test_first_absence_is_a_crashed_follower_on_which_actions_time_out(episodes):
+    episode = first(episodes, "eventful absence")
+    (away,) = episode.of_kind("kill")
+    actions = episode.of_kind("action")
+    assert actions
+    assert all(action.nodes == away.nodes != {episode.leader} for action in actions)
+    assert away.end_ns - actions[-1].begin_ns > 300 * MILLISECOND  # a failover
