@@ -16,6 +16,7 @@ from harness.backends import real_time
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.backends.maelstrom.protocol.setting import Setting
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
+from harness.backends.real_time import STOPPED_NS
 from harness.backends.registry import BACKENDS, BackendEntry
 from harness.backends.virtual.tracer_handle import stop_launchers
 from harness.runs import watchdog
@@ -101,7 +102,8 @@ def test_backend_has_every_member_of_the_contract(entry: BackendEntry, tmp_path:
 def test_correct_system_passes_and_history_and_faults_share_one_clock(entry: BackendEntry, tmp_path: Path) -> None:
     # The victim may be the leader. The fault must outlast a failover, or nothing succeeds during it: INCONCLUSIVE.
     kill = Fault("kill", "one", at_ns=400 * MILLISECOND, duration_ns=2 * SECOND)
-    plan = plan_for(entry, kill, duration_ns=3 * SECOND)
+    # A stall of this process that is shorter than STOPPED_NS delays the fault, and the final heal must not cut it short.
+    plan = plan_for(entry, kill, duration_ns=3 * SECOND + STOPPED_NS)
     done = execute(plan, tmp_path, backend=entry.name, report=False)
     assert done.results.verdict == "PASS", done.results.sentence
     assert done.results.environment["backend"] == entry.name
