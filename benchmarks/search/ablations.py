@@ -13,21 +13,30 @@ def _without_stimuli(*names: str) -> dict[str, str]:
     return {"storm/stimuli.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
 
 
+def _without_early_sweep(name: str) -> dict[str, str]:
+    return {"storm/early_sweeps.py": f"del EARLY_SWEEPS[{name!r}]"}
+
+
 ABLATIONS = {
     "file-sweep": {"storm/sweeps.py": "def file_sweep(scene, stimuli): return None"},
     "line-sweep": {"storm/sweeps.py": "def line_sweep(scene): return None"},
     "race-sweep": {"storm/sweeps.py": "def race_sweep(scene, stimuli): return None"},
-    "barrier-sweep": {"storm/sweeps.py": "def barrier_sweep(scene, stimuli): return None"},
-    "append-sweep": {"storm/sweeps.py": "def append_sweep(scene, stimuli): return None"},
-    "send-sweep": {"storm/sweeps.py": "def send_sweep(scene, stimuli): return None"},
-    "memory-tests": _without_stimuli("forgotten vote", "interrupted actions", "late replies", "hung start"),
+    "barrier-sweep": _without_early_sweep("barrier sweep"),
+    "append-sweep": _without_early_sweep("append sweep"),
+    "send-sweep": _without_early_sweep("send sweep"),
+    "writes-in-doubt": _without_stimuli("writes in doubt", "busy shutdown"),
+    "memory-tests": _without_stimuli(
+        "forgotten vote", "stale candidate", "interrupted actions", "late replies", "hung start"
+    ),
     "transfer-sweep": {"storm/transfer_sweep.py": "def due_test(scene): return ''"},
     "pairs": _without_stimuli("eventful absence", "needed disk fails"),
     "comeback": _without_stimuli("comeback"),
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
     "traps": {"storm/traps.py": "def with_traps(episode, scene): return episode"},
     "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
-    "state-changes": _without_stimuli("lost tail", "lost removal", "late requests", "busy snapshot", "failed snapshot"),
+    "state-changes": _without_stimuli(
+        "lost tail", "tail behind a snapshot", "lost removal", "late requests", "busy snapshot", "failed snapshot"
+    ),
     "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
     "interleaving": {"storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {

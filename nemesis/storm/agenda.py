@@ -1,10 +1,11 @@
-"""The stimuli that a campaign plays early. They are expensive, so a short campaign would hardly choose them freely."""
+"""The stimuli and sweeps that a campaign plays early. A short campaign would hardly choose them freely."""
 
 import math
 from collections.abc import Mapping
 
 from nemesis.draws import weighted
 from nemesis.storm.compaction import likely_stimuli
+from nemesis.storm.early_sweeps import EARLY_SWEEPS
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.memory import NODE_RESTART, PLAYED, SURGE, TRANSFER
 from nemesis.storm.parts import Trait
@@ -18,6 +19,7 @@ from nemesis.storm.tuning import (
     EARLY_CHANCE,
     EARLY_SHARE,
     LESS,
+    MAJOR,
     NORMAL,
     SHARPNESS,
     USUALLY,
@@ -34,32 +36,56 @@ def is_climbing(scene: Scene, stimulus: str) -> bool:
 
 def due_survey(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
     """Usually a cheap stimulus whose sites traps and ladders need, if one has not been observed yet; otherwise ""."""
-    surveys = [name for name in (NODE_RESTART, *likely_stimuli(scene)) if name in stimuli]
-    unseen = [name for name in surveys if name not in scene.knowledge.known.observed]
+    unseen = _unseen_surveys(scene, stimuli)
     return unseen[0] if unseen and scene.dice.chance(USUALLY) else ""
 
 
-def early_stimulus(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
-    """Usually one that is due, and otherwise ""."""
+def _unseen_surveys(scene: Scene, stimuli: Mapping[str, Stimulus]) -> list[str]:
+    surveys = [name for name in (NODE_RESTART, *likely_stimuli(scene)) if name in stimuli]
+    return [name for name in surveys if name not in scene.knowledge.known.observed]
+
+
+def next_on_agenda(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
+    """Usually the name of a stimulus or an early sweep that is due, and otherwise ""."""
+    if not scene.dice.chance(EARLY_CHANCE):
+        return ""
+    due = _due_sweeps(scene, predictable(stimuli))
+    if _is_affordable(scene, stimuli):
+        due |= _due_stimuli(scene, stimuli)
+    return weighted(scene.dice.draw, due) if due else ""
+
+
+def predictable(stimuli: Mapping[str, Stimulus]) -> dict[str, Stimulus]:
+    """Those whose sites a sweep can aim at."""
+    return {name: stimulus for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits}
+
+
+def _due_sweeps(scene: Scene, stimuli: Mapping[str, Stimulus]) -> dict[str, float]:
+    due = [sweep for sweep in EARLY_SWEEPS.values() if sweep.due_site(scene, stimuli)]
+    return {sweep.name: _urgency(sweep.weight, sweep.plays(scene.knowledge)) for sweep in due}
+
+
+def _due_stimuli(scene: Scene, stimuli: Mapping[str, Stimulus]) -> dict[str, float]:
     knowledge = scene.knowledge
-    plays = {name: knowledge.count(PLAYED + name) for name in stimuli}
-    ready = {name: part for name, part in stimuli.items() if part.postponed_by not in scene.traits}
-    due = {name: _urgency(part, plays[name]) for name, part in ready.items() if plays[name] < part.early}
+    due = {}
+    for name, stimulus in stimuli.items():
+        plays = knowledge.count(PLAYED + name)
+        if plays < stimulus.early and stimulus.postponed_by not in scene.traits:
+            due[name] = _urgency(LESS if Trait.LENGTHY in stimulus.traits else NORMAL, plays)
+    if _unseen_surveys(scene, stimuli):  # an action may spare the ladders most of their writes
+        return due
     # A ladder's attempts depend on each other, so they begin first.
     if SURGE in stimuli and is_climbing(scene, SURGE) and Trait.COMPACTS_ON_REQUEST not in scene.traits:
         due[SURGE] = CENTRAL
     elif TRANSFER in stimuli and is_climbing(scene, TRANSFER):
-        due[TRANSFER] = NORMAL if plays[TRANSFER] else CENTRAL
+        due[TRANSFER] = MAJOR if knowledge.count(PLAYED + TRANSFER) else CENTRAL
     elif TRANSFER in stimuli and due_test(scene):
         due[TRANSFER] = DOMINANT / (1 + tests_begun(knowledge)) ** 2
-    if not due or not _is_affordable(scene, stimuli) or not scene.dice.chance(EARLY_CHANCE):
-        return ""
-    return weighted(scene.dice.draw, due)
+    return due
 
 
-def _urgency(stimulus: Stimulus, plays: int) -> float:
+def _urgency(weight: float, plays: int) -> float:
     """A slow program may not get through the whole agenda, so expensive stimuli and repetitions tend to come last."""
-    weight = LESS if Trait.LENGTHY in stimulus.traits else NORMAL
     return weight / math.pow(1 + plays, SHARPNESS)
 
 

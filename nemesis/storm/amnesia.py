@@ -10,7 +10,7 @@ from nemesis.storm import tuning
 from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit, Opening
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.script import ISOLATE, Script
-from nemesis.storm.tuning import FLASH, HEAD_START, SHORT
+from nemesis.storm.tuning import FLASH, SHORT, SHORT_HEAD_START
 from nemesis.triggers import ordinal
 
 _LOST: Parameters = {"unsynced": "lost"}
@@ -19,13 +19,13 @@ _LOST: Parameters = {"unsynced": "lost"}
 def forgotten_vote(script: Script) -> Opening:
     """The voters of a new leader lose power. The old leader has missed that election, and asks them for the same term.
 
-    Its timer expires first, because it restarts before them.
+    It restarts before them, so its timer expires first. But they must be up by then.
     """
     scene, dice = script.scene, script.dice
     election = scene.election()
     assert election is not None
     script.add(scene.kind("kill") or "power", LEADER, script.election_limit_ns(), until=election)
-    script.add("power", f"others:{LEADER}", HEAD_START, on=election, params=_LOST)
+    script.add("power", f"others:{LEADER}", SHORT_HEAD_START, on=election, params=_LOST)
     linger_ns = dice.time(SHORT)
     script.take_away_until_served(TRIGGER_NODE, linger_ns, scene.kind("partition"), shape=ISOLATE, on=election)
     script.light_writes(TRIGGER_NODE, dice.moment_ns, on=election)

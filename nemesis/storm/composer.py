@@ -12,9 +12,10 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace as replace_fields
 
-from nemesis.storm.agenda import due_survey, early_stimulus, is_climbing, prerequisite
+from nemesis.storm.agenda import due_survey, is_climbing, next_on_agenda, predictable, prerequisite
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
 from nemesis.storm.compaction import compacting_action, snapshot_steps
+from nemesis.storm.early_sweeps import EARLY_SWEEPS
 from nemesis.storm.effects import SERVICE, failed_tries
 from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
@@ -27,14 +28,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
-from nemesis.storm.sweeps import (
-    Sweep,
-    early_sweep,
-    file_sweep,
-    line_sweep,
-    overdue_old_messages,
-    race_sweep,
-)
+from nemesis.storm.sweeps import Sweep, file_sweep, line_sweep, overdue_old_messages, race_sweep
 from nemesis.storm.transfer_sweep import due_test, traits_of, with_test
 from nemesis.storm.tuning import (
     BRIEF,
@@ -132,16 +126,17 @@ def _due(scene: Scene, stimuli: Mapping[str, Stimulus]) -> tuple[str, Sweep | No
     """The stimulus or else the sweep that takes precedence over a free choice, if there is one."""
     if survey := due_survey(scene, stimuli):
         return survey, None
-    predictable = {name: stimulus for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits}
-    if sweep := early_sweep(scene, predictable):
-        return "", sweep
-    if stimulus := early_stimulus(scene, stimuli):
-        return stimulus, None
+    simple = predictable(stimuli)
+    name = next_on_agenda(scene, stimuli)
+    if name in EARLY_SWEEPS:
+        return "", EARLY_SWEEPS[name].begin(scene, simple)
+    if name:
+        return name, None
     return "", (
-        overdue_old_messages(scene, predictable)
-        or race_sweep(scene, predictable)
+        overdue_old_messages(scene, simple)
+        or race_sweep(scene, simple)
         or line_sweep(scene)
-        or file_sweep(scene, predictable)
+        or file_sweep(scene, simple)
     )
 
 

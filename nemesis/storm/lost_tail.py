@@ -3,27 +3,94 @@
 A log usually only grows. Whatever a node derives from it, such as the synced length or the members, must now go back.
 """
 
+from typing import Any
+
 from nemesis.aliases import LEADER
 from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
-from nemesis.storm.episode import FOLLOW_UP, Opening
+from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
 from nemesis.storm.follow_ups import depend_on_its_disk
-from nemesis.storm.script import ISOLATE, Script
-from nemesis.storm.tuning import FLASH, SHORT, USUALLY
+from nemesis.storm.ladders import STATE_TRANSFER
+from nemesis.storm.script import ISOLATE, Script, group
+from nemesis.storm.tuning import FLASH, MAJOR, NEVER, NORMAL, SHORT, USUALLY
+from nemesis.triggers import ENDED, FAULT, SERVED
+
+_NEEDED = "needed"
+"""The name of the load that lasts while the old leader is needed for the quorum."""
 
 
 def lost_tail(script: Script) -> Opening:
     """The leader is cut off, and takes more writes than will replace them.
 
-    The cluster then depends on what the node has stored in their place.
+    The cluster then depends on what the node has stored in their place: at once, or after a verification.
     """
+    scene = script.scene
+    election = scene.election()
+    ways = {
+        "at once": NORMAL if election and all(map(scene.has, ("kill", "power", "surge"))) else NEVER,
+        "later": NORMAL,
+    }
+    if scene.take_turns("needed", ways) == "at once" and election:
+        return _needed_at_once(script, election)
     script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
+    _write_tail(script)
+    return _needed_later(script)
+
+
+def tail_behind_snapshot(script: Script) -> Opening:
+    """As in ``lost_tail``, but the other nodes take snapshots, so that one of those may have to replace the tail.
+
+    It ends within the tail, unless enough writes for a state transfer come first.
+    """
+    scene, dice = script.scene, script.dice
+    election = scene.election()
+    if election is None:
+        return lost_tail(script)
+    transfer_ns = STATE_TRANSFER.sufficient_ns(scene.knowledge)
+    amount = scene.take_turns("writes", {"few": MAJOR, "many": NORMAL if transfer_ns else NEVER})
+    if amount == "many" and transfer_ns:
+        writing_ns = transfer_ns
+        script.surge(TRIGGER_NODE, writing_ns, on=election, params={"together": max(tuning.WRITES_TOGETHER)})
+    else:
+        writing_ns = dice.moment_ns
+        script.light_writes(TRIGGER_NODE, writing_ns, on=election)
+    for nodes in (TRIGGER_NODE, f"others:{LEADER}"):
+        script.act(compacting_action(scene), nodes, on=election, after_ns=writing_ns)
+    script.depose(LEADER, writing_ns + dice.short_ns, "partition", shape=ISOLATE)
+    _write_tail(script)
+    return _needed_later(script)
+
+
+def _write_tail(script: Script) -> None:
     script.add_uncommitted(LEADER, early=False, writes=max(tuning.BURST_CLIENTS))
     if script.dice.chance(USUALLY):  # otherwise the node may pass the writes on to its successor
         script.crash(LEADER, FLASH, at_ns=tuning.BURST_NS + script.dice.within(script.dice.moment_ns))
+
+
+def _needed_later(script: Script) -> Opening:
     afterwards = Script(script.scene, FOLLOW_UP)
     depend_on_its_disk(afterwards)
     return script.opening(subject=LEADER, afterwards=tuple(afterwards.faults))
+
+
+def _needed_at_once(script: Script, election: str) -> Opening:
+    """The voters leave as the old leader returns, with a slow disk. Once writes succeed, it loses power, and only it
+    can tell the voters about them."""
+    dice = script.dice
+    side = group([LEADER, *script.cluster.minority[1:]])
+    limit_ns = script.election_limit_ns()
+    script.depose(side, dice.moment_ns, "partition", shape=ISOLATE)
+    _write_tail(script)
+
+    returned: dict[str, Any] = {"on": election, "after_ns": dice.moment_ns}
+    served = FAULT + _NEEDED + ENDED
+    script.add("kill", f"others:{side}", limit_ns, until=served, **returned)
+    script.add("slow_sync", side, limit_ns, until=served, params={"delay_ns": dice.moment_ns}, **returned)
+    script.add("surge", TRIGGER_NODE, limit_ns, name=_NEEDED, until=SERVED, params=tuning.PATIENT_WRITES, **returned)
+
+    script.add("power", side, FLASH, on=served, params={"unsynced": "lost"})
+    script.take_away_until_served(TRIGGER_NODE, SHORT, "partition", shape=ISOLATE, on=served)
+    return script.opening(subject=LEADER, grace_ns=0)
 
 
 def lost_removal(script: Script) -> Opening:

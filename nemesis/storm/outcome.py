@@ -71,8 +71,10 @@ def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequenc
     knowledge = scene.knowledge
     # The actions of these stimuli belong to them, and cost far less than the rest.
     owns_actions = episode.opening.attempt or Trait.SELF_CONTAINED in episode.traits
-    if episode.stimulus and (owns_actions or not _has_added_action(episode)):
-        knowledge.note_cost(episode.stimulus, outcome.cost)
+    if episode.stimulus:
+        is_own_cost = owns_actions or not _has_added_action(episode)
+        usual_cost = round(knowledge.cost(episode.stimulus))
+        knowledge.note_cost(episode.stimulus, outcome.cost if is_own_cost else usual_cost)
     if outcome.is_routine:
         return
     totals = Totals(episodes=1, cost=outcome.cost, gain=_gain(discoveries))

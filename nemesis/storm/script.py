@@ -219,6 +219,18 @@ class Script:
         """Start writes just before the stimulus. Under the usual light load, it would mostly find the nodes idle."""
         self.surge(LEADER, IN_FLIGHT_NS, at_ns=-IN_FLIGHT_NS)
 
+    def fill_pipeline(self) -> None:
+        """Slow down messages and send writes to every node, so that the stimulus finds some at each stage:
+        being forwarded, in the leader's log, replicated, and committed but not yet answered."""
+        hop_ns = min(self.dice.time(HOP), tuning.LONGEST_HOP_NS)
+        length_ns = tuning.PIPELINE_HOPS * hop_ns
+        load = {
+            "clients": tuning.PIPELINE_HOPS * tuning.WRITES_PER_HOP,
+            "per_second": tuning.WRITES_PER_HOP * SECOND // hop_ns,
+        }
+        self.delay("all", length_ns, by=hop_ns, at_ns=-length_ns)
+        self.surge("all", length_ns, at_ns=-length_ns, params=load)
+
     def add_uncommitted(self, target: str, *, early: bool, writes: int = 0) -> None:
         """Give a node that is being cut off many uncommitted writes, possibly more than fit into one batch.
 

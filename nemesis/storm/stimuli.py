@@ -17,16 +17,18 @@ from nemesis.storm.comeback import comeback
 from nemesis.storm.compaction import changes_own_files, compacting_action
 from nemesis.storm.endurance import growing_lag, large_batch, minority_away
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
+from nemesis.storm.in_doubt import LOSSES, busy_shutdown, writes_in_doubt
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, INTERLEAVE, OUTAGES, WITHHOLD
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.late_requests import late_replies, late_requests
-from nemesis.storm.lost_tail import lost_removal, lost_tail
+from nemesis.storm.lost_tail import lost_removal, lost_tail, tail_behind_snapshot
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
 from nemesis.storm.pairs import eventful_absence, needed_disk_fails
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import EVERY_PEER, ISOLATE, Script, group
 from nemesis.storm.snapshots import busy_snapshot, failed_snapshot
+from nemesis.storm.stale_candidate import stale_candidate
 from nemesis.storm.tuning import (
     ANY_LENGTH,
     AROUND_FAILOVER,
@@ -452,8 +454,37 @@ STIMULI: dict[str, Stimulus] = {
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.DEPOSES, *_COMPLETE),
         affinity={Trait.NO_FAILOVER: NEVER},
+        early=2,
+    ),
+    "tail behind a snapshot": Part(
+        tail_behind_snapshot,
+        weight=MARGINAL,
+        needs=("partition",),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=_COMPLETE,
+        affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
+        requires=Trait.COMPACTS_ON_REQUEST,
         early=1,
     ),
+    "stale candidate": Part(
+        stale_candidate,
+        weight=MINOR,
+        needs_all=("kill", "partition"),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=_COMPLETE,
+        affinity={Trait.NO_FAILOVER: NEVER},
+        early=2,
+    ),
+    "writes in doubt": Part(
+        writes_in_doubt,
+        weight=MINOR,
+        needs=LOSSES,
+        min_nodes=PAIR,
+        traits=_COMPLETE,
+        affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
+        early=2,
+    ),
+    "busy shutdown": Part(busy_shutdown, weight=MINOR * MINOR, needs=("terminate",), traits=_COMPLETE, early=2),
     "lost removal": Part(
         lost_removal,
         weight=MARGINAL,
@@ -465,7 +496,7 @@ STIMULI: dict[str, Stimulus] = {
         early=1,
     ),
     "late requests": Part(
-        late_requests, weight=MINOR * MINOR, needs=(WITHHOLD,), min_nodes=PAIR, traits=_COMPLETE, early=1
+        late_requests, weight=MINOR * MINOR, needs=(WITHHOLD,), min_nodes=PAIR, traits=_COMPLETE, early=2
     ),
     "late replies": Part(
         late_replies,

@@ -9,17 +9,14 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from nemesis.disk_risks import SEND_UNSYNCED, SYNC_UNORDERED, risk_of
+from nemesis.disk_risks import risk_of
 from nemesis.draws import weighted
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
-from nemesis.storm.amnesia import cut_after_send
-from nemesis.storm.barriers import cut_repeatedly
-from nemesis.storm.crash_loop import tear_repeatedly
 from nemesis.storm.dice import clamp
 from nemesis.storm.kinds import CRASHES, INTERLEAVE, STALL
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import BASELINE, FRESH, OTHER, STALL_AND_CRASH, STEADY, SUBJECT, TRANSFER, Totals
+from nemesis.storm.memory import BASELINE, FRESH, STALL_AND_CRASH, STEADY, SUBJECT, TRANSFER, Totals
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.races import LINES_PER_RACE, RACE_SWEEP_SHARE, race, untried_meetings
 from nemesis.storm.scene import Scene
@@ -78,77 +75,6 @@ def race_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     return Sweep("race sweep", stimulus, strike)
 
 
-def early_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
-    """Sometimes one of the sweeps that need only a few episodes, until they are done."""
-    if not scene.dice.chance(tuning.EARLY_SWEEP_CHANCE):
-        return None
-    return append_sweep(scene, stimuli) or send_sweep(scene, stimuli) or barrier_sweep(scene, stimuli)
-
-
-def barrier_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
-    """Test the syncs that cover several writes as soon as they are known. Few other power cuts fall into one."""
-    if not (scene.has("power") and scene.offer.reordering_modes):
-        return None
-    knowledge = scene.knowledge
-    scores = _crash_scores(knowledge, stimuli)
-    sites = [site for site in scores if risk_of(site) == SYNC_UNORDERED]
-    sweeps = {site: knowledge.count(f"barrier sweep: {site}") for site in sites}
-    due = [site for site in sites if sweeps[site] < tuning.BARRIER_SWEEPS]
-    if not due:
-        return None
-    site = min(due, key=sweeps.__getitem__)
-    knowledge.note(f"barrier sweep: {site}")
-    traits = (Trait.PRECISE, Trait.DURABILITY, Trait.REPEATED)
-    strike: Strike = Part(partial(cut_repeatedly, site), needs=("power",), traits=traits)
-    return Sweep("barrier sweep", _stimulus_for(scene, site, scores[site]), strike)
-
-
-def append_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
-    """Tear the writes of the steady load once, early. The file sweep prefers rare sites, and would take long."""
-    if not scene.has("power") or STEADY not in stimuli:
-        return None
-    knowledge = scene.knowledge
-    due = [site for site in _appends(knowledge) if not knowledge.count(f"append sweep: {site}")]
-    if not due:
-        return None
-    knowledge.note(f"append sweep: {due[0]}")
-    traits = (Trait.PRECISE, Trait.DURABILITY, Trait.REPEATED, Trait.MINORITY_DOWN)
-    strike: Strike = Part(partial(tear_repeatedly, due[0]), needs=("power",), traits=traits)
-    can_rely = len(scene.cluster.members) >= tuning.SMALLEST_CLUSTER
-    return Sweep("append sweep", STEADY, strike, Trait.RECOVERS_AGAIN if can_rely else Trait.CHECKS_FIRST)
-
-
-def send_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
-    """If followers send messages while their logs are not synced, test early whether those acknowledge anything."""
-    can_rely = scene.has("partition") and len(scene.cluster.members) >= tuning.SMALLEST_CLUSTER
-    if not scene.has("power") or not can_rely or STEADY not in stimuli:
-        return None
-    knowledge = scene.knowledge
-    sites = [append.replace("write", SEND_UNSYNCED, 1) for append in _appends(knowledge)]
-    due = [site for site in sites if knowledge.count(f"send sweep: {site}") < tuning.SEND_SWEEPS]
-    due = [site for site in due if _is_reached_by_followers(knowledge, site)]
-    if not due:
-        return None
-    knowledge.note(f"send sweep: {due[0]}")
-    traits = (Trait.PRECISE, Trait.DURABILITY, Trait.SOLE_WITNESS)
-    strike: Strike = Part(partial(cut_after_send, due[0]), needs=("power",), traits=traits)
-    return Sweep("send sweep", STEADY, strike, Trait.RELIES)
-
-
-def _is_reached_by_followers(knowledge: Knowledge, site: str) -> bool:
-    return any(OTHER in sites.get(site, ()) for sites in knowledge.known.sites.values())
-
-
-def _appends(knowledge: Knowledge) -> list[str]:
-    """The most frequent writes of the steady load."""
-    frequencies = {
-        site: max(hits.per_node for hits in roles.values())
-        for site, roles in knowledge.sites_in(STEADY).items()
-        if site.startswith(f"{FILE}write ") and knowledge.reliability(STEADY, site) > tuning.SOMETIMES
-    }
-    return sorted(frequencies, key=lambda site: -frequencies[site])[: tuning.FILES_TORN]
-
-
 def file_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     """Sometimes strike a node at a little tested file site, during a stimulus that reaches it cheaply.
 
@@ -156,13 +82,13 @@ def file_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     if not scene.has("power"):
         return None
     knowledge, draw = scene.knowledge, scene.dice.draw
-    scores = _crash_scores(knowledge, stimuli)
+    scores = crash_scores(knowledge, stimuli)
     best = {site: max(by_stimulus.values()) for site, by_stimulus in scores.items()}
     share = clamp(sum(best.values()) * tuning.FILE_SWEEP_PER_SITE, *tuning.FILE_SWEEP_SHARE)
     if not best or not scene.dice.chance(share):
         return None
     site = weighted(draw, best)
-    stimulus = _stimulus_for(scene, site, scores[site])
+    stimulus = stimulus_for(scene, site, scores[site])
     kind = knowledge.choose(f"crash at {site}", kinds_at(scene, site), draw)
     traits = [Trait.PRECISE, Trait.DURABILITY]
     if Trait.RETRIED in stimuli[stimulus].traits and SUBJECT in knowledge.sites_in(stimulus)[site]:
@@ -171,7 +97,7 @@ def file_sweep(scene: Scene, stimuli: Mapping[str, Stimulus]) -> Sweep | None:
     return Sweep("file sweep", stimulus, strike)
 
 
-def _stimulus_for(scene: Scene, site: str, scores: Mapping[str, float]) -> str:
+def stimulus_for(scene: Scene, site: str, scores: Mapping[str, float]) -> str:
     """The cheapest stimulus comes first. Then others follow, in which the node has another state at that site."""
     knowledge = scene.knowledge
     weights = {}
@@ -194,7 +120,7 @@ def kinds_at(scene: Scene, site: str) -> dict[str, float]:
     return {kind: weight for kind, weight in weights.items() if scene.has(kind)}
 
 
-def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dict[str, float]]:
+def crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dict[str, float]]:
     """File site -> stimulus -> the expected value of a crash there.
 
     It is high if the stimulus is among the most reliable ways to the site, and if few crashes were aimed there before.

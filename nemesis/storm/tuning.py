@@ -58,6 +58,7 @@ LONG = Span(1, 5)
 DOWNTIME = Span(0.02, 0.9)
 HOP = Span(0.02, 0.04, of_failover=True)
 SLOW_HOP = Span(0.03, 0.15, of_failover=True)
+SHORT_HEAD_START = Span(0.2, 0.3, of_failover=True)
 HEAD_START = Span(0.25, 0.5, of_failover=True)
 LONG_HEAD_START = Span(0.6, 0.75, of_failover=True)  # about the shortest election timeout
 WITHIN_FAILOVER = Span(0.4, 1, of_failover=True)
@@ -120,6 +121,8 @@ PROBE_CLIENTS = 8
 PROBE_REQUESTS = 8  # per ``Dice.short_ns``
 BURST_REQUESTS = 25  # likewise, around an operator action, whose windows are a few messages long
 LOWEST_PROBE_RATE = 20
+PIPELINE_HOPS = 5  # a forwarded write takes four message delays
+WRITES_PER_HOP = 2  # at each node
 BURST_NS = 100 * MILLISECOND
 BURST_CLIENTS = (16, 24, 24, 32, 80)
 BURST_RATE = 25  # per client
@@ -127,7 +130,6 @@ BURST_RATE = 25  # per client
 # Closed loops.
 RELIABLE = 0.6  # the share of its attempts in which a sufficient rung has the effect
 EARLY_CHANCE = 0.75  # per episode, until the stimuli that must come early have come
-EARLY_SWEEP_CHANCE = 0.2
 EARLY_SHARE = 0.75  # of the campaign's cost that they may take, plus this allowance
 EARLY_ALLOWANCE = 500
 FIRST_SWEEP_ROUND = 200  # episodes, after which the transfer sweep begins again
@@ -207,7 +209,7 @@ NODES_MEASURED = 3  # if the system does not name its leader
 EXTRA_EPISODES = 8  # while no operation has succeeded during a fault
 FIRST_RUN_EPISODES = 3  # each later run has as many as all before it, up to the usual number
 SLOW_START_CALLS = 3000  # of one node; etcd makes 1,200 and ZooKeeper 4,300, which take 3 s of processor time
-EPISODES_IN_SHORT_RUNS = 36  # later runs are twice as long, so that starting and ending them costs less
+EPISODES_IN_SHORT_RUNS = 120  # later runs are twice as long, so that starting and ending them costs less
 PAIR = 2  # the smallest cluster that has links
 SMALLEST_CLUSTER = 3  # that tolerates a failure
 SMALL_CLUSTER = 0.35  # the weight of a run with two members, and of one with a single member

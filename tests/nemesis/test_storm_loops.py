@@ -392,7 +392,7 @@ def test_steps_of_a_transfer_are_learned_although_it_begins_only_during_the_veri
             self.steps |= waiting
 
     memory = Memory()
-    storm(BackingOff(SECOND), 1, offered=CRASHES_AND_LOAD, seconds=20, known=memory)
+    storm(BackingOff(SECOND), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)
     (sightings,) = memory.sites["state transfer"]["log:installing snapshot"].values()
     assert sightings.nodes >= sum(count for key, count in memory.tried.items() if key.startswith("led to a state"))
 

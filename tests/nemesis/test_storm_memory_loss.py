@@ -55,8 +55,8 @@ class Appending(Timers):
                 self._reach(scheduler, node, self.sites.file_operation(node, "send-unsynced", "log"))
 
 
-def episodes_of(model):
-    plan = storm(model, 1, offered=KINDS, seconds=60)
+def episodes_of(model, kinds=KINDS):
+    plan = storm(model, 1, offered=kinds, seconds=60)
     ends_ns = {index: time_ns for time_ns, edge, index, *_ in model.rows if edge == "end"}
     begun = defaultdict(list)
     for time_ns, edge, index, kind, nodes, _ in model.rows:
@@ -151,3 +151,43 @@ def test_first_absence_is_a_crashed_follower_on_which_actions_time_out(episodes)
     assert actions
     assert all(action.nodes == away.nodes != {episode.leader} for action in actions)
     assert away.end_ns - actions[-1].begin_ns > 300 * MILLISECOND  # a failover
+
+
+def test_leader_with_a_lost_tail_is_the_only_witness_of_the_writes_that_replace_it(episodes):
+    episode = first(episodes, "lost tail")
+    (slow,), (old, new) = episode.of_kind("slow_sync"), episode.of_kind("partition")
+    voter, power = episode.of_kind("kill")[-1], episode.of_kind("power")[-1]
+    assert old.nodes == slow.nodes == power.nodes == {episode.leader}
+    assert new.nodes == {episode.elections[0][1]}
+    assert voter.nodes.isdisjoint(old.nodes | new.nodes)
+    assert old.end_ns == slow.begin_ns == voter.begin_ns < power.begin_ns
+    assert power.begin_ns == slow.end_ns == voter.end_ns == new.begin_ns
+
+
+def test_node_that_has_missed_writes_returns_before_the_only_other_voter(episodes):
+    episode = first(episodes, "stale candidate")
+    (stale, voter), (writes,), (cut,) = map(episode.of_kind, ("kill", "surge", "partition"))
+    assert cut.nodes == writes.nodes == {episode.leader}
+    assert len(stale.nodes | voter.nodes | cut.nodes) == 3
+    assert stale.begin_ns <= writes.begin_ns < writes.end_ns <= cut.begin_ns
+    assert cut.begin_ns <= stale.end_ns < voter.end_ns < cut.end_ns
+
+
+def test_leader_is_lost_while_writes_from_every_node_are_under_way(episodes):
+    episode = first(episodes, "writes in doubt")
+    (delay,), (kill,), writes = episode.of_kind("delay"), episode.of_kind("kill"), episode.of_kind("surge")[0]
+    assert delay.nodes == writes.nodes == {"n1", "n2", "n3"}
+    assert kill.nodes == {episode.leader}
+    assert writes.begin_ns < writes.end_ns == delay.end_ns == kill.begin_ns
+
+
+def test_stimulus_with_operator_actions_leaves_the_agenda_when_it_has_had_its_turns(episodes):
+    plays = [episode for episode in episodes if episode.parts[0] == "eventful absence"]
+    assert 2 <= len(plays) <= 3
+
+
+def test_nodes_are_asked_to_stop_amid_writes():
+    episode = first(episodes_of(Appending(careless=False), ("terminate", "surge", "delay")), "busy shutdown")
+    (writes,), (stop,) = episode.of_kind("surge"), episode.of_kind("terminate")
+    assert writes.nodes == stop.nodes == {"n1", "n2", "n3"}
+    assert writes.begin_ns < stop.begin_ns <= writes.end_ns

@@ -11,8 +11,8 @@ from harness.runs.record.search_files import SITES, write_json
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import SECOND
-from nemesis.storm import tuning
-from nemesis.storm.agenda import early_stimulus
+from nemesis.storm import agenda, tuning
+from nemesis.storm.agenda import next_on_agenda
 from nemesis.storm.aiming import trigger_at
 from nemesis.storm.avoidance import site_of
 from nemesis.storm.dice import Dice
@@ -70,7 +70,8 @@ def test_many_risky_states_of_one_kind_do_not_crowd_out_other_sites():
     assert memory.priority(RISK) > memory.priority(SYNC) > memory.priority(pairs[0])
 
 
-def test_avoided_cause_becomes_rare_but_its_kind_and_its_site_do_not(scene, tmp_path):
+def test_avoided_cause_becomes_rare_but_its_kind_and_its_site_do_not(scene, tmp_path, monkeypatch):
+    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)  # no episode is played, so the agenda would never end
     campaign = campaign_after(scene, tmp_path)
     campaign.avoid([[("power", WRITE)]])
     played = episodes(replace(scene, knowledge=Knowledge(campaign.sites)), 600)
@@ -89,7 +90,7 @@ def test_each_episode_is_recorded_once_with_its_released_keys(scene, tmp_path):
 def test_memory_with_a_corpus_is_continued(scene):
     stored = b'{"episodes":90,"observed":{"surge":1},"sites":{"surge":{"file:sync log":{"leader":[1,4]}}}'
     stored += b',"use_corpus":false,"corpus":{"7/1: kill":{"cost":1}}}'
-    played = episodes(replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory))), 100)
+    played = episodes(replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory))), 400)
     assert any(site_of(fault) == SYNC for episode in played for fault in episode.faults)
 
 
@@ -210,12 +211,12 @@ def test_each_kind_of_disk_error_gets_its_turn_before_any_is_repeated(scene):
 
 def test_busy_snapshot_waits_for_a_run_in_which_threads_can_overtake_each_other(scene):
     stimuli = {"busy snapshot": STIMULI["busy snapshot"]}
-    assert not any(early_stimulus(scene.having(Trait.ONE_PROCESSOR), stimuli) for _ in range(30))
-    assert any(early_stimulus(scene, stimuli) for _ in range(30))
+    assert not any(next_on_agenda(scene.having(Trait.ONE_PROCESSOR), stimuli) for _ in range(30))
+    assert any(next_on_agenda(scene, stimuli) for _ in range(30))
 
 
 def test_appends_are_soon_torn_in_a_crash_loop_and_then_recovered_once_more(scene):
-    scene.knowledge.add(Memory(observed={STEADY: 1}, sites={STEADY: {WRITE: {LEADING: Hits(1, 1)}}}))
+    scene.knowledge.add(Memory(reached={WRITE: 100}))
     (episode,) = [episode for episode in episodes(scene, 40) if "append sweep" in episode.parts]
     cuts = [fault for fault in episode.faults if fault.kind == "power" and fault.name == STRIKE]
     assert len({cut.trigger for cut in cuts}) >= 3

@@ -90,6 +90,15 @@ def test_cluster_comes_to_depend_on_a_leader_that_took_writes_while_it_was_cut_o
     assert len(cut.nodes | lagging.nodes | helper.nodes) == 3
 
 
+def test_other_nodes_take_snapshots_while_the_leader_is_cut_off_with_its_tail(episodes):
+    faults = first(episodes, "tail behind a snapshot")
+    cut = faults["partition"][0]
+    assert cut.nodes == {cut.leader}
+    assert any(surge.nodes == cut.nodes and surge.overlaps(cut) for surge in faults["surge"])
+    snapshots = [action for action in faults["action"] if cut.begin_ns < action.begin_ns < cut.end_ns]
+    assert set().union(*(action.nodes for action in snapshots)) == {"n1", "n2", "n3"} - cut.nodes
+
+
 def test_follower_restarts_from_a_snapshot_while_its_requests_are_withheld(episodes):
     faults = first(episodes, "late requests")
     (withheld,), (snapshot,), (restart,) = faults["withhold"], faults["action"], faults["kill"]
