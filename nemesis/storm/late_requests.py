@@ -30,19 +30,18 @@ def late_requests(script: Script) -> Opening:
 def late_replies(script: Script) -> Opening:
     """A follower forwards writes, and restarts before its slow peers have committed them. It forwards new requests.
 
-    It has also restarted just before, so that both incarnations may give their requests the same numbers.
+    It has also restarted a little earlier, so that both incarnations may give their requests the same numbers.
     """
     dice, node = script.dice, script.cluster.follower
-    started_ns = dice.moment_ns + script.scene.knowledge.restart_ns
-    life_ns = started_ns + dice.moment_ns
-    sync_ns = dice.moment_ns + life_ns
-    peers = group(script.cluster.peers_of(node))
-    script.add("slow_sync", peers, sync_ns, at_ns=started_ns, params={"delay_ns": sync_ns})
-    for restart_ns, reads in ((0, 0.0), (life_ns, tuning.EVENLY)):
-        script.add("kill", node, 0, at_ns=restart_ns)
-        script.surge(
-            node, life_ns - tuning.IN_FLIGHT_NS, at_ns=restart_ns, params={**tuning.PATIENT_BURST, "reads": reads}
-        )
+    # Its peers may wait before they connect again, and it forwards nothing until then.
+    script.add("kill", node, 0, at_ns=-dice.failover_ns)
+    script.surge(node, dice.moment_ns, params=tuning.PATIENT_BURST)
+    restart_ns = dice.moment_ns + tuning.IN_FLIGHT_NS
+    script.add("kill", node, 0, at_ns=restart_ns)
+    life_ns = 2 * dice.moment_ns + script.scene.knowledge.restart_ns
+    script.surge(node, life_ns, at_ns=restart_ns, params={**tuning.PATIENT_BURST, "reads": tuning.EVENLY})
+    sync_ns = restart_ns + life_ns
+    script.add("slow_sync", group(script.cluster.peers_of(node)), sync_ns, params={"delay_ns": sync_ns})
     return script.opening(subject=node, grace_ns=0)
 
 

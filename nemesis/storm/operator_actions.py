@@ -46,7 +46,7 @@ class Operator:
             counts |= {str(count): NORMAL for count in range(len(nodes) - SMALLEST_CLUSTER + 1)}
         self._vacancies = int(knowledge.choose("removed nodes", counts, draw))
         """How many nodes this run removes at its start."""
-        self._removal_tries = TRIES * self._vacancies
+        self._removal_tries = self._vacancies + TRIES - 1  # a system may refuse to become so small
 
     def next_action(self) -> tuple[str, str] | None:
         """The action and the node for the next episode, or None if the search may choose freely."""

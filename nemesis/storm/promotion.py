@@ -8,6 +8,7 @@ changed the members and the leader.
 from collections.abc import Sequence
 
 from nemesis.aliases import LEADER
+from nemesis.storm.compaction import compacting_action
 from nemesis.storm.episode import FOLLOW_UP, STIMULUS, Episode
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import PLAYED
@@ -34,7 +35,8 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
 
 def is_return_due(scene: Scene, episode: Episode) -> bool:
     """Whether a leader that the episode has deposed should lead again. An action may have left it in a rare state."""
-    if scene.election() is None or not any(fault.kind == ACTION for fault in episode.faults):
+    actions = {fault.params["name"] for fault in episode.faults if fault.kind == ACTION}
+    if scene.election() is None or actions <= {compacting_action(scene)}:  # a snapshot does not concern the leadership
         return False
     is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > 1
     return not is_routine or Trait.SELF_CONTAINED in episode.traits or scene.dice.chance(SOMETIMES)

@@ -394,7 +394,9 @@ def test_steps_of_a_transfer_are_learned_although_it_begins_only_during_the_veri
     memory = Memory()
     storm(BackingOff(SECOND), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)
     (sightings,) = memory.sites["state transfer"]["log:installing snapshot"].values()
-    assert sightings.nodes >= sum(count for key, count in memory.tried.items() if key.startswith("led to a state"))
+    transfers = sum(count for key, count in memory.tried.items() if key.startswith("led to a state"))
+    interrupted = memory.tried.get("transfer in kill sweep", 0)
+    assert sightings.nodes >= transfers - interrupted > 0
 
 
 def test_slow_first_failover_of_each_run_does_not_set_the_scale():
