@@ -192,7 +192,7 @@ def storm(
 @pytest.fixture(scope="module")
 def campaign():
     """The models and stored plans of runs that share a memory."""
-    memory, models = Memory(), [Model() for _ in range(18)]
+    memory, models = Memory(), [Model() for _ in range(22)]
     return memory, models, [storm(model, seed, seconds=30, known=memory) for seed, model in enumerate(models)]
 
 

@@ -181,11 +181,6 @@ def test_leader_is_lost_while_writes_from_every_node_are_under_way(episodes):
     assert writes.begin_ns < writes.end_ns == delay.end_ns == kill.begin_ns
 
 
-def test_stimulus_with_operator_actions_leaves_the_agenda_when_it_has_had_its_turns(episodes):
-    plays = [episode for episode in episodes if episode.parts[0] == "eventful absence"]
-    assert 2 <= len(plays) <= 3
-
-
 def test_nodes_are_asked_to_stop_amid_writes():
     episode = first(episodes_of(Appending(careless=False), ("terminate", "surge", "delay")), "busy shutdown")
     (writes,), (stop,) = episode.of_kind("surge"), episode.of_kind("terminate")

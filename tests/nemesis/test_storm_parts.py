@@ -215,6 +215,19 @@ def test_busy_snapshot_waits_for_a_run_in_which_threads_can_overtake_each_other(
     assert any(next_on_agenda(scene, stimuli) for _ in range(30))
 
 
+def test_stimulus_with_operator_actions_leaves_the_agenda_and_is_not_charged_for_them(scene):
+    scene = replace(scene, kinds={"action": 1.0}, offer=Offer(("action",), actions=("defragment",)))
+    name = "eventful absence"
+    stimuli = {name: STIMULI[name]}
+    action = Fault("action", "one", at_ns=0, params={"name": "defragment"})
+    episode = Episode((name,), Opening(SECOND, SECOND), (action,), stimulus=name)
+    for _ in range(STIMULI[name].early):
+        assert any(next_on_agenda(scene, stimuli) for _ in range(30))
+        learn(scene, episode, Outcome(7, name, is_routine=False, operations=5000), [])
+    assert not any(next_on_agenda(scene, stimuli) for _ in range(30))
+    assert scene.knowledge.cost(name) == tuning.USUAL_COST
+
+
 def test_appends_are_soon_torn_in_a_crash_loop_and_then_recovered_once_more(scene):
     scene.knowledge.add(Memory(reached={WRITE: 100}))
     (episode,) = [episode for episode in episodes(scene, 40) if "append sweep" in episode.parts]
