@@ -26,7 +26,7 @@ ABLATIONS = {
     "send-sweep": _without_early_sweep("send sweep"),
     "writes-in-doubt": _without_stimuli("writes in doubt", "busy shutdown"),
     "memory-tests": _without_stimuli(
-        "forgotten vote", "stale candidate", "interrupted actions", "late replies", "hung start"
+        "forgotten vote", "forgotten term", "stale candidate", "interrupted actions", "late replies", "hung start"
     ),
     "transfer-sweep": {"storm/transfer_sweep.py": "def due_test(scene): return ''"},
     "pairs": _without_stimuli("eventful absence", "needed disk fails"),

@@ -4,6 +4,8 @@ Its peers would hide the loss by telling it again. So those that know are cut of
 left with those that do not. A partition suits that best, because it still delivers the messages that are under way.
 """
 
+from typing import Any
+
 from nemesis.aliases import LEADER
 from nemesis.draws import between
 from nemesis.storm import tuning
@@ -21,15 +23,34 @@ def forgotten_vote(script: Script) -> Opening:
 
     It restarts before them, so its timer expires first. But they must be up by then.
     """
-    scene, dice = script.scene, script.dice
+    scene = script.scene
     election = scene.election()
     assert election is not None
     script.add(scene.kind("kill") or "power", LEADER, script.election_limit_ns(), until=election)
     script.add("power", f"others:{LEADER}", SHORT_HEAD_START, on=election, params=_LOST)
-    linger_ns = dice.time(SHORT)
-    script.take_away_until_served(TRIGGER_NODE, linger_ns, scene.kind("partition"), shape=ISOLATE, on=election)
-    script.light_writes(TRIGGER_NODE, dice.moment_ns, on=election)
+    _cut_off_winner(script, election)
     return script.opening(subject=LEADER, grace_ns=0)
+
+
+def forgotten_term(script: Script) -> Opening:
+    """The voters of a new leader lose power. The old leader has slept through that election, and sends them writes."""
+    scene, dice = script.scene, script.dice
+    election = scene.election()
+    assert election is not None
+    down_ns = dice.time(FLASH)
+    restarted: dict[str, Any] = {"until": election, "linger_ns": down_ns + scene.knowledge.restart_ns}
+    script.add("partition", LEADER, script.election_limit_ns(), params=ISOLATE, **restarted)
+    script.add("pause", LEADER, script.election_limit_ns(), **restarted)
+    script.add("power", f"others:{LEADER}", down_ns, on=election, params=_LOST)
+    script.light_writes(LEADER, dice.short_ns, on=election)
+    _cut_off_winner(script, election)
+    return script.opening(subject=LEADER, grace_ns=0)
+
+
+def _cut_off_winner(script: Script, election: str) -> None:
+    """It takes writes, and returns with them when the others have served writes of their own."""
+    script.take_away_until_served(TRIGGER_NODE, SHORT, "partition", shape=ISOLATE, on=election)
+    script.light_writes(TRIGGER_NODE, script.dice.moment_ns, on=election)
 
 
 def cut_after_send(site: str, script: Script, aim: Aim) -> Hit:

@@ -223,7 +223,7 @@ BACKGROUNDS: dict[str, Background] = {
     ),
     "isolated leader": Part(
         isolated_leader,
-        weight=NORMAL,
+        weight=MAJOR,
         needs=("partition",),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.MINORITY_DOWN,),
@@ -231,7 +231,7 @@ BACKGROUNDS: dict[str, Background] = {
     ),
     "deaf leader": Part(
         deaf_leader,
-        weight=NORMAL,
+        weight=MAJOR,
         needs=("partition", "delay"),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.MINORITY_DOWN,),

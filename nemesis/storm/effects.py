@@ -37,9 +37,9 @@ def had_effect(
 
 
 def had_transfer(knowledge: Knowledge, visitors: Visitors, subject: int, *, struck: bool = False) -> bool | None:
-    if any(_announces_transfer(knowledge, site) for site in visitors):
+    if any(announces_transfer(knowledge, site) for site in visitors):
         return True
-    if any(_announces_transfer(knowledge, site) for site in knowledge.known.reached):
+    if any(announces_transfer(knowledge, site) for site in knowledge.known.reached):
         return False
     # Its peers have had the same writes, so what the subject alone does is not their periodic work.
     if any(set(nodes) == {subject} and _replaces_state(knowledge, site) for site, nodes in visitors.items()):
@@ -59,7 +59,7 @@ def _is_periodic_work(knowledge: Knowledge, site: str) -> bool:
     return changes_directory(site) or (_is_message(site, STATE_WORDS) and not _is_usual(knowledge, STEADY, site))
 
 
-def _announces_transfer(knowledge: Knowledge, site: str) -> bool:
+def announces_transfer(knowledge: Knowledge, site: str) -> bool:
     return (
         _is_message(site, STATE_WORDS) and _is_message(site, _COPYING) and not _is_usual(knowledge, NODE_RESTART, site)
     )
@@ -91,7 +91,7 @@ def never_seen(memory: Memory) -> list[str]:
     missing = []
     for ladder in LADDERS.values():
         tried = ladder.tried(knowledge)
-        by_accident = ladder is STATE_TRANSFER and any(_announces_transfer(knowledge, site) for site in memory.reached)
+        by_accident = ladder is STATE_TRANSFER and any(announces_transfer(knowledge, site) for site in memory.reached)
         if tried and not ladder.all_successes(knowledge) and not by_accident:
             missing.append(f"{ladder.effect} (after up to {human_ns(tried[-1])} of writes)")
     for effect in (NEW_LEADER, PROMOTED, SERVICE):

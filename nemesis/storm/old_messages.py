@@ -11,9 +11,10 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.storm import aiming, tuning
+from nemesis.storm.effects import announces_transfer
 from nemesis.storm.episode import BACKGROUND, RELEASED, STRUCK, Aim, Hit
 from nemesis.storm.kinds import WITHHOLD
-from nemesis.storm.memory import aftermath
+from nemesis.storm.memory import SUBJECT, aftermath
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
@@ -48,6 +49,26 @@ def overtaken(script: Script, aim: Aim) -> Hit:
     _withhold(script, aim, receiver, starts, limit_ns, params={"window_ns": window_ns, "senders": "reset"}, **release)
     script.surge(LEADER, least_ns, on=STRUCK, params=tuning.BUSY_WRITES)
     return Hit(WITHHOLD, RELEASED)
+
+
+def overtaken_snapshot(script: Script, aim: Aim) -> Hit:
+    """The subject gets its first snapshot again when it has caught up, and has applied newer writes.
+
+    Only a brief silence keeps it from starting an election, after which it would ignore the old message.
+    """
+    dice, opening = script.dice, aim.opening
+    window_ns = dice.time(FLASH)
+    length_ns = opening.grace_ns + dice.moment_ns
+    params = {"window_ns": window_ns, "senders": "reset"}
+    _withhold(script, aim, opening.subject, _sending_sites(script.scene), length_ns, params=params)
+    script.light_writes(LEADER, length_ns, on=STRUCK)
+    return Hit(WITHHOLD, RELEASED)
+
+
+def _sending_sites(scene: Scene) -> list[str]:
+    """The log lines in which a peer announces a transfer. Without one, the first message may be the snapshot."""
+    sites = scene.knowledge.sites_in(scene.stimulus)
+    return [site for site, roles in sites.items() if SUBJECT not in roles and announces_transfer(scene.knowledge, site)]
 
 
 def after_an_election(script: Script, aim: Aim) -> Hit:

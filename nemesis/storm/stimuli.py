@@ -12,7 +12,7 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
-from nemesis.storm.amnesia import forgotten_vote
+from nemesis.storm.amnesia import forgotten_term, forgotten_vote
 from nemesis.storm.comeback import comeback
 from nemesis.storm.compaction import changes_own_files, compacting_action
 from nemesis.storm.endurance import growing_lag, large_batch, minority_away
@@ -399,11 +399,12 @@ STIMULI: dict[str, Stimulus] = {
     ),
     "comeback": Part(
         comeback,
-        weight=CENTRAL,
+        weight=DOMINANT,
         needs=("partition",),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.PRECISE, *_INTRICATE),
         requires=Trait.ELECTIONS_VISIBLE,
+        early=1,
     ),
     "eventful absence": Part(
         eventful_absence,
@@ -474,6 +475,7 @@ STIMULI: dict[str, Stimulus] = {
         traits=_COMPLETE,
         affinity={Trait.NO_FAILOVER: NEVER},
         early=2,
+        after=(SURGE,),
     ),
     "writes in doubt": Part(
         writes_in_doubt,
@@ -534,6 +536,15 @@ STIMULI: dict[str, Stimulus] = {
         traits=_COMPLETE,
         requires=Trait.ELECTIONS_VISIBLE,
         early=2,  # a split vote spoils it
+    ),
+    "forgotten term": Part(
+        forgotten_term,
+        weight=MINOR,
+        needs_all=("power", "partition", "pause"),
+        min_nodes=SMALLEST_CLUSTER,
+        traits=_COMPLETE,
+        requires=Trait.ELECTIONS_VISIBLE,
+        early=1,
     ),
     "interrupted actions": Part(
         interrupted_actions,

@@ -13,7 +13,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.late_requests import withhold_requests
 from nemesis.storm.memory import TRANSFER
-from nemesis.storm.old_messages import overtaken
+from nemesis.storm.old_messages import overtaken_snapshot
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
@@ -80,7 +80,7 @@ def _with_old_messages(episode: Episode, scene: Scene) -> Episode:
     """The follower gets its first snapshot after a newer one, and then requests that this one already contains."""
     opening = episode.opening
     strike = Script(scene, STRIKE)
-    hit = overtaken(strike, Aim(WITHHOLD, opening))
+    hit = overtaken_snapshot(strike, Aim(WITHHOLD, opening))
     is_repeated = _tries(scene.knowledge, WITHHOLD) > 1
     requests = [] if is_repeated else _late_requests(scene, opening)  # they may have prevented the last transfer
     return replace(episode, faults=(*episode.faults, *requests, *strike.faults), hit=hit)

@@ -186,3 +186,14 @@ def test_nodes_are_asked_to_stop_amid_writes():
     (writes,), (stop,) = episode.of_kind("surge"), episode.of_kind("terminate")
     assert writes.nodes == stop.nodes == {"n1", "n2", "n3"}
     assert writes.begin_ns < stop.begin_ns <= writes.end_ns
+
+
+def test_voter_loses_power_and_is_left_with_the_leader_that_has_slept_through_the_election(episodes):
+    episode = first(episodes, "forgotten term")
+    (pause,), (voter,), (old, new) = map(episode.of_kind, ("pause", "power", "partition"))
+    elected_ns, winner = episode.elections[0]
+    assert pause.nodes == old.nodes == {episode.leader}
+    assert new.nodes == {winner}
+    assert voter.nodes.isdisjoint(old.nodes | new.nodes)
+    assert voter.begin_ns == new.begin_ns == elected_ns
+    assert voter.end_ns <= pause.end_ns == old.end_ns < new.end_ns
