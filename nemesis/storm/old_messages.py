@@ -73,8 +73,7 @@ def _sending_sites(scene: Scene) -> list[str]:
 
 def after_an_election(script: Script, aim: Aim) -> Hit:
     """The receiver is cut off while its messages are withheld, and gets them when the others have chosen a leader."""
-    # The leader is chosen twice as often, because it has two variants: paused and running.
-    role = script.scene.choose("receiver", {"leader": MAJOR, "follower": NORMAL})
+    role = script.scene.take_turns("receiver", {"leader": NORMAL, "follower": NORMAL})
     if role == "leader":
         _to_deposed_leader(script, aim)
     else:
@@ -144,7 +143,7 @@ def _to_candidate(script: Script, aim: Aim) -> None:
     receiver = script.cluster.follower
     window_ns = dice.time(BEYOND_FAILOVER)
     spread_ns = dice.time(FLASH)
-    limit_ns = window_ns + dice.patience_ns
+    limit_ns = window_ns + dice.time(BEYOND_FAILOVER)  # after a longer silence, it may give up its connections
     # Without new writes, the follower stays up to date and can win votes.
     script.add("client_partition", "all", window_ns, at_ns=aim.opening.strike_ns - tuning.IN_FLIGHT_NS, name=BACKGROUND)
     until = scene.election() if dice.chance(EVENLY) else _release_site(scene, receiver)

@@ -469,7 +469,7 @@ STIMULI: dict[str, Stimulus] = {
     ),
     "stale candidate": Part(
         stale_candidate,
-        weight=MINOR,
+        weight=MAJOR,
         needs_all=("kill", "partition"),
         min_nodes=SMALLEST_CLUSTER,
         traits=_COMPLETE,

@@ -188,7 +188,7 @@ REQUEST_HOPS = (0.5, 3)  # message delays that an operator action gets
 FILE_SWEEP_SHARE = (0.22, 0.25)  # of the episodes; never zero, as the outcome also depends on the next election
 FILE_SWEEP_PER_SITE = 0.16
 LINE_SWEEP_SHARE = 0.14
-OLD_MESSAGES_SHARE = 0.06  # of the cost, at least, for those after an election
+OLD_MESSAGES_SHARE = 0.08  # of the cost, at least, for those after an election
 SHARPNESS = 3  # the exponent by which a sweep prefers untested sites, and stimuli that reach them reliably
 OVERDUE_EPISODES = 100  # from then on, the weight of a kind that has never struck keeps growing
 
