@@ -134,7 +134,8 @@ def test_follower_forwards_requests_in_two_incarnations_while_its_peers_sync_slo
     (slow,), restarts, bursts = map(episode.of_kind, ("slow_sync", "kill", "surge"))
     assert len(restarts) == len(bursts) == 2
     assert all(fault.nodes == {"n1", "n2", "n3"} - slow.nodes for fault in restarts + bursts)
-    assert restarts[0].end_ns < slow.begin_ns < bursts[0].end_ns < restarts[1].begin_ns <= bursts[1].begin_ns < slow.end_ns
+    assert restarts[0].end_ns < slow.begin_ns
+    assert slow.begin_ns < bursts[0].end_ns < restarts[1].begin_ns <= bursts[1].begin_ns < slow.end_ns
 
 
 def test_leader_is_asked_to_remove_a_member_while_it_is_cut_off(episodes):
