@@ -56,19 +56,25 @@ def overtaken_snapshot(script: Script, aim: Aim) -> Hit:
 
     Only a brief silence keeps it from starting an election, after which it would ignore the old message.
     """
-    dice, opening = script.dice, aim.opening
-    window_ns = dice.time(FLASH)
-    length_ns = opening.grace_ns + dice.moment_ns
-    params = {"window_ns": window_ns, "senders": "reset"}
-    _withhold(script, aim, opening.subject, _sending_sites(script.scene), length_ns, params=params)
-    script.light_writes(LEADER, length_ns, on=STRUCK)
+    dice, subject = script.dice, aim.opening.subject
+    sending, receiving = _announcements(script.scene)
+    fields: dict[str, Any] = {"params": {"window_ns": dice.time(FLASH), "senders": "reset"}}
+    length_ns = aim.opening.grace_ns + dice.moment_ns
+    if receiving:  # the sender may try again only after a timeout
+        fields |= {"until": f"agent {subject} {receiving[-1]}", "linger_ns": dice.short_ns}
+        length_ns += 2 * dice.patience_ns
+    # Without an announcement, the first message after the return may be the snapshot.
+    _withhold(script, aim, subject, sending[:1], length_ns, **fields)
+    script.light_writes(LEADER, dice.short_ns, on=STRUCK)
     return Hit(WITHHOLD, RELEASED)
 
 
-def _sending_sites(scene: Scene) -> list[str]:
-    """The log lines in which a peer announces a transfer. Without one, the first message may be the snapshot."""
+def _announcements(scene: Scene) -> tuple[list[str], list[str]]:
+    """The log lines that announce a transfer: those of its sender, and those of the subject."""
     sites = scene.knowledge.sites_in(scene.stimulus)
-    return [site for site, roles in sites.items() if SUBJECT not in roles and announces_transfer(scene.knowledge, site)]
+    lines = [site for site in sites if announces_transfer(scene.knowledge, site)]
+    receiving = [line for line in lines if SUBJECT in sites[line]]
+    return [line for line in lines if line not in receiving], receiving
 
 
 def after_an_election(script: Script, aim: Aim) -> Hit:

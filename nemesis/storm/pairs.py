@@ -81,6 +81,10 @@ def _run_actions(script: Script, absent: str) -> int:
         at_ns += dice.time(BRIEF)
         subject = script.scene.take_turns(f"subject of {name} without {absent}", {absent: CENTRAL, "": NORMAL})
         script.act(name, subject, at_ns=at_ns)
+        is_lasting = script.scene.offer.has_undo(name) or script.scene.offer.is_undo(name)
+        if subject == absent != LEADER and not is_lasting:
+            # The request may go to the absent node, and do nothing. Asked itself, the leader may still turn to it.
+            script.act(name, LEADER, at_ns=at_ns)
     return at_ns
 
 

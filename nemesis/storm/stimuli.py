@@ -248,7 +248,10 @@ def state_transfer(script: Script) -> Opening:
         script.act(compaction, LEADER, at_ns=attempt.length_ns)
         away_ns += dice.short_ns
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)
-    script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
+    kind = scene.crash_kind() if is_down else None
+    if Trait.SWEPT in scene.traits:  # after a power cut, the leader may notice the return too late for the test
+        kind = scene.kind("kill") or kind
+    script.take_away(node, away_ns, kind)
     script.pile_up(attempt.length_ns)
     change = _change_members(script, node)
     _probe_on_return(script, node, away_ns)

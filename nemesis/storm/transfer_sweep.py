@@ -22,9 +22,11 @@ from nemesis.storm.traps import own_steps, traps_at
 from nemesis.storm.tuning import FIRST_SWEEP_ROUND
 
 MEMBER = "member"
-_TESTS = ("kill", MEMBER, STALL, WITHHOLD, "io_error")
+_LATE_REQUEST = "late request"
+_TESTS = ("kill", MEMBER, WITHHOLD, STALL, "io_error", _LATE_REQUEST)
 """For ``MEMBER``, a node is added while the follower is away. ``STALL`` holds up the follower's own snapshot.
-With ``WITHHOLD``, old messages follow the transfer. A fault of another kind hits the follower at each of its steps."""
+With ``WITHHOLD``, an old snapshot follows the transfer, and with ``_LATE_REQUEST`` requests that the new one contains.
+A fault of another kind hits the follower at each of its steps."""
 _TRIES = 2
 
 
@@ -55,6 +57,8 @@ def _is_possible(scene: Scene, test: str) -> bool:
         return can_slow_snapshot(scene)
     if test == WITHHOLD:
         return scene.has(WITHHOLD)
+    if test == _LATE_REQUEST:  # with such an action, the stimulus "late requests" restores a snapshot more cheaply
+        return scene.has(WITHHOLD) and Trait.COMPACTS_ON_REQUEST not in scene.traits
     return scene.has(test) and bool(own_steps(scene, TRANSFER, test))
 
 
@@ -71,19 +75,17 @@ def with_test(episode: Episode, scene: Scene, test: str) -> Episode:
     if test == STALL:
         return with_slow_snapshot(episode, scene)
     if test == WITHHOLD:
-        return _with_old_messages(episode, scene)
+        return _with_old_snapshot(episode, scene)
+    if test == _LATE_REQUEST:
+        return replace(episode, faults=(*episode.faults, *_late_requests(scene, episode.opening)))
     traps = traps_at(scene, own_steps(scene, TRANSFER, test), test, episode.opening)
     return replace(episode, faults=(*episode.faults, *traps))
 
 
-def _with_old_messages(episode: Episode, scene: Scene) -> Episode:
-    """The follower gets its first snapshot after a newer one, and then requests that this one already contains."""
-    opening = episode.opening
+def _with_old_snapshot(episode: Episode, scene: Scene) -> Episode:
     strike = Script(scene, STRIKE)
-    hit = overtaken_snapshot(strike, Aim(WITHHOLD, opening))
-    is_repeated = _tries(scene.knowledge, WITHHOLD) > 1
-    requests = [] if is_repeated else _late_requests(scene, opening)  # they may have prevented the last transfer
-    return replace(episode, faults=(*episode.faults, *requests, *strike.faults), hit=hit)
+    hit = overtaken_snapshot(strike, Aim(WITHHOLD, episode.opening))
+    return replace(episode, faults=(*episode.faults, *strike.faults), hit=hit)
 
 
 def _late_requests(scene: Scene, opening: Opening) -> list[Fault]:

@@ -149,8 +149,8 @@ def test_first_absence_is_a_crashed_follower_on_which_actions_time_out(episodes)
     episode = first(episodes, "eventful absence")
     (away,) = episode.of_kind("kill")
     actions = episode.of_kind("action")
-    assert actions
-    assert all(action.nodes == away.nodes != {episode.leader} for action in actions)
+    assert away.nodes != {episode.leader}
+    assert set().union(*(action.nodes for action in actions)) == away.nodes | {episode.leader}
     assert away.end_ns - actions[-1].begin_ns > 300 * MILLISECOND  # a failover
 
 

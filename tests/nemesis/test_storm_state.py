@@ -126,15 +126,22 @@ def test_each_snapshot_meets_a_disk_error_after_a_backlog(episodes):
     assert all(error.begin_ns > backlog.end_ns for error in faults["io_error"])
 
 
-def test_old_snapshot_and_old_requests_arrive_after_a_state_transfer(episodes):
+def test_first_snapshot_is_withheld_until_the_follower_has_installed_another(episodes):
     faults = first(episodes, "withhold sweep")
-    away = faults["kill"][0]
-    requests, snapshot = faults["withhold"]
-    assert requests.nodes == {requests.leader}
-    assert away.end_ns < requests.end_ns
+    away, (snapshot,) = faults["kill"][0], faults["withhold"]
+    assert snapshot.nodes == away.nodes
+    assert snapshot.begin_ns == away.end_ns < snapshot.end_ns
+    assert snapshot.end_ns - snapshot.begin_ns < SECOND  # its limit is over two seconds
+
+
+def test_old_requests_arrive_after_a_state_transfer_if_no_action_takes_a_snapshot():
+    plan = storm(Installing(SECOND // 2), 1, offered=("kill", "surge", "withhold"), seconds=60)
+    faults = [fault for fault in plan.faults if "late request sweep" in fault.scenario and fault.name == STIMULUS]
+    away, requests = (next(fault for fault in faults if fault.kind == kind) for kind in ("kill", "withhold"))
+    assert requests.target == "agent:@leader"
+    assert away.at_ns + away.duration_ns < requests.at_ns + requests.duration_ns
     # With the follower down, a leader whose other connection stalls could commit none of the writes.
-    assert away.begin_ns - requests.begin_ns > SECOND // 2
-    assert snapshot.nodes == away.nodes and snapshot.end_ns > away.end_ns
+    assert away.at_ns - requests.at_ns > SECOND // 2
 
 
 def test_disk_of_the_follower_fails_during_an_installation(episodes):
@@ -162,6 +169,4 @@ def test_withhold_sweep_is_repeated_if_its_transfer_does_not_happen():
     never_installs = Installing(needed_ns=1000 * SECOND)
     plan = storm(never_installs, 1, offered=("kill", "surge", "withhold"), seconds=30, known=knowledge.known)
     withheld = [fault for fault in plan.faults if "withhold sweep" in fault.scenario and fault.kind == "withhold"]
-    first_try, second_try = dict.fromkeys(fault.scenario for fault in withheld)
-    with_late_requests = [fault.scenario for fault in withheld if fault.name == STIMULUS]
-    assert with_late_requests == [first_try] != [second_try]
+    assert len({fault.scenario for fault in withheld}) == 2
