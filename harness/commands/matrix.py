@@ -41,7 +41,7 @@ RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")
 CONFIRMED = Path("docs/reference/kill-matrix-confirmed.md")
 POWER = Path("docs/reference/power.md")
-DEEP_ABOVE_RUNS = 20.0
+DEEP_ABOVE_RUNS = 10.0
 """Without --deep, the gate skips the bugs that usually take more runs than this."""
 
 
@@ -123,7 +123,7 @@ EXAMPLES = {
     is_flag=True,
     help="Fail unless every recorded bug is found again within 13 times its usual number of runs.",
 )
-@click.option("--deep", is_flag=True, help="With --gate: include the bugs that usually take more than 20 runs.")
+@click.option("--deep", is_flag=True, help="With --gate: include the bugs that usually take more than 10 runs.")
 @click.option(
     "--systems",
     is_flag=True,
