@@ -56,7 +56,7 @@ def next_on_agenda(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
 
 
 def predictable(stimuli: Mapping[str, Stimulus]) -> dict[str, Stimulus]:
-    """Those whose sites a sweep can aim at."""
+    """The stimuli that reach their sites reliably enough for a sweep to target them."""
     return {name: stimulus for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits}
 
 

@@ -54,7 +54,7 @@ def overtaken(script: Script, aim: Aim) -> Hit:
 def overtaken_snapshot(script: Script, aim: Aim) -> Hit:
     """The subject gets its first snapshot again when it has caught up, and has applied newer writes.
 
-    Only a brief silence keeps it from starting an election, after which it would ignore the old message.
+    The window is short, because a longer silence would start an election, and the node would ignore the old message.
     """
     dice, subject = script.dice, aim.opening.subject
     sending, receiving = _announcements(script.scene)

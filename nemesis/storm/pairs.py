@@ -83,7 +83,7 @@ def _run_actions(script: Script, absent: str) -> int:
         script.act(name, subject, at_ns=at_ns)
         is_lasting = script.scene.offer.has_undo(name) or script.scene.offer.is_undo(name)
         if subject == absent != LEADER and not is_lasting:
-            # The request may go to the absent node, and do nothing. Asked itself, the leader may still turn to it.
+            # A request to the absent node may simply fail, whereas the leader may choose that node, as for a handover.
             script.act(name, LEADER, at_ns=at_ns)
     return at_ns
 
