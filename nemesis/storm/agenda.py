@@ -47,7 +47,8 @@ def _unseen_surveys(scene: Scene, stimuli: Mapping[str, Stimulus]) -> list[str]:
 
 def next_on_agenda(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
     """Usually the name of a stimulus or an early sweep that is due, and otherwise ""."""
-    if not scene.dice.chance(EARLY_CHANCE):
+    # Most tests would only stall so small a cluster, and lose their turns.
+    if scene.cluster.has_shrunk_too_far or not scene.dice.chance(EARLY_CHANCE):
         return ""
     due = _due_sweeps(scene, predictable(stimuli))
     if _is_affordable(scene, stimuli):
@@ -57,7 +58,8 @@ def next_on_agenda(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
 
 def predictable(stimuli: Mapping[str, Stimulus]) -> dict[str, Stimulus]:
     """The stimuli that reach their sites reliably enough for a sweep to target them."""
-    return {name: stimulus for name, stimulus in stimuli.items() if Trait.INTRICATE not in stimulus.traits}
+    unreliable = {Trait.INTRICATE, Trait.OFTEN_IDLE}
+    return {name: stimulus for name, stimulus in stimuli.items() if unreliable.isdisjoint(stimulus.traits)}
 
 
 def _due_sweeps(scene: Scene, stimuli: Mapping[str, Stimulus]) -> dict[str, float]:

@@ -3,6 +3,7 @@
 A *context* is a situation in which sites are recorded, such as an election. A *recording* is one occurrence of it.
 """
 
+import re
 from collections.abc import Mapping
 
 from nemesis.draws import Draw
@@ -10,6 +11,9 @@ from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import NODE_RESTART, PLAYED, QUIET, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles
+
+_CAMPAIGN = re.compile(r"candida|campaign|vot(e|ing)|(start|begin).*election", re.IGNORECASE)
+_VICTORY = re.compile(r"lead|primary|master|elected|\bwon\b", re.IGNORECASE)
 
 
 class Knowledge:
@@ -88,7 +92,8 @@ class Knowledge:
         sightings = min(recordings, self._sightings(context, site))
         # The steady load of a quiet period sometimes completes the work that writes cause.
         waits_for_timer = context == QUIET and site not in self.sites_in(SURGE)
-        if context == SURGE or waits_for_timer or context.startswith(f"{ACTION} "):
+        is_new_action = context.startswith(f"{ACTION} ") and recordings < tuning.TRIES
+        if context == SURGE or waits_for_timer or is_new_action:
             return sightings / (recordings + tuning.MINOR)
         return (sightings - 1) / recordings
 
@@ -105,9 +110,15 @@ class Knowledge:
         return SUBJECT in self.sites_in(NODE_RESTART).get(site, ())
 
     def election_sites(self) -> list[str]:
-        """The log sites that have marked a new leader most reliably so far."""
+        """The log sites that have marked a new leader most reliably so far.
+
+        With a pre-vote, only the winner becomes a candidate, so the lines of its campaign seem just as reliable. But a
+        fault at one of them prevents the election. So the wording decides between equals.
+        """
         votes = {site: count for site, count in self.known.election_votes.items() if count > 0}
-        return sorted(site for site, count in votes.items() if count == max(votes.values()))
+        best = sorted(site for site, count in votes.items() if count == max(votes.values()))
+        after_campaign = [site for site in best if not _CAMPAIGN.search(site)]
+        return [site for site in after_campaign or best if _VICTORY.search(site)] or after_campaign or best
 
     # Times.
 

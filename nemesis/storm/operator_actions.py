@@ -1,13 +1,15 @@
 """Tracks which operator actions remain to be undone, and which nodes they have removed from the cluster."""
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from nemesis.draws import Draw, choice
-from nemesis.faults.clients import DONE
+from nemesis.faults.clients import DONE, RUNNING
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.offer import Offer
 from nemesis.storm.tuning import (
     EPISODES_BEFORE_SMALL_CLUSTERS,
+    MOST_REPAIRS,
     NORMAL,
     READMISSION,
     SMALL_CLUSTER,
@@ -37,6 +39,10 @@ class Operator:
         self._draw = draw
         self._to_undo: dict[tuple[str, str], int] = {}
         """(action, node) that would undo an earlier action -> attempts so far."""
+        self._refused: set[tuple[str, str]] = set()
+        """(action, node) of each undo that has failed since the action that it undoes was last run."""
+        self._repairs: Counter[str] = Counter()
+        """Node -> the actions that were run to get it verified again, since it last was."""
         self._undo_chance = choice(draw, (USUALLY, USUALLY, SOMETIMES))
         """The chance that the next episode undoes an action. It is low in some runs, so that changes accumulate."""
         counts = {"0": NORMAL}
@@ -47,6 +53,23 @@ class Operator:
         self._vacancies = int(knowledge.choose("removed nodes", counts, draw))
         """How many nodes this run removes at its start."""
         self._removal_tries = self._vacancies + TRIES - 1  # a system may refuse to become so small
+
+    def next_repair(self, excused: Mapping[str, str]) -> tuple[str, str] | None:
+        """An action and its node, if that node is excused from verifications only because an outcome is in doubt.
+
+        ``excused``: node -> the action that may have removed it. Until an undo succeeds, no check would notice that the
+        node is stuck or has diverged. A system may refuse to add a node that it still has, so that is then removed first.
+        """
+        self._repairs = Counter({node: self._repairs[node] for node in excused})
+        for undo, removal in self._offer.additions().items():
+            for node, action in excused.items():
+                is_known = node in self.removed and (undo, node) in self._to_undo and not self._repairs[node]
+                if action != removal or is_known or self._repairs[node] >= MOST_REPAIRS:
+                    continue
+                self._repairs[node] += 1
+                may_be_member = (undo, node) in self._refused and node not in self.removed
+                return removal if may_be_member else undo, node
+        return None
 
     def next_action(self) -> tuple[str, str] | None:
         """The action and the node for the next episode, or None if the search may choose freely."""
@@ -86,7 +109,10 @@ class Operator:
                     self.removed.append(node)
                 elif self._offer.undoes.get(action) in removals and node in self.removed:
                     self.removed.remove(node)
+            elif outcome != RUNNING:
+                self._refused.add((action, node))
             tried = 0 if outcome == DONE else TRIES - 1  # a failed action may still have taken effect, so undo it once
             for undo, undone in self._offer.undoes.items():
                 if undone == action:
                     self._to_undo[undo, node] = tried
+                    self._refused.discard((undo, node))

@@ -27,6 +27,8 @@ class Trait(StrEnum):
     """Its first outage lasts until the leader is replaced, and so measures the failover time."""
     OPERATOR = "operator"
     """It is a request by an operator."""
+    OFTEN_IDLE = "often idle"
+    """It reaches its sites only if there is something to undo."""
     RETRIED = "retried"
     """The system starts the work again after an interruption."""
     REBUILDS_STATE = "rebuilds state"

@@ -15,7 +15,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import LINES_KNOWN
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Part
-from nemesis.storm.tuning import HIGH_COST, MARGINAL, MINOR, NORMAL, SOMETIMES
+from nemesis.storm.tuning import HIGH_COST, MARGINAL, MINOR, NORMAL, SMALLEST_CLUSTER, SOMETIMES
 from nemesis.triggers import FAILOVER
 
 
@@ -37,6 +37,11 @@ class Cluster:
         self.up_to_date = self.followers[:-minority_size]
         self.follower = next(iter(self.followers), LEADER)
         """One follower, outside the minority if possible."""
+
+    @property
+    def has_shrunk_too_far(self) -> bool:
+        """Whether removals have left too few members to tolerate a failure."""
+        return bool(self.removed) and len(self.members) < SMALLEST_CLUSTER
 
     def peers_of(self, node: str) -> list[str]:
         return [member for member in self.members if member != node]

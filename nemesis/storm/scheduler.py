@@ -289,6 +289,10 @@ class StormScheduler(LivePlan):
 
     def _search(self, scene: Scene) -> Steps:
         """One episode of the search, unless an operator action is due. That mostly runs without any fault."""
+        excused = {self.names[node]: action for node, action in self.verification.removed.current().items()}
+        if scene.has(ACTION) and (repair := self._operator.next_repair(excused)):
+            yield from self._run_action(scene, *repair)
+            return
         forced = self._operator.next_action() if scene.has(ACTION) else None
         if forced is None:
             episode = self._child_episode(scene) or next_episode(scene)
@@ -300,10 +304,14 @@ class StormScheduler(LivePlan):
                 yield from self._bring_back_leader(self._player)
             return
         action, node = forced
-        alias = self._next_alias(node)
         if scene.dice.chance(SOMETIMES):
-            yield from self._play(scene, compose(scene, action_stimulus(action, alias)))
-            return
+            yield from self._play(scene, compose(scene, action_stimulus(action, self._next_alias(node))))
+        else:
+            yield from self._run_action(scene, action, node)
+
+    def _run_action(self, scene: Scene, action: str, node: str) -> Steps:
+        """An episode without any fault."""
+        alias = self._next_alias(node)
         script = Script(scene, STIMULUS)
         script.act(action, alias)
         name = f"{ACTION} {action}"

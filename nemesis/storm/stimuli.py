@@ -369,8 +369,9 @@ def _subject_of_action(scene: Scene, action: str) -> str:
     return scene.choose("subject beside a lagging minority", nodes)
 
 
-def action_stimulus(name: str, node: str = "", weight: float = NORMAL) -> dict[str, Stimulus]:
-    return {f"{ACTION} {name}": Part(partial(operator_action, name, node), weight=weight, traits=(Trait.OPERATOR,))}
+def action_stimulus(name: str, node: str = "", weight: float = NORMAL, is_undo: bool = False) -> dict[str, Stimulus]:
+    traits = (Trait.OPERATOR, Trait.OFTEN_IDLE) if is_undo else (Trait.OPERATOR,)
+    return {f"{ACTION} {name}": Part(partial(operator_action, name, node), weight=weight, traits=traits)}
 
 
 def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
@@ -379,7 +380,7 @@ def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
     weights = scene.action_weights()
     for name, weight in weights.items():
         scale = min(tuning.ONE_ACTION, tuning.ALL_ACTIONS / sum(weights.values()))
-        stimuli |= action_stimulus(name, weight=scale * weight)
+        stimuli |= action_stimulus(name, weight=scale * weight, is_undo=scene.offer.is_undo(name))
     return stimuli
 
 

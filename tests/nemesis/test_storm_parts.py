@@ -237,3 +237,21 @@ def test_appends_are_soon_torn_in_a_crash_loop_and_then_recovered_once_more(scen
     new_clients_ns = {fault.trigger: fault.after_ns for fault in episode.faults if fault.kind == "surge"}
     assert all(new_clients_ns[cut.trigger] >= cut.duration_ns for cut in cuts)
     assert any(fault.kind in CRASHES for fault in episode.after_recovery)
+
+
+@pytest.mark.parametrize(
+    ("votes", "marker"),
+    [
+        ({"log:became candidate": 3, "log:became leader": 3, "log:opened a stream": 3}, "log:became leader"),
+        ({"log:starting a leader election": 3, "log:in charge": 3}, "log:in charge"),
+        ({"log:lost the leader": 1, "log:got enough votes": 3}, "log:got enough votes"),
+    ],
+)
+def test_wording_decides_between_equally_reliable_signs_of_a_new_leader(votes, marker):
+    assert Knowledge(Memory(election_votes=votes)).election_sites() == [marker]
+
+
+@pytest.mark.parametrize(("recordings", "is_trusted"), [(1, True), (4, False)])
+def test_site_that_only_one_of_many_actions_has_reached_is_an_accident(recordings, is_trusted):
+    memory = Memory(observed={"action backup": recordings}, sites={"action backup": {SYNC: {SUBJECT: Hits(1, 1)}}})
+    assert (Knowledge(memory).reliability("action backup", SYNC) > 0) == is_trusted

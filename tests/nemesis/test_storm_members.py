@@ -1,0 +1,72 @@
+"""Changes of the members must not keep the search from checking nodes, or from playing its tests in full."""
+
+import pytest
+
+from nemesis.draws import stream
+from nemesis.plan import SECOND, Storm
+from nemesis.storm.agenda import next_on_agenda
+from nemesis.storm.dice import Dice
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.offer import Offer
+from nemesis.storm.operator_actions import Operator
+from nemesis.storm.scene import Cluster, Scene
+from nemesis.storm.scheduler import StormScheduler
+from nemesis.storm.stimuli import STIMULI
+from nemesis.storm.tuning import MOST_REPAIRS
+from tests.nemesis.test_storm import Model, parts_of, plan_of
+
+KINDS = ("action", "partition")
+OFFER = Offer(KINDS, actions=("remove", "add"), names_leader=True, failover_ns=SECOND, undoes={"add": "remove"})
+
+
+class Strict(Model):
+    """It changes its members only with a healthy leader, and refuses to add a node that it has."""
+
+    def send_to_clients(self, word):
+        super().send_to_clients(word)
+        if not word.startswith("act"):
+            return
+        _, key, action, node = word.split()
+        is_member = int(node) in self.members
+        if self._works() and is_member == (action == "remove"):
+            self.members ^= {int(node)}
+        else:
+            self.actions[key] = "refused"
+
+
+def test_node_is_verified_again_after_a_failed_removal_although_it_cannot_be_added():
+    model = Strict()
+    scheduler = StormScheduler(plan_of(seconds=30, seed=1, storm=Storm()), model, model.record, OFFER)
+    scheduler.verification.removed.undoes = OFFER.undoes
+    plan = model.run(scheduler)
+    verifications = [(parts_of(plan.faults[row[2]]), row[5]) for row in model.rows if "outcome" in row[5]]
+    lost = [parts for parts, _ in verifications].index(["lost removal"])
+    excused = []
+    for parts, evidence in verifications[lost:]:
+        if parts not in (["lost removal"], ["promotion"], ["action add"], ["action remove"]):
+            break
+        excused.append("removed" in evidence)
+    assert excused[0]
+    assert not excused[-1]
+
+
+def test_repairs_end_if_no_action_succeeds():
+    operator = Operator(OFFER, ["n1", "n2", "n3"], Knowledge(), stream("test"))
+    operator.note("remove", {"n2": "timed out"})
+    for _ in range(MOST_REPAIRS):
+        action, node = operator.next_repair({"n2": "remove"})
+        operator.note(action, {node: "timed out"})
+    assert operator.next_repair({"n2": "remove"}) is None
+
+
+def test_node_that_was_really_removed_needs_no_repair():
+    operator = Operator(OFFER, ["n1", "n2", "n3"], Knowledge(), stream("test"))
+    operator.note("remove", {"n2": "done"})
+    assert operator.next_repair({"n2": "remove"}) is None
+
+
+@pytest.mark.parametrize(("size", "removed", "goes_on"), [(3, 1, False), (5, 1, True), (2, 0, True)])
+def test_agenda_waits_while_removals_leave_no_spare_member(size, removed, goes_on):
+    cluster = Cluster(size, ["@follower1"][:removed])
+    scene = Scene(OFFER, dict.fromkeys(KINDS, 1.0), cluster, Knowledge(), Dice(stream("test"), SECOND))
+    assert any(next_on_agenda(scene, STIMULI) for _ in range(20)) == goes_on
