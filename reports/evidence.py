@@ -221,6 +221,7 @@ _PHRASES: dict[str, Phrase] = _WITH_DICTIONARY | {
     "groups": _groups,
     "withholds": _text("had its incoming messages held back"),
     "connections": _number("got the late messages of {}", "connection"),
+    "severed": _number("lost {} amid a message", "connection"),
     "asked_for": _changes("requested {}"),
     "in_force": _changes("completed {}"),
     "clients_paused": _number("paused {}", "client"),

@@ -46,9 +46,10 @@ class PlanField(NamedTuple):
     section: str | None = None
     """The part of the plan that contains it; None for the top level."""
 
-    def is_in(self, written: PlanJson) -> bool:
+    def contradicts(self, written: PlanJson, value: object) -> bool:
+        """Whether the plan has another value than the option, which is None if it was not given."""
         part = written.get(self.section) if self.section else written
-        return isinstance(part, dict) and self.name in part
+        return value is not None and isinstance(part, dict) and part.get(self.name, value) != value
 
 
 FIELDS = (
@@ -156,7 +157,7 @@ def _refuse_contradictions(written: PlanJson, asked: PlanOptions, where: str) ->
             f"{where} is a plan for the built-in Paxos, so --system cannot run it; "
             'copy its faults into a file of their own, {"faults": […]}'
         )
-    flags = [field.flag for field in FIELDS if getattr(asked, field.name) is not None and field.is_in(written)]
+    flags = [field.flag for field in FIELDS if field.contradicts(written, getattr(asked, field.name))]
     if flags:
         raise UserError(f"{', '.join(flags)}: the plan already sets this; change it in the plan, or leave out --plan")
 

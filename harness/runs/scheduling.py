@@ -113,9 +113,13 @@ def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]
 
 
 def excluded_kinds(system: System) -> tuple[str, ...]:
-    """Return the fault kinds that the system excludes. Excluding failed syncs or writes also excludes ``io_error``."""
+    """Return the fault kinds that the system excludes, and those that have the same effects."""
     excluded = tuple(system.excluded_faults)
-    return (*excluded, "io_error") if {"sync_error", "disk_full"} & set(excluded) else excluded
+    if {"sync_error", "disk_full"} & set(excluded):
+        excluded += ("io_error",)
+    if "reset" in excluded:
+        excluded += ("sever",)
+    return excluded
 
 
 def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str]) -> dict[str, str]:

@@ -2,7 +2,7 @@
 
 import inspect
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
@@ -109,6 +109,8 @@ def _invalid_lists(system: System) -> Iterator[str]:
     yield from _invalid_choices("corruptions", system.corruptions, DAMAGE.choices)
     if not system.corruptions:
         yield 'corruptions must not be empty; the default is ("bit",)'
+    if isinstance(system.actions, str) or not isinstance(system.actions, Iterable):
+        yield f'actions must list the names of methods, such as ("snapshot",), not {system.actions!r}'
     if not isinstance(system.undoes, dict):
         yield 'undoes must be a dict from an action to the one that it undoes, such as {"rejoin": "decommission"}'
     else:

@@ -76,6 +76,11 @@ class Withhold(Interference):
         return any(evidence.get(name, {}).get("connections") for name in targets)
 
 
+class Sever(Interference):
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return any(evidence.get(name, {}).get("severed") for name in targets)
+
+
 RESET = Kind(
     "reset",
     "simulation",
@@ -127,4 +132,13 @@ WITHHOLD = Kind(
         ),
     },
     steps=Withhold(),
+)
+SEVER = Kind(
+    "sever",
+    "simulation",
+    "Breaks the first TCP connection on which another node sends more than `after_bytes` to the target. The target "
+    "reads those bytes and then the end of the stream, and the sender gets a reset. In virtual time only.",
+    "break a connection to {targets} after {after_bytes} bytes",
+    {"after_bytes": ParameterSpec(100, 0, 1 << 40, about="how many more bytes the connection delivers")},
+    steps=Sever(),
 )

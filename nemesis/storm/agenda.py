@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from nemesis.draws import weighted
 from nemesis.storm.compaction import likely_stimuli
 from nemesis.storm.early_sweeps import EARLY_SWEEPS
+from nemesis.storm.effects import completion, failures
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.memory import NODE_RESTART, PLAYED, SURGE, TRANSFER
 from nemesis.storm.parts import Trait
@@ -14,12 +15,12 @@ from nemesis.storm.stimuli import Stimulus
 from nemesis.storm.transfer_sweep import due_test, tests_begun
 from nemesis.storm.tuning import (
     CENTRAL,
+    COST_OF_TURNS,
     DOMINANT,
-    EARLY_ALLOWANCE,
     EARLY_CHANCE,
-    EARLY_SHARE,
     LESS,
-    MAJOR,
+    MINOR,
+    MOST_TURNS,
     NORMAL,
     SHARPNESS,
     USUALLY,
@@ -50,10 +51,9 @@ def next_on_agenda(scene: Scene, stimuli: Mapping[str, Stimulus]) -> str:
     # Most tests would only stall so small a cluster, and lose their turns.
     if scene.cluster.has_shrunk_too_far or not scene.dice.chance(EARLY_CHANCE):
         return ""
-    due = _due_sweeps(scene, predictable(stimuli))
-    if _is_affordable(scene, stimuli):
-        due |= _due_stimuli(scene, stimuli)
-    return weighted(scene.dice.draw, due) if due else ""
+    due = _due_sweeps(scene, predictable(stimuli)) | _due_stimuli(scene, stimuli)
+    # The free choice competes too, and so gets more episodes when only repetitions are left.
+    return weighted(scene.dice.draw, {**due, "": LESS})
 
 
 def predictable(stimuli: Mapping[str, Stimulus]) -> dict[str, Stimulus]:
@@ -71,30 +71,32 @@ def _due_stimuli(scene: Scene, stimuli: Mapping[str, Stimulus]) -> dict[str, flo
     knowledge = scene.knowledge
     due = {}
     for name, stimulus in stimuli.items():
-        plays = knowledge.count(PLAYED + name)
-        if plays < stimulus.early and stimulus.postponed_by not in scene.traits:
-            due[name] = _urgency(LESS if Trait.LENGTHY in stimulus.traits else NORMAL, plays)
+        # If a turn stops short of its last step, the stimulus gets one more.
+        plays = knowledge.count(PLAYED + name) - min(1, failures(knowledge, completion(name)))
+        is_cheap = stimulus.early and plays < MOST_TURNS and knowledge.total_cost(name) < COST_OF_TURNS
+        if (plays < stimulus.early or is_cheap) and stimulus.postponed_by not in scene.traits:
+            due[name] = _urgency(_first_weight(stimulus), plays)
     if _unseen_surveys(scene, stimuli):  # an action may spare the ladders most of their writes
         return due
     # A ladder's attempts depend on each other, so they begin first.
     if SURGE in stimuli and is_climbing(scene, SURGE) and Trait.COMPACTS_ON_REQUEST not in scene.traits:
-        due[SURGE] = CENTRAL
+        due[SURGE] = DOMINANT
     elif TRANSFER in stimuli and is_climbing(scene, TRANSFER):
-        due[TRANSFER] = MAJOR if knowledge.count(PLAYED + TRANSFER) else CENTRAL
+        due[TRANSFER] = CENTRAL if knowledge.count(PLAYED + TRANSFER) else DOMINANT
     elif TRANSFER in stimuli and due_test(scene):
-        due[TRANSFER] = DOMINANT / (1 + tests_begun(knowledge)) ** 2
+        due[TRANSFER] = DOMINANT / (1 + tests_begun(knowledge)) ** 1.5
     return due
+
+
+def _first_weight(stimulus: Stimulus) -> float:
+    if stimulus.requires == Trait.RUN_ENDS:  # it has only one chance in each run
+        return CENTRAL
+    return MINOR if Trait.LENGTHY in stimulus.traits else NORMAL
 
 
 def _urgency(weight: float, plays: int) -> float:
     """A slow program may not get through the whole agenda, so expensive stimuli and repetitions tend to come last."""
     return weight / math.pow(1 + plays, SHARPNESS)
-
-
-def _is_affordable(scene: Scene, stimuli: Mapping[str, Stimulus]) -> bool:
-    costs = {name: scene.knowledge.total_cost(name) for name in stimuli}
-    spent = sum(cost for name, cost in costs.items() if stimuli[name].early or name == TRANSFER)
-    return spent <= EARLY_ALLOWANCE + EARLY_SHARE * sum(costs.values())
 
 
 def prerequisite(scene: Scene, name: str, stimuli: Mapping[str, Stimulus]) -> str:

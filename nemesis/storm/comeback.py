@@ -12,13 +12,17 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.draws import sample
 from nemesis.storm import tuning
+from nemesis.storm.effects import completion, success_rate
 from nemesis.storm.episode import TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import WITHHOLD
 from nemesis.storm.parameters import Parameters
+from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, MUTE, Script, group
-from nemesis.storm.tuning import BEYOND_FAILOVER, BRIEF, HEAD_START, USUALLY
+from nemesis.storm.tuning import BEYOND_FAILOVER, BRIEF, DOMINANT, HEAD_START, LONG_HEAD_START, MINOR, USUALLY
 from nemesis.triggers import ordinal
 
+_QUICK = "quick"
+_PATIENT = "patient"
 _FIRST_CONNECTION = {"window_ns": 1}
 """The leader needs its other connections to win an election."""
 
@@ -35,9 +39,19 @@ def comeback(script: Script) -> Opening:
     else:
         steps.mute(allies)
         replacements = 1
-    steps.bring_back(replacements)
+    pace = _choose_pace(script.scene)
+    steps.bring_back(replacements, is_patient=pace == _PATIENT)
     steps.cut_off_after_return(replacements)
-    return script.opening(subject=LEADER, window_ns=script.dice.patience_ns, grace_ns=script.dice.patience_ns)
+    patience_ns = script.dice.patience_ns
+    return script.opening(subject=LEADER, window_ns=patience_ns, grace_ns=script.dice.failover_ns, variant=pace)
+
+
+def _choose_pace(scene: Scene) -> str:
+    """A quick return keeps the old connections open. But some systems need longer to repair the leader's log."""
+    weights = {}
+    for pace, weight in {_QUICK: DOMINANT, _PATIENT: MINOR}.items():
+        weights[pace] = weight * success_rate(scene.knowledge, completion(scene.stimulus, pace)) ** tuning.SHARPNESS
+    return scene.choose("pace", weights)
 
 
 class _Steps:
@@ -78,7 +92,7 @@ class _Steps:
         mute_ns = 0 if allies else 2 * self._round_trip_ns
         self._until_election(group([LEADER, *allies]), "partition", MUTE, at_ns=mute_ns)
 
-    def bring_back(self, replacements: int) -> None:
+    def bring_back(self, replacements: int, *, is_patient: bool) -> None:
         """Soon after the successor's election, hold up all other nodes, so that the leader's timer expires first.
 
         The successor restarts, because it would go on leading after a short pause. The rest keep their connections.
@@ -87,9 +101,13 @@ class _Steps:
         elections = 2 * replacements - 1
         trigger = f"{ordinal(elections)} {self._election}"
         when: dict[str, Any] = {"on": trigger, "after_ns": self._hops_ns(tuning.REPAIR_HOPS)}
-        script.add("kill", TRIGGER_NODE, HEAD_START, **when)
+        if is_patient:
+            when["after_ns"] += self._dice.failover_ns
+        script.add("kill", TRIGGER_NODE, LONG_HEAD_START if is_patient else HEAD_START, **when)
         paused = f"others:{LEADER}" if script.scene.has("kill") else group(script.cluster.followers)
-        script.add("pause", paused, BEYOND_FAILOVER, until=self._return, **when)
+        script.add(
+            "pause", paused, self._dice.patience_ns if is_patient else BEYOND_FAILOVER, until=self._return, **when
+        )
 
     def cut_off_after_return(self, returns: int) -> None:
         """Without a quorum, the leader can commit or answer only by mistake. The others then overrule it."""

@@ -37,8 +37,10 @@ def snapshot_steps(scene: Scene) -> list[str]:
     context = f"{ACTION} {action}" if action else SURGE
     routine = {site for site in knowledge.sites_in(STEADY) if knowledge.reach(STEADY, site) > EVENLY}
     own = [site for site, roles in knowledge.sites_in(context).items() if SUBJECT in roles or not action]
-    operations = [site for site in own if site.startswith(FILE) and not risk_of(site) and site not in routine]
-    return [site for site in operations if knowledge.reach(context, site) > EVENLY]
+    own = [site for site in own if knowledge.reach(context, site) > EVENLY]
+    if action:  # the action mostly finds too short a log to remove anything, which a surge shows
+        own += [site for site in knowledge.sites_in(SURGE) if site not in own and knowledge.reach(SURGE, site) > EVENLY]
+    return [site for site in own if site.startswith(FILE) and not risk_of(site) and site not in routine]
 
 
 def _is_caused(roles: Roles) -> bool:

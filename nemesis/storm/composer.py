@@ -15,12 +15,14 @@ from msgspec.structs import replace as replace_fields
 from nemesis.storm.agenda import due_survey, is_climbing, next_on_agenda, predictable, prerequisite
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
 from nemesis.storm.compaction import compacting_action, snapshot_steps
+from nemesis.storm.dice import clamp
 from nemesis.storm.early_sweeps import EARLY_SWEEPS
-from nemesis.storm.effects import SERVICE, failed_tries
+from nemesis.storm.effects import SERVICE, completion, failed_tries, success_rate
 from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
+from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import EFFECTIVE, LINES_KNOWN, TRANSFER
 from nemesis.storm.parts import Part, Trait, class_of
 from nemesis.storm.races import has_threads
@@ -33,12 +35,14 @@ from nemesis.storm.transfer_sweep import due_test, traits_of, with_test
 from nemesis.storm.tuning import (
     BRIEF,
     FAR_MORE,
+    LESS,
     MAJOR,
     MORE,
     NORMAL,
     OVERDUE_EPISODES,
     RARELY,
     SHARPNESS,
+    SOMETIMES,
     TRIES,
 )
 
@@ -52,10 +56,12 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     scene = scene.having(*_system_traits(scene))
     knowledge = scene.knowledge
     stimuli = only or stimuli_for(scene)
-    # Cheap stimuli are preferred. A sweep, if one is due, chooses the stimulus and the strike itself.
-    weights = {name: weight / math.sqrt(knowledge.cost(name)) for name, weight in scene.weights(stimuli).items()}
+    # A sweep, if one is due, chooses the stimulus and the strike itself.
+    weights = {name: weight * _worth(knowledge, name) for name, weight in scene.weights(stimuli).items()}
     possible = {name: stimuli[name] for name in weights}
     name, sweep = ("", None) if only else _due(scene, possible)
+    if name:
+        scene = scene.having(Trait.ON_AGENDA)
     if sweep:
         name = sweep.stimulus
     else:
@@ -71,7 +77,15 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
         return with_test(_stimulus_alone(scene, stimulus), scene, test)
     if name not in knowledge.known.observed or (not sweep and is_climbing(scene, name)):
         return _stimulus_alone(scene.having(Trait.UNDISTURBED), stimulus)
+    if scene.traits.issuperset((Trait.ON_AGENDA, Trait.INTRICATE)):
+        return _stimulus_alone(scene, stimulus)
     return _full_episode(Outline(scene), stimulus, sweep)
+
+
+def _worth(knowledge: Knowledge, stimulus: str) -> float:
+    """Stimuli are used less if they are expensive, or mostly stop short of their last step."""
+    reliability = clamp(success_rate(knowledge, completion(stimulus)) / SOMETIMES, LESS, NORMAL)
+    return reliability / math.sqrt(knowledge.cost(stimulus))
 
 
 def single(scene: Scene, kind: str, window_ns: int) -> Episode:
@@ -123,13 +137,13 @@ class Outline:
 
 
 def _due(scene: Scene, stimuli: Mapping[str, Stimulus]) -> tuple[str, Sweep | None]:
-    """The stimulus or else the sweep that takes precedence over a free choice, if there is one."""
+    """What takes precedence over a free choice: the name of an entry on the agenda or "", and a sweep or None."""
     if survey := due_survey(scene, stimuli):
         return survey, None
     simple = predictable(stimuli)
     name = next_on_agenda(scene, stimuli)
     if name in EARLY_SWEEPS:
-        return "", EARLY_SWEEPS[name].begin(scene, simple)
+        return name, EARLY_SWEEPS[name].begin(scene, simple)
     if name:
         return name, None
     return "", (
@@ -148,6 +162,7 @@ def _system_traits(scene: Scene) -> list[Trait]:
         Trait.REMOVES_MEMBERS: bool(scene.offer.removals()),
         Trait.THREADS: has_threads(scene.knowledge),
         Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
+        Trait.SHRUNK: scene.cluster.has_shrunk_too_far,
         Trait.NO_FAILOVER: not scene.offer.failover_ns,
         Trait.FAILOVER_UNSEEN: not scene.knowledge.failover_ns,
         Trait.ELECTIONS_VISIBLE: bool(scene.election_events()) or scene.fails_over,
@@ -236,6 +251,8 @@ def _with_probe(episode: Episode, scene: Scene) -> Episode:
 
 def _choose_backgrounds(outline: Outline) -> list[Background]:
     backgrounds = [outline.choose("background", BACKGROUNDS)]
+    if Trait.ON_AGENDA in outline.scene.traits:
+        return backgrounds
     if outline.scene.dice.chance(RARELY) and Trait.SOLE_WITNESS not in outline.scene.traits:
         backgrounds.append(outline.choose("second background", BACKGROUNDS))
     for name, odds in outline.scene.weights(CONDITIONS).items():

@@ -13,7 +13,7 @@ from nemesis.storm import tuning
 from nemesis.storm.episode import Attempt
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import LADDERS, PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.memory import NODE_RESTART, STEADY, Memory, aftermath
+from nemesis.storm.memory import NODE_RESTART, PLAYED, STEADY, SUBJECT, TRANSFER, Memory, aftermath
 from nemesis.storm.sizes import largest_value, smallest_refused_value
 from nemesis.triggers import SAID
 
@@ -65,6 +65,14 @@ def announces_transfer(knowledge: Knowledge, site: str) -> bool:
     )
 
 
+def transfer_announcements(knowledge: Knowledge) -> tuple[list[str], list[str]]:
+    """The log lines that announce a transfer: those of its sender, and those of its receiver."""
+    sites = knowledge.sites_in(TRANSFER)
+    lines = [site for site in sites if announces_transfer(knowledge, site)]
+    receiving = [line for line in lines if SUBJECT in sites[line]]
+    return [line for line in lines if line not in receiving], receiving
+
+
 def _replaces_state(knowledge: Knowledge, site: str) -> bool:
     """Whether the site has to do with snapshots, and is no part of every recovery."""
     if not (changes_directory(site) or _is_message(site, STATE_WORDS)) or _is_usual(knowledge, NODE_RESTART, site):
@@ -78,6 +86,21 @@ def note_effect(knowledge: Knowledge, effect: str, *, worked: bool) -> None:
     knowledge.note(f"tried for {effect}")
     if worked:
         knowledge.note(f"led to {effect}")
+
+
+def completion(stimulus: str, variant: str = "") -> str:
+    """The effect that every stimulus is meant to have: each of its triggers fires, and each disk error hits a call."""
+    effect = f'the last step of "{stimulus}"'
+    return f"{effect}, {variant}" if variant else effect
+
+
+def failures(knowledge: Knowledge, effect: str) -> int:
+    return knowledge.count(f"tried for {effect}") - knowledge.count(f"led to {effect}")
+
+
+def success_rate(knowledge: Knowledge, effect: str) -> float:
+    """An estimate that starts at 1, and never reaches 0."""
+    return (1 + knowledge.count(f"led to {effect}")) / (1 + knowledge.count(f"tried for {effect}"))
 
 
 def failed_tries(knowledge: Knowledge, effect: str) -> int:
@@ -98,6 +121,10 @@ def never_seen(memory: Memory) -> list[str]:
         tries = failed_tries(knowledge, effect)
         if tries:
             missing.append(f"{effect} ({tries} {'try' if tries == 1 else 'tries'})")
+    for stimulus in (key.removeprefix(PLAYED) for key in memory.tried if key.startswith(PLAYED)):
+        tries = failed_tries(knowledge, completion(stimulus))
+        if tries > 1:  # a single try may fail by chance, and is repeated
+            missing.append(f"{completion(stimulus)} ({tries} tries)")
     return missing
 
 

@@ -14,6 +14,7 @@ from nemesis.storm.episode import Opening
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.memory import PLAYED
 from nemesis.storm.parameters import Parameters
+from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
 from nemesis.storm.tuning import (
@@ -123,14 +124,25 @@ def large_batch(script: Script) -> Opening:
         return script.opening()
 
     writes = int(scene.choose("batch", tuning.BATCH_WRITES))
-    size = sizes.value_bytes(scene, writes, dice.log_uniform(*tuning.BATCH_BYTES))
+    return _batch(script, writes, dice.log_uniform(*tuning.BATCH_BYTES), is_missed=dice.chance(USUALLY))
+
+
+def huge_batch(script: Script) -> Opening:
+    """A follower misses more bytes than most programs allow in one message, in too few writes for a snapshot."""
+    return _batch(script, tuning.HUGE_BATCH_WRITES, tuning.HUGE_BATCH_BYTES, is_missed=True)
+
+
+def _batch(script: Script, writes: int, total_bytes: float, *, is_missed: bool) -> Opening:
+    scene, dice = script.scene, script.dice
+    size = sizes.value_bytes(scene, writes, total_bytes)
     # One group of writes is due in each two thirds of the surge.
     rate = int(1.5 * writes * SECOND / tuning.BURST_NS)
     load: Parameters = {"clients": writes, "together": writes, "per_second": rate, "value_bytes": size}
     script.surge(LEADER, tuning.BURST_NS, params=load)
-    if len(script.cluster.members) < SMALLEST_CLUSTER or not dice.chance(USUALLY):
+    if len(script.cluster.members) < SMALLEST_CLUSTER or not is_missed:
         return script.opening(window_ns=tuning.BURST_NS)
     away_ns = tuning.BURST_NS + dice.moment_ns + dice.time(BRIEF)
     node = script.cluster.follower
-    script.take_away(node, away_ns, scene.crash_kind() if dice.chance(USUALLY) else None)
+    is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)  # a connection would keep the messages apart
+    script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
     return script.opening(subject=node, strike_ns=away_ns)

@@ -55,6 +55,8 @@ class Opening(msgspec.Struct, frozen=True):
     attempt: Attempt | None = None
     afterwards: tuple[Fault, ...] = ()
     """A stimulus that is played alone may bring its own follow-up: see ``Episode.after_recovery``."""
+    variant: str = ""
+    """If the stimulus has several ways to its goal: the chosen one, whose success is then counted separately."""
 
 
 class Aim(NamedTuple):

@@ -5,21 +5,46 @@ A node may then report a failure for a write that takes effect, or send it again
 
 from nemesis.aliases import LEADER
 from nemesis.storm.episode import Opening
-from nemesis.storm.script import DEAF, Script, group
-from nemesis.storm.tuning import FLASH, NORMAL, SHORT
+from nemesis.storm.script import DEAF, MUTE, Script, group
+from nemesis.storm.tuning import FLASH, IN_FLIGHT_NS, NORMAL, SHORT, SMALLEST_CLUSTER, WAITING_READS
 
 LOSSES = ("kill", "partition", "pause", "power")
+_LOSSES = {
+    "kill": ("kill", None),
+    "mute": ("partition", MUTE),
+    "deaf": ("partition", DEAF),
+    "pause": ("pause", None),
+    "power": ("power", None),
+}
 
 
 def writes_in_doubt(script: Script) -> Opening:
-    """The leader is lost. In a partition it only gets nothing, so that it has to give up writes that survive."""
+    """The leader is lost.
+
+    If it only gets nothing, it has to give up writes that survive. If it only sends nothing, it acknowledges writes
+    that its successor does not know to be committed.
+    """
     scene = script.scene
-    kind = scene.take_turns("loss", {kind: NORMAL for kind in LOSSES if scene.has(kind)})
+    loss = scene.take_turns("loss", {name: NORMAL for name, (kind, _) in _LOSSES.items() if scene.has(kind)})
+    kind, shape = _LOSSES[loss]
     script.fill_pipeline()
-    script.depose(LEADER, SHORT, kind, shape=DEAF)
+    script.depose(LEADER, SHORT, kind, shape=shape)
     if election := scene.election():
         script.probe_all(SHORT, on=election)
+        if shape == MUTE:
+            _read_before_first_commit(script, election)
     return script.opening(subject=LEADER, grace_ns=0)
+
+
+def _read_before_first_commit(script: Script, election: str) -> None:
+    """The successor can confirm its leadership sooner than commit, because its voters lag and sync slowly."""
+    dice = script.dice
+    if len(script.cluster.members) >= SMALLEST_CLUSTER:
+        lead_ns = 2 * IN_FLIGHT_NS
+        script.add("partition", group(script.cluster.minority), lead_ns, at_ns=-lead_ns, params=DEAF)
+    followers = group(script.cluster.followers)
+    script.add("slow_sync", "others", dice.moment_ns, on=election, params={"delay_ns": IN_FLIGHT_NS})
+    script.surge(followers, dice.moment_ns, on=election, params=WAITING_READS)
 
 
 def busy_shutdown(script: Script) -> Opening:

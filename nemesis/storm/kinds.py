@@ -4,6 +4,7 @@ STALL = "stall"
 INTERLEAVE = "interleave"
 ACTION = "action"
 WITHHOLD = "withhold"
+SEVER = "sever"
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
 """These make a node unavailable to the other nodes."""

@@ -96,11 +96,13 @@ def _needed_at_once(script: Script, election: str) -> Opening:
 def lost_removal(script: Script) -> Opening:
     """The leader is cut off, and is asked to remove a member.
 
-    If possible, the members that it must return to are only in its snapshot.
+    If possible, the members that it must return to are only in its snapshot. It takes that before the request, or while
+    the change is pending.
     """
     scene, dice = script.scene, script.dice
     script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
     if compaction := compacting_action(scene):
-        script.act(compaction, LEADER, at_ns=-dice.short_ns)
+        is_before = scene.take_turns("snapshot", {"before": NORMAL, "meanwhile": NORMAL}) == "before"
+        script.act(compaction, LEADER, at_ns=-dice.short_ns if is_before else dice.moment_ns)
     script.act(dice.pick(scene.offer.removals()), script.cluster.follower, at_ns=dice.time(FLASH))
     return script.opening(subject=LEADER)

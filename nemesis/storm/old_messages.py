@@ -11,10 +11,10 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.storm import aiming, tuning
-from nemesis.storm.effects import announces_transfer
+from nemesis.storm.effects import transfer_announcements
 from nemesis.storm.episode import BACKGROUND, RELEASED, STRUCK, Aim, Hit
 from nemesis.storm.kinds import WITHHOLD
-from nemesis.storm.memory import SUBJECT, aftermath
+from nemesis.storm.memory import aftermath
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
@@ -38,6 +38,8 @@ from nemesis.triggers import SERVED
 def overtaken(script: Script, aim: Aim) -> Hit:
     """The senders lose their connections and send again on new ones, so the old messages arrive after newer ones."""
     dice = script.dice
+    if Trait.REBUILDS_STATE in script.scene.traits and dice.chance(USUALLY):
+        return overtaken_snapshot(script, aim)
     receiver = aim.opening.subject or dice.pick((LEADER, script.cluster.follower, script.cluster.follower))
     window_ns = dice.time(BRIEF)
     least_ns = window_ns + dice.time(SHORT)
@@ -57,7 +59,7 @@ def overtaken_snapshot(script: Script, aim: Aim) -> Hit:
     The window is short, because a longer silence would start an election, and the node would ignore the old message.
     """
     dice, subject = script.dice, aim.opening.subject
-    sending, receiving = _announcements(script.scene)
+    sending, receiving = transfer_announcements(script.scene.knowledge)
     fields: dict[str, Any] = {"params": {"window_ns": dice.time(FLASH), "senders": "reset"}}
     length_ns = aim.opening.grace_ns + dice.moment_ns
     if receiving:  # the sender may try again only after a timeout
@@ -67,14 +69,6 @@ def overtaken_snapshot(script: Script, aim: Aim) -> Hit:
     _withhold(script, aim, subject, sending[:1], length_ns, **fields)
     script.light_writes(LEADER, dice.short_ns, on=STRUCK)
     return Hit(WITHHOLD, RELEASED)
-
-
-def _announcements(scene: Scene) -> tuple[list[str], list[str]]:
-    """The log lines that announce a transfer: those of its sender, and those of the subject."""
-    sites = scene.knowledge.sites_in(scene.stimulus)
-    lines = [site for site in sites if announces_transfer(scene.knowledge, site)]
-    receiving = [line for line in lines if SUBJECT in sites[line]]
-    return [line for line in lines if line not in receiving], receiving
 
 
 def after_an_election(script: Script, aim: Aim) -> Hit:
@@ -93,7 +87,9 @@ def _to_deposed_leader(script: Script, aim: Aim) -> None:
     Otherwise its timers run, and it gets long enough to retry those requests together with newer ones.
     """
     scene, dice = script.scene, script.dice
-    is_paused = scene.has("pause") and scene.choose("deposed leader", {"paused": MAJOR, "running": NORMAL}) == "paused"
+    is_paused = (
+        scene.has("pause") and scene.take_turns("deposed leader", {"paused": MAJOR, "running": NORMAL}) == "paused"
+    )
     election = scene.election() or SERVED
     linger_ns = dice.time(MEDIUM if is_paused else WITHIN_FAILOVER)
     spread_ns = dice.time(MEDIUM)

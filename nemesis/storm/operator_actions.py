@@ -50,9 +50,9 @@ class Operator:
             counts |= {str(len(nodes) - members): SMALL_CLUSTER for members in range(fewest, len(nodes))}
         if offer.removals():
             counts |= {str(count): NORMAL for count in range(len(nodes) - SMALLEST_CLUSTER + 1)}
-        self._vacancies = int(knowledge.choose("removed nodes", counts, draw))
+        self._vacancies = int(knowledge.choose("removed nodes", counts, draw)) if len(counts) > 1 else 0
         """How many nodes this run removes at its start."""
-        self._removal_tries = self._vacancies + TRIES - 1  # a system may refuse to become so small
+        self._removal_tries = self._vacancies + 1  # a system may refuse to become so small
 
     def next_repair(self, excused: Mapping[str, str]) -> tuple[str, str] | None:
         """An action and its node, if that node is excused from verifications only because an outcome is in doubt.
@@ -89,8 +89,9 @@ class Operator:
         staying_out = self.removed[: self._vacancies]
         due = [(action, node) for action, node in self._to_undo if node not in staying_out]
         candidates = due or list(self._to_undo)
-        readmission = SOMETIMES if self._is_small() else READMISSION
-        chance = self._undo_chance if due else readmission
+        chance = self._undo_chance if due else READMISSION
+        if self._is_small():
+            chance = 1 if due else SOMETIMES
         if not candidates or self._draw() >= chance:
             return None
         undo = candidates[0]

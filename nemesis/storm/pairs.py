@@ -29,7 +29,7 @@ _FOLLOWER_WITH_ACTIONS = "follower, actions"
 _LEADER_WITH_ACTIONS = "leader, actions"
 _CLOCK_BACK = "leader, clock back"
 _CLOCKS_AHEAD = "leader, other clocks ahead"
-_ERROR_WEIGHTS = {"sync_error": CENTRAL, "io_error": NORMAL, "disk_full": NORMAL}
+_ERROR_WEIGHTS = {"sync_error": CENTRAL, "disk_full": NORMAL, "io_error": NORMAL}
 """A failed sync is the hardest to handle, because a retry succeeds."""
 
 
@@ -118,6 +118,7 @@ def needed_disk_fails(script: Script) -> Opening:
     restart_ns = error_ns + dice.moment_ns + dice.time(MEDIUM)
 
     script.add(kind, node, error_ns)
+    script.fill_pages(error_ns)
     script.light_writes(LEADER, restart_ns)
     script.take_away(group(cluster.minority), restart_ns - leaves_ns, at_ns=leaves_ns)
 

@@ -18,6 +18,7 @@ from nemesis.storm.episode import (
     BACKGROUND,
     FOLLOW_UP,
     LOAD,
+    STIMULUS,
     STRIKE,
     STRUCK_NODE,
     TRAP,
@@ -66,6 +67,8 @@ class Player:
         self.restarted: set[int] = set()
         self.had_effect: bool | None = None
         """Whether the stimulus has had its effect; None if that is unknown."""
+        self._is_incomplete = False
+        """Whether a fault of the stimulus has waited in vain, for its trigger or for a disk operation."""
         self._bytes_before = live.bytes_sent()
         self._recorded = False
         self.faults = ScheduledFaults(live, self._outcome.scenario)
@@ -82,6 +85,7 @@ class Player:
             yield from self._hold_minority()
         yield from self._until_struck()
         has_missed = episode.has_strike and not self._was_struck  # then the later faults have nothing to expose
+        self._note_completion()
 
         if not self._works_into_verification:
             self._survey.begin(aftermath(episode.hit.kind) if self._was_struck else NO_CONTEXT, all_lines=True)
@@ -98,6 +102,16 @@ class Player:
             yield from self._further_stage(self._bound(episode.after_recovery))
         yield from self._further_stage(self._test_of_disks())
         self.finish()
+
+    def _note_completion(self) -> None:
+        """A strike may stop the stimulus on purpose, so only episodes without one are counted."""
+        episode = self._episode
+        self._is_incomplete |= any(fault.name in (STIMULUS, STRIKE) for fault in self.faults.armed().values())
+        if not episode.stimulus or episode.has_strike or Trait.SWEPT in episode.traits:
+            return
+        for variant in dict.fromkeys(("", episode.opening.variant)):
+            effect = effects.completion(episode.stimulus, variant)
+            effects.note_effect(self._knowledge, effect, worked=not self._is_incomplete)
 
     def _further_stage(self, faults: Sequence[Fault]) -> Steps:
         if faults:
@@ -212,7 +226,7 @@ class Player:
         if Trait.SWEPT in episode.traits:
             # A trap may hide the signs of a transfer. But it is no proof of one: it also fires at the node's own snapshot.
             transfer = effects.had_transfer(self._knowledge, visitors, self.subject, struck=trapped)
-            if transfer is not False:
+            if transfer is not False and not self._is_incomplete:
                 note_transfer(self._knowledge, episode)
         attempt = episode.opening.attempt
         if attempt is None:
@@ -289,8 +303,9 @@ class Player:
             stalls = {index: one for index, one in self.armed_strikes().items() if one.name == STRIKE}
             self._live.cut_off(index for index, stall in stalls.items() if on_node in str(stall.trigger))
 
-    def on_error_ended(self, error: Fault, survivors: Iterable[int]) -> None:
+    def on_error_ended(self, error: Fault, survivors: Iterable[int], *, took_effect: bool) -> None:
         """``survivors`` have run into the error, and are still up. The episode may have its own plans for them."""
+        self._is_incomplete |= error.name == STIMULUS and not took_effect
         self._survivors.update(survivors)
         episode = self._episode
         crashes = any(fault.kind in CRASHES and fault.name != TRAP for fault in episode.all_faults)

@@ -21,6 +21,7 @@ from nemesis.storm.tuning import EVENLY, FLASH, LONG_HEAD_START, SOMETIMES, TRIE
 
 PROMOTION = "promotion"
 RECOVERY = "recovery"
+FORMER_MEMBERS = "former members"
 
 
 def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None) -> bool:
@@ -28,7 +29,7 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
     if Trait.REBUILDS_STATE not in episode.traits or had_effect is False or scene.election() is None:
         return False
     if Trait.SWEPT in episode.traits:  # after traps, the node has its state from its disk
-        return Trait.NEW_MEMBER in episode.traits
+        return Trait.CHANGES_MEMBERS in episode.traits
     is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > TRIES
     return not is_routine or scene.dice.chance(EVENLY)
 
@@ -36,10 +37,14 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
 def is_return_due(scene: Scene, episode: Episode) -> bool:
     """Whether a leader that the episode has deposed should lead again. An action may have left it in a rare state."""
     actions = {fault.params["name"] for fault in episode.faults if fault.kind == ACTION}
-    if scene.election() is None or actions <= {compacting_action(scene)}:  # a snapshot does not concern the leadership
+    if scene.election() is None:
+        return False
+    if Trait.LEAVES_WORK in episode.traits:
+        return True
+    if actions <= {compacting_action(scene)}:  # a snapshot does not concern the leadership
         return False
     is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > 1
-    return not is_routine or Trait.SELF_CONTAINED in episode.traits or scene.dice.chance(SOMETIMES)
+    return not is_routine or scene.dice.chance(SOMETIMES)
 
 
 def changed_members(episode: Episode, offer: Offer) -> list[str]:
@@ -54,6 +59,17 @@ def recovery(scene: Scene, node: str) -> Episode:
     script = Script(scene, FOLLOW_UP)
     script.crash(node, FLASH)
     return Episode((RECOVERY,), script.opening(subject=node, grace_ns=0), tuple(script.faults))
+
+
+def among_former_members(scene: Scene, node: str) -> Episode:
+    """The node is left with the removed ones. If it has not learned of their removal, they elect a second leader."""
+    script = Script(scene, FOLLOW_UP)
+    elected_ns = scene.dice.patience_ns
+    side = group(list(dict.fromkeys([node, *scene.cluster.removed])))
+    script.add("partition", side, elected_ns + scene.dice.short_ns, params=ISOLATE)
+    if script.faults:
+        script.probe_all(scene.dice.short_ns, at_ns=elected_ns)
+    return Episode((FORMER_MEMBERS,), script.opening(subject=node, grace_ns=0), tuple(script.faults))
 
 
 def promotion(scene: Scene, node: str, peers: Sequence[str]) -> Episode:

@@ -41,8 +41,16 @@ from nemesis.storm.live_plan import LivePlan
 from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
+from nemesis.storm.parts import Trait
 from nemesis.storm.player import OUTAGE_NS, Player
-from nemesis.storm.promotion import changed_members, is_promotion_due, is_return_due, promotion, recovery
+from nemesis.storm.promotion import (
+    among_former_members,
+    changed_members,
+    is_promotion_due,
+    is_return_due,
+    promotion,
+    recovery,
+)
 from nemesis.storm.races import note_held
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduled_faults import Steps
@@ -187,7 +195,8 @@ class StormScheduler(LivePlan):
         super()._end(index)
         if active is None or index in self._active:
             return
-        if took_effect(active.fault.kind, active.names, active.evidence):
+        has_effect = took_effect(active.fault.kind, active.names, active.evidence)
+        if has_effect:
             self._took_effect.add(active.fault.kind)
             if active.fault.name == STRIKE or active.fault.kind == INTERLEAVE:
                 self._knowledge.note(EFFECTIVE + active.fault.kind)
@@ -195,7 +204,8 @@ class StormScheduler(LivePlan):
                 note_held(self._knowledge, places_held(active.names, active.evidence))
         if active.fault.kind in ERRORS and self._player:
             affected = active.evidence.get(AFFECTED_CALLS, {})
-            self._player.on_error_ended(active.fault, [node for node in running if affected.get(self.names[node])])
+            survivors = [node for node in running if affected.get(self.names[node])]
+            self._player.on_error_ended(active.fault, survivors, took_effect=has_effect)
         if READ_BACK in active.evidence:
             note_trial(self._knowledge, int(active.params["value_bytes"]), accepted=active.evidence[READ_BACK])
         if active.fault.kind == ACTION:
@@ -246,7 +256,9 @@ class StormScheduler(LivePlan):
             scene = self._scene()
             if not self._extending and self.now_ns + 2 * scene.dice.failover_ns > self._planned_ns:
                 break
-            yield from self._search(scene)
+            is_late = self.now_ns + 2 * scene.dice.patience_ns >= self._planned_ns
+            is_last = is_late and self._counted_episodes + 1 >= self._least_episodes()
+            yield from self._search(scene.having(Trait.RUN_ENDS) if is_last else scene)
 
     def _warm_up(self) -> Steps:
         """Record the sites that are reached without faults, and then measure the failover time."""
@@ -301,7 +313,7 @@ class StormScheduler(LivePlan):
             if self._verified and is_promotion_due(scene, episode, had_effect=self._player.had_effect):
                 yield from self._test_rebuilt_state(self._player, episode)
             elif self._verified and is_return_due(scene, episode):
-                yield from self._bring_back_leader(self._player)
+                yield from self._bring_back_leader(self._player, episode)
             return
         action, node = forced
         if scene.dice.chance(SOMETIMES):
@@ -322,18 +334,26 @@ class StormScheduler(LivePlan):
         """A restart cures a wrong list of members in the node's memory, so after a change that must be tested first."""
         node = player.subject
         changed = [self.node_of(alias, player.faults.from_ns) for alias in changed_members(transfer, self._offer)]
+        if changed and self._operator.removed:
+            yield from self._test_node(node, among_former_members)
         yield from self._promote(node, {self.names[member] for member in changed})
         is_untested = changed and not self._leads(node)
+        if not is_untested:
+            yield from self._test_node(node, recovery)
+
+    def _test_node(self, node: int, test: Callable[[Scene, str], Episode]) -> Steps:
         scene = self._scene()
-        episode = recovery(scene, self._next_alias(self.names[node]))
-        if self._verified and episode.faults and not is_untested:
+        episode = test(scene, self._next_alias(self.names[node]))
+        if self._verified and episode.faults:
             yield from self._play(scene, episode, counts=False)
 
-    def _bring_back_leader(self, player: Player) -> Steps:
+    def _bring_back_leader(self, player: Player, episode: Episode) -> Steps:
         """If the episode has deposed the leader without restarting it, let it lead again with what it remembers."""
         node = self.node_of(LEADER, player.faults.from_ns)
         if node not in player.restarted:
             yield from self._promote(node, newcomers=set())
+            if Trait.LEAVES_WORK in episode.traits:
+                yield from self._test_node(node, recovery)
 
     def _promote(self, node: int, newcomers: set[str]) -> Steps:
         """Another node may win the election, so try until this one leads. It may not know the ``newcomers``."""

@@ -182,6 +182,8 @@ class Script:
         writes = rate * length_ns / SECOND
         if length_ns >= tuning.LONG_SURGE_NS:
             return value_bytes(self.scene, writes, tuning.LONG_SURGE_BYTES * length_ns / tuning.LONG_SURGE_NS)
+        if Trait.LARGE_STATE in self.scene.traits:
+            return value_bytes(self.scene, writes, max(tuning.BATCH_BYTES))
         if Trait.UNDISTURBED in self.scene.traits or not self.dice.chance(RARELY):
             return 0
         return value_bytes(self.scene, writes, self.dice.log_uniform(*tuning.SURGE_BYTES))
@@ -208,12 +210,20 @@ class Script:
         self.surge(target, length_ns, params={**tuning.LIGHT_WRITES, "value_bytes": size}, **when)
 
     def writes_during_error(self, length_ns: int, **when: Any) -> None:
-        """A disk error harms only what is written while it lasts. Often write several pages, because the next write to
-        a partly filled page repairs it."""
-        if self.dice.chance(EVENLY):
-            self.pile_up(min(length_ns, tuning.SHORTEST_BACKLOG_NS), **when)
+        """A disk error harms only what is written while it lasts. Usually write several pages."""
+        if self.dice.chance(USUALLY):
+            self.fill_pages(length_ns, **when)
         else:
             self.light_writes(LEADER, length_ns, **when)
+
+    def fill_pages(self, length_ns: int, **when: Any) -> None:
+        """Write several pages. A full disk still has room in a partly filled one, and the next write repairs that."""
+        size = value_bytes(self.scene, 1, tuning.PAGE_SPANNING_BYTES)
+        length_ns = min(length_ns, tuning.SHORTEST_BACKLOG_NS)
+        if size == tuning.PAGE_SPANNING_BYTES:
+            self.surge(LEADER, length_ns, params={**tuning.LIGHT_WRITES, "value_bytes": size}, **when)
+        else:
+            self.pile_up(length_ns, **when)
 
     def writes_in_flight(self) -> None:
         """Start writes just before the stimulus. Under the usual light load, it would mostly find the nodes idle."""
@@ -231,12 +241,13 @@ class Script:
         self.delay("all", length_ns, by=hop_ns, at_ns=-length_ns)
         self.surge("all", length_ns, at_ns=-length_ns, params=load)
 
-    def add_uncommitted(self, target: str, *, early: bool, writes: int = 0) -> None:
+    def add_uncommitted(self, target: str, *, early: bool, writes: int = 0, total_bytes: int = 0) -> None:
         """Give a node that is being cut off many uncommitted writes, possibly more than fit into one batch.
 
         With ``early``, they start just before the cut while replies are delayed, so its peers hold some too."""
         clients = writes or self.dice.pick(tuning.BURST_CLIENTS)
         load = {"clients": clients, "per_second": tuning.BURST_RATE * clients}
+        load["value_bytes"] = value_bytes(self.scene, clients, total_bytes)
         self.surge(target, tuning.BURST_NS, at_ns=-IN_FLIGHT_NS if early else 0, params=load)
         if early:
             self.delay_replies(target)

@@ -5,6 +5,7 @@ The two then compete for the same locks and files. The follower restarts afterwa
 
 from msgspec.structs import replace
 
+from nemesis.aliases import LEADER
 from nemesis.sites import FILE
 from nemesis.storm.compaction import compacting_action, snapshot_steps
 from nemesis.storm.episode import FOLLOW_UP, STIMULUS, STRIKE, STRUCK, TRIGGER_NODE, Episode, Opening
@@ -12,7 +13,7 @@ from nemesis.storm.kinds import STALL
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script
-from nemesis.storm.tuning import FLASH
+from nemesis.storm.tuning import FLASH, NEVER, NORMAL
 
 
 def can_slow_snapshot(scene: Scene) -> bool:
@@ -25,7 +26,9 @@ def with_slow_snapshot(transfer: Episode, scene: Scene) -> Episode:
     afterwards = Script(scene, FOLLOW_UP)
     afterwards.crash(opening.subject, FLASH)
     transfer = replace(transfer, after_recovery=tuple(afterwards.faults))
-    if compacting_action(scene):
+    # A node that has just restarted may have applied nothing that it could save.
+    moments = {"on return": NORMAL if compacting_action(scene) else NEVER, "before": NORMAL}
+    if scene.take_turns("own snapshot", moments) == "on return":
         _request_on_return(script, opening)
         return replace(transfer, faults=(*transfer.faults, *script.faults))
     _cut_off_in_snapshot(script, opening)
@@ -44,19 +47,27 @@ def _request_on_return(script: Script, opening: Opening) -> None:
 
 
 def _cut_off_in_snapshot(script: Script, opening: Opening) -> None:
-    """Writes lead to the follower's snapshot. It cannot crash then, so a partition makes it miss the next ones."""
+    """The follower begins a snapshot. It cannot crash then, so a partition makes it miss the next writes."""
     # Twice the usual length, because its connections buffer some of those writes.
-    away_ns = 2 * (STATE_TRANSFER.sufficient_ns(script.scene.knowledge) or script.backlog_ns())
-    script.pile_up(script.backlog_ns(), until=STRUCK)
-    _stall(script, opening, away_ns, name=STRIKE)
+    writing_ns = 2 * (STATE_TRANSFER.sufficient_ns(script.scene.knowledge) or script.backlog_ns())
+    away_ns = writing_ns
+    if compaction := compacting_action(script.scene):
+        script.act(compaction, opening.subject)
+        script.act(compaction, LEADER, on=STRUCK, after_ns=writing_ns)
+        away_ns += script.dice.short_ns
+    else:
+        script.pile_up(script.backlog_ns(), until=STRUCK)
+    _stall(script, opening, 2 * away_ns, name=STRIKE)  # TCP may stay silent for as long again
     script.add("partition", opening.subject, away_ns, on=STRUCK, params=ISOLATE)
-    script.pile_up(away_ns, on=STRUCK)
+    script.pile_up(writing_ns, on=STRUCK)
 
 
 def _stall(script: Script, opening: Opening, isolated_ns: int, *, at_ns: int = 0, name: str = STIMULUS) -> None:
     """Hold the snapshot until the isolation is over, and the peers have had time to connect again and send theirs."""
     length_ns = isolated_ns + opening.grace_ns + script.dice.failover_ns
-    trigger = f"agent {opening.subject} {_first_sync(script.scene)}"
+    # At the sync, the old state is already in its file. After the first step, it has yet to be written.
+    steps = dict.fromkeys((_first_sync(script.scene), snapshot_steps(script.scene)[0]), NORMAL)
+    trigger = f"agent {opening.subject} {script.scene.take_turns('stalled step', steps)}"
     script.add(STALL, TRIGGER_NODE, length_ns, on=trigger, at_ns=at_ns, name=name)
 
 

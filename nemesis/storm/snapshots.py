@@ -5,6 +5,7 @@ A snapshot that an action asks for usually finds its node idle, and with too sho
 
 from nemesis.aliases import LEADER
 from nemesis.plan import SECOND
+from nemesis.sites import FILE
 from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action, snapshot_steps
 from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
@@ -15,6 +16,8 @@ from nemesis.storm.races import interleave_work_of
 from nemesis.storm.script import Script, group
 from nemesis.storm.sizes import value_bytes
 from nemesis.storm.tuning import FLASH, HEAD_START, NORMAL, SMALLEST_CLUSTER, WRITES_TOGETHER
+
+_DISCARDING = tuple(f"{FILE}{operation} " for operation in ("rename", "remove", "truncate"))
 
 
 def busy_snapshot(script: Script) -> Opening:
@@ -50,6 +53,23 @@ def _keep_retrying(script: Script, length_ns: int) -> None:
 
 def failed_snapshot(script: Script) -> Opening:
     """Each node's snapshot fails at another step. Survivors restart as usual."""
+    for trigger, at_ns in _cause_snapshots(script, snapshot_steps(script.scene)):
+        script.add("io_error", TRIGGER_NODE, script.dice.moment_ns, on=trigger, at_ns=at_ns, params={"operations": 1})
+    return script.opening()
+
+
+def interrupted_snapshot(script: Script) -> Opening:
+    """Each node is killed at another step, first at those that give up old data. Then all lose power."""
+    steps = sorted(snapshot_steps(script.scene), key=lambda step: not step.startswith(_DISCARDING))
+    for trigger, at_ns in _cause_snapshots(script, steps):
+        script.add("kill", TRIGGER_NODE, FLASH, on=trigger, at_ns=at_ns)
+    afterwards = Script(script.scene, FOLLOW_UP)
+    afterwards.add("power", group(script.cluster.members), FLASH)
+    return script.opening(afterwards=tuple(afterwards.faults))
+
+
+def _cause_snapshots(script: Script, steps: list[str]) -> list[tuple[str, int]]:
+    """Returns a trigger at the next of the steps for each node, with the time from which to wait for it."""
     scene, dice = script.scene, script.dice
     compaction = compacting_action(scene)
     at_ns = 0
@@ -59,13 +79,13 @@ def failed_snapshot(script: Script) -> Opening:
         length_ns = STATE_TRANSFER.sufficient_ns(scene.knowledge) or script.backlog_ns()
         _fill_log(script, length_ns)
         at_ns = length_ns + dice.moment_ns
-    steps = dict.fromkeys(snapshot_steps(scene), NORMAL)
+    triggers = []
     for node in script.cluster.members:
-        trigger = f"agent {node} {scene.take_turns('failed step', steps)}"
-        script.add("io_error", TRIGGER_NODE, dice.moment_ns, on=trigger, at_ns=at_ns, params={"operations": 1})
+        step = scene.take_turns("failed step", dict.fromkeys(steps, NORMAL))
+        triggers.append((f"agent {node} {step}", at_ns))
         if compaction:
             script.act(compaction, node, at_ns=at_ns)
-    return script.opening()
+    return triggers
 
 
 def _fill_log(script: Script, length_ns: int) -> None:

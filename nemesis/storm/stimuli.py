@@ -13,21 +13,23 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
 from nemesis.storm.amnesia import forgotten_term, forgotten_vote
+from nemesis.storm.broken_connections import broken_connections
 from nemesis.storm.comeback import comeback
 from nemesis.storm.compaction import changes_own_files, compacting_action
-from nemesis.storm.endurance import growing_lag, large_batch, minority_away
+from nemesis.storm.endurance import growing_lag, huge_batch, large_batch, minority_away
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.in_doubt import LOSSES, busy_shutdown, writes_in_doubt
-from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, INTERLEAVE, OUTAGES, WITHHOLD
+from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, INTERLEAVE, OUTAGES, SEVER, WITHHOLD
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.late_requests import late_replies, late_requests
 from nemesis.storm.lost_tail import lost_removal, lost_tail, tail_behind_snapshot
+from nemesis.storm.member_changes import change_members
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
 from nemesis.storm.pairs import eventful_absence, needed_disk_fails
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import EVERY_PEER, ISOLATE, Script, group
-from nemesis.storm.snapshots import busy_snapshot, failed_snapshot
+from nemesis.storm.snapshots import busy_snapshot, failed_snapshot, interrupted_snapshot
 from nemesis.storm.stale_candidate import stale_candidate
 from nemesis.storm.tuning import (
     ANY_LENGTH,
@@ -55,7 +57,7 @@ from nemesis.storm.tuning import (
     SOMETIMES,
     USUALLY,
 )
-from nemesis.storm.unfinished import hung_start, interrupted_actions
+from nemesis.storm.unfinished import QUORUM_LOSSES, hung_start, interrupted_actions, lost_quorum
 from nemesis.triggers import FAILOVER, ordinal
 
 Stimulus = Part[Callable[[Script], Opening]]
@@ -253,61 +255,11 @@ def state_transfer(script: Script) -> Opening:
         kind = scene.kind("kill") or kind
     script.take_away(node, away_ns, kind)
     script.pile_up(attempt.length_ns)
-    change = _change_members(script, node)
+    change = change_members(script, node)
     _probe_on_return(script, node, away_ns)
     # A node that fails to join gets no snapshot either, which says nothing about the length.
-    counted = attempt if is_down and scene.has("surge") and change != "join" else None
+    counted = attempt if is_down and scene.has("surge") and change not in ("join", "rejoin") else None
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script), attempt=counted)
-
-
-def _change_members(script: Script, absent: str) -> str:
-    """Add or remove a member at the start of an outage, so that the absent node learns of that from a snapshot.
-
-    That member may be the absent node itself, as when a node joins a cluster. Returns the kind of change.
-    """
-    scene, cluster, dice = script.scene, script.cluster, script.dice
-    additions = scene.offer.additions()
-    if not additions or not scene.has(ACTION) or Trait.LAGGING in scene.traits:
-        return "none"
-    change = _choose_change(scene)
-    if change == "none":
-        return change
-    addition = dice.pick(list(additions))
-    node = dice.pick([node for node in cluster.followers if node != absent])
-    if change == "remove":
-        script.act(additions[addition], node, at_ns=dice.time(FLASH))
-        return change
-    if change == "join":
-        node = absent
-    if cluster.removed and change == "add":
-        node = dice.pick(cluster.removed)
-    else:
-        script.act(additions[addition], node, at_ns=-2 * dice.short_ns)
-    compaction = compacting_action(scene)
-    if change == "join" and compaction:
-        # Otherwise the crash may make it forget its removal, and it returns to the members that it knows.
-        script.act(compaction, node, at_ns=-dice.short_ns)
-    script.act(addition, node, at_ns=dice.time(FLASH))
-    return change
-
-
-def _choose_change(scene: Scene) -> str:
-    cluster = scene.cluster
-    can_join = len(cluster.members) >= SMALLEST_CLUSTER and Trait.UNDISTURBED not in scene.traits
-    can_shrink = len(cluster.members) > SMALLEST_CLUSTER
-    if Trait.NEW_MEMBER in scene.traits:
-        return "add" if can_shrink or cluster.removed else "join"
-    if Trait.SWEPT in scene.traits:
-        return "none"
-    changes = {
-        "add": CENTRAL if can_shrink or cluster.removed else NEVER,
-        "remove": NORMAL if can_shrink else NEVER,
-        "join": MAJOR if can_join else NEVER,
-        "none": MAJOR,
-    }
-    # A restart reads the members from the disk again, so the episodes without further faults suit this best.
-    is_best_chance = Trait.UNDISTURBED in scene.traits and changes["add"]
-    return "add" if is_best_chance else scene.choose("members", changes)
 
 
 def _probe_on_return(script: Script, node: str, away_ns: int) -> None:
@@ -346,6 +298,9 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
     scene = script.scene
     dice = script.dice
     node = node or _subject_of_action(scene, name)
+    if Trait.ON_IDLE_FOLLOWER in scene.traits:  # clients that the last verification has held back come first
+        script.act(name, node, at_ns=dice.moment_ns)
+        return Opening(subject=node, window_ns=0, grace_ns=dice.short_ns, strike_ns=dice.moment_ns)
     script.act(name, node)
     # The system may go on working long after the request, but a crash can wait for the log event of its end.
     is_crashed = Trait.CRASH in scene.traits
@@ -361,6 +316,8 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
 def _subject_of_action(scene: Scene, action: str) -> str:
     """Often a node that is away, such as one to be removed, unless the action needs that node itself to work."""
     cluster = scene.cluster
+    if Trait.ON_IDLE_FOLLOWER in scene.traits:
+        return cluster.follower
     nodes = dict.fromkeys((LEADER, cluster.follower), NORMAL)
     if Trait.LAGGING not in scene.traits:
         return scene.choose("subject", nodes | {cluster.members[-1]: NORMAL})
@@ -371,7 +328,11 @@ def _subject_of_action(scene: Scene, action: str) -> str:
 
 def action_stimulus(name: str, node: str = "", weight: float = NORMAL, is_undo: bool = False) -> dict[str, Stimulus]:
     traits = (Trait.OPERATOR, Trait.OFTEN_IDLE) if is_undo else (Trait.OPERATOR,)
-    return {f"{ACTION} {name}": Part(partial(operator_action, name, node), weight=weight, traits=traits)}
+    return {
+        f"{ACTION} {name}": Part(
+            partial(operator_action, name, node), weight=weight, traits=traits, early=0 if is_undo else 1
+        )
+    }
 
 
 def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
@@ -397,9 +358,23 @@ STIMULI: dict[str, Stimulus] = {
         traits=(Trait.FILLS_LOG, *_WAITING),
         affinity={Trait.COMPACTS_ON_REQUEST: LESS},
     ),
-    ELECTION: Part(election, weight=CENTRAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES,)),
+    ELECTION: Part(
+        election,
+        weight=CENTRAL,
+        needs=OUTAGES,
+        min_nodes=PAIR,
+        traits=(Trait.DEPOSES,),
+        affinity={Trait.SHRUNK: LESS},
+        early=1,
+    ),
     "leader churn": Part(
-        leader_churn, weight=DOMINANT, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.DEPOSES, *_INTRICATE)
+        leader_churn,
+        weight=DOMINANT,
+        needs=OUTAGES,
+        min_nodes=PAIR,
+        traits=(Trait.DEPOSES, *_INTRICATE),
+        affinity={Trait.SHRUNK: NEVER},
+        early=2,
     ),
     "comeback": Part(
         comeback,
@@ -419,7 +394,13 @@ STIMULI: dict[str, Stimulus] = {
         early=2,
     ),
     "needed disk fails": Part(
-        needed_disk_fails, weight=MAJOR, needs=ERRORS, min_nodes=SMALLEST_CLUSTER, traits=_INTRICATE, early=3
+        needed_disk_fails,
+        weight=MAJOR,
+        needs=ERRORS,
+        min_nodes=SMALLEST_CLUSTER,
+        traits=_INTRICATE,
+        early=3,
+        after=("large batch",),
     ),
     "congestion": Part(congestion, weight=NORMAL, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE),
     "split": Part(split, weight=MINOR, needs=("partition",), min_nodes=PAIR, traits=_INTRICATE),
@@ -451,7 +432,35 @@ STIMULI: dict[str, Stimulus] = {
     "growing lag": Part(
         growing_lag, weight=MINOR, needs=("delay",), min_nodes=PAIR, traits=(Trait.LENGTHY, *_INTRICATE), early=2
     ),
-    "large batch": Part(large_batch, weight=MINOR, needs=("surge",), traits=_INTRICATE, early=3),
+    "large batch": Part(large_batch, weight=MINOR, needs=("surge",), traits=_INTRICATE, early=2),
+    "huge batch": Part(
+        huge_batch,
+        weight=MARGINAL,
+        needs=("surge",),
+        traits=_COMPLETE,
+        requires=Trait.RUN_ENDS,
+        early=1,
+        after=("large batch", "minority away"),
+    ),
+    "broken connections": Part(
+        broken_connections,
+        weight=MINOR * MINOR,
+        needs=(SEVER,),
+        min_nodes=PAIR,
+        traits=_COMPLETE,
+        early=2,
+        after=("large batch",),
+    ),
+    "lost quorum": Part(
+        lost_quorum,
+        weight=MARGINAL,
+        needs=QUORUM_LOSSES,
+        min_nodes=SMALLEST_CLUSTER,
+        traits=(Trait.LEAVES_WORK, Trait.LENGTHY, *_COMPLETE),
+        affinity={Trait.NO_SURGES: NEVER},
+        early=2,
+        after=("large batch",),
+    ),
     "lost tail": Part(
         lost_tail,
         weight=MINOR * MINOR,
@@ -488,7 +497,7 @@ STIMULI: dict[str, Stimulus] = {
         min_nodes=PAIR,
         traits=_COMPLETE,
         affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
-        early=2,
+        early=3,
     ),
     "busy shutdown": Part(busy_shutdown, weight=MINOR * MINOR, needs=("terminate",), traits=_COMPLETE, early=2),
     "lost removal": Part(
@@ -496,10 +505,10 @@ STIMULI: dict[str, Stimulus] = {
         weight=MARGINAL,
         needs_all=("partition", ACTION),
         min_nodes=SMALLEST_CLUSTER,
-        traits=_COMPLETE,
+        traits=(Trait.LEAVES_WORK, *_COMPLETE),
         affinity={Trait.NO_FAILOVER: NEVER},
         requires=Trait.REMOVES_MEMBERS,
-        early=1,
+        early=2,
     ),
     "late requests": Part(
         late_requests, weight=MINOR * MINOR, needs=(WITHHOLD,), min_nodes=PAIR, traits=_COMPLETE, early=2
@@ -510,7 +519,7 @@ STIMULI: dict[str, Stimulus] = {
         needs_all=("kill", "slow_sync", "surge"),
         min_nodes=PAIR,
         traits=_COMPLETE,
-        early=1,
+        early=2,
     ),
     "busy snapshot": Part(
         busy_snapshot,
@@ -530,6 +539,16 @@ STIMULI: dict[str, Stimulus] = {
         affinity={Trait.NO_SURGES: NEVER},
         requires=Trait.KNOWS_SNAPSHOTS,
         early=2,
+        after=("large batch", TRANSFER),
+    ),
+    "interrupted snapshot": Part(
+        interrupted_snapshot,
+        weight=MINOR,
+        needs=("kill",),
+        traits=_COMPLETE,
+        affinity={Trait.NO_SURGES: NEVER},
+        requires=Trait.KNOWS_SNAPSHOTS,
+        early=1,
         after=("large batch", TRANSFER),
     ),
     "forgotten vote": Part(
@@ -555,9 +574,9 @@ STIMULI: dict[str, Stimulus] = {
         weight=MINOR,
         needs_all=(ACTION, "partition", "pause"),
         min_nodes=SMALLEST_CLUSTER,
-        traits=_COMPLETE,
+        traits=(Trait.LEAVES_WORK, *_COMPLETE),
         requires=Trait.ELECTIONS_VISIBLE,
-        early=1,
+        early=2,
     ),
     "hung start": Part(
         hung_start,

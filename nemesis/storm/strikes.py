@@ -231,6 +231,13 @@ def at_first_sign(script: Script, aim: Aim) -> Hit:
     return Hit(aim.kind)
 
 
+def cut_after_first_sync(role: str, script: Script, aim: Aim) -> Hit:
+    """The subject or the leader has stored its first step of an action, and crashes before it can send that."""
+    node = aim.opening.subject if role == SUBJECT else LEADER
+    script.add(aim.kind, TRIGGER_NODE, FLASH, on=f"agent {node} synced", at_ns=aim.opening.strike_ns)
+    return Hit(aim.kind)
+
+
 def on_every_node(script: Script, aim: Aim) -> Hit:
     """Crash each node at a step of its own. Replicated work runs on all of them, so one episode tests several steps.
 

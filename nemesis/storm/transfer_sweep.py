@@ -6,9 +6,10 @@ The tests depend on timing, so a long campaign works through the list again, in 
 
 from msgspec.structs import replace
 
-from nemesis.faults import Fault
+from nemesis.storm.broken_connections import lose_sender, sever_transfer
+from nemesis.storm.effects import transfer_announcements
 from nemesis.storm.episode import STIMULUS, STRIKE, Aim, Episode, Opening
-from nemesis.storm.kinds import ACTION, STALL, WITHHOLD
+from nemesis.storm.kinds import ACTION, SEVER, STALL, WITHHOLD
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.late_requests import withhold_requests
@@ -23,15 +24,24 @@ from nemesis.storm.tuning import FIRST_SWEEP_ROUND
 
 MEMBER = "member"
 _LATE_REQUEST = "late request"
-_TESTS = ("kill", MEMBER, WITHHOLD, STALL, "io_error", _LATE_REQUEST)
-"""For ``MEMBER``, a node is added while the follower is away. ``STALL`` holds up the follower's own snapshot.
+_REMOVAL = "removal"
+_SENDER = "sender"
+_TESTS = ("kill", MEMBER, SEVER, WITHHOLD, STALL, "io_error", _REMOVAL, _SENDER, _LATE_REQUEST)
+"""For ``MEMBER`` and ``_REMOVAL``, the members change while the follower is away. ``SEVER`` breaks the connections of
+the transfer, and ``_SENDER`` kills the leader during it. ``STALL`` holds up the follower's own snapshot.
 With ``WITHHOLD``, an old snapshot follows the transfer, and with ``_LATE_REQUEST`` requests that the new one contains.
 A fault of another kind hits the follower at each of its steps."""
+_TRAITS = {
+    MEMBER: (Trait.CHANGES_MEMBERS,),
+    _REMOVAL: (Trait.CHANGES_MEMBERS, Trait.REMOVAL),
+    SEVER: (Trait.LARGE_STATE,),
+    _SENDER: (Trait.LARGE_STATE,),
+}
 _TRIES = 2
 
 
 def due_test(scene: Scene) -> str:
-    """The next test, or "" if none is left or possible. One whose transfer did not happen is repeated."""
+    """The next test, or "" if none is left or possible. One whose transfer or faults did not happen is repeated."""
     knowledge = scene.knowledge
     if not STATE_TRANSFER.all_successes(knowledge):
         return ""
@@ -51,33 +61,39 @@ def _tries(knowledge: Knowledge, test: str) -> int:
 
 
 def _is_possible(scene: Scene, test: str) -> bool:
-    if test == MEMBER:
+    if test in (MEMBER, _REMOVAL):
         return scene.has(ACTION) and bool(scene.offer.additions())
     if test == STALL:
         return can_slow_snapshot(scene)
-    if test == WITHHOLD:
-        return scene.has(WITHHOLD)
+    if test in (WITHHOLD, SEVER):
+        return scene.has(test)
+    if test == _SENDER:
+        return scene.has("kill") and any(transfer_announcements(scene.knowledge))
     if test == _LATE_REQUEST:  # with such an action, the stimulus "late requests" restores a snapshot more cheaply
         return scene.has(WITHHOLD) and Trait.COMPACTS_ON_REQUEST not in scene.traits
     return scene.has(test) and bool(own_steps(scene, TRANSFER, test))
 
 
 def traits_of(test: str) -> tuple[Trait, ...]:
-    return (Trait.UNDISTURBED, Trait.SWEPT, *([Trait.NEW_MEMBER] if test == MEMBER else []))
+    return (Trait.UNDISTURBED, Trait.SWEPT, *_TRAITS.get(test, ()))
 
 
 def with_test(episode: Episode, scene: Scene, test: str) -> Episode:
     """``episode`` is a state transfer without further parts."""
     scene.knowledge.note(_tried(scene.knowledge, test))
     episode = replace(episode, parts=(*episode.parts, _part(test)))
-    if test == MEMBER:
+    if test in (MEMBER, _REMOVAL):
         return episode
     if test == STALL:
         return with_slow_snapshot(episode, scene)
     if test == WITHHOLD:
         return _with_old_snapshot(episode, scene)
-    if test == _LATE_REQUEST:
-        return replace(episode, faults=(*episode.faults, *_late_requests(scene, episode.opening)))
+    additions = {SEVER: sever_transfer, _SENDER: lose_sender, _LATE_REQUEST: _late_requests}
+    if test in additions:
+        script = Script(scene, STIMULUS)
+        additions[test](script, episode.opening)
+        # An ordinary transfer does not reach the sites that these faults lead to.
+        return replace(episode, faults=(*episode.faults, *script.faults), context=f"{TRANSFER} with {_part(test)}")
     traps = traps_at(scene, own_steps(scene, TRANSFER, test), test, episode.opening)
     return replace(episode, faults=(*episode.faults, *traps))
 
@@ -88,13 +104,12 @@ def _with_old_snapshot(episode: Episode, scene: Scene) -> Episode:
     return replace(episode, faults=(*episode.faults, *strike.faults), hit=hit)
 
 
-def _late_requests(scene: Scene, opening: Opening) -> list[Fault]:
+def _late_requests(script: Script, opening: Opening) -> None:
     """The leader's connections stall too. So they must be replaced before the follower leaves, or no write commits."""
-    script = Script(scene, STIMULUS)
+    scene = script.scene
     lead_ns = scene.dice.moment_ns + scene.dice.patience_ns
     length_ns = lead_ns + opening.strike_ns + opening.grace_ns
     withhold_requests(script, scene.cluster.followers, length_ns, at_ns=-lead_ns)
-    return script.faults
 
 
 def note_transfer(knowledge: Knowledge, episode: Episode) -> None:

@@ -32,6 +32,8 @@ _KINDS_AT_FILES = {"kill": MAJOR, "io_error": MAJOR, "power": NORMAL, "partition
 _KINDS_AT_RISKS = {"power": NORMAL}
 _KINDS_ELSEWHERE = {"kill": NORMAL, "power": NORMAL, "partition": NORMAL, "io_error": MINOR}
 _CHEAP_CONTEXTS = (*WITHOUT_FAULTS, ELECTION)
+_WITHOUT_TRAPS = frozenset({Trait.UNDISTURBED, Trait.LEAVES_WORK})
+"""A crash would hide what the stimulus does alone, or clear what it has left in the memory."""
 _DELICATE = frozenset({Trait.PRECISE, Trait.INTRICATE, Trait.DEPOSES})
 
 
@@ -54,7 +56,7 @@ class _Phase:
 def with_traps(episode: Episode, scene: Scene) -> Episode:
     # Until a restart has been observed, the steps of an ordinary start would pass for rare ones.
     awaits_restart = scene.has(*CRASHES) and NODE_RESTART not in scene.knowledge.known.observed
-    if Trait.UNDISTURBED in episode.traits or awaits_restart:
+    if awaits_restart or not _WITHOUT_TRAPS.isdisjoint(episode.traits):
         return episode
     phases = _phases(scene, episode.stimulus)
     if not _is_affordable(scene.knowledge):

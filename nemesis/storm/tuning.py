@@ -97,6 +97,7 @@ BARRIER_LOAD_NS = SECOND
 # Crash loops.
 TEARS = 3  # in one episode
 WRITES_BETWEEN_TEARS = (2, 8)
+EPISODES_PER_CRASH_LOOP = 80  # for each file
 FILES_TORN = 2  # those that are written most often
 
 # Messages about unsynced data.
@@ -129,10 +130,10 @@ BURST_RATE = 25  # per client
 
 # Closed loops.
 RELIABLE = 0.6  # the share of its attempts in which a sufficient rung has the effect
-EARLY_CHANCE = 0.75  # per episode, until the stimuli that must come early have come
-EARLY_SHARE = 0.75  # of the campaign's cost that they may take, plus this allowance
-EARLY_ALLOWANCE = 500
-FIRST_SWEEP_ROUND = 200  # episodes, after which the transfer sweep begins again
+EARLY_CHANCE = 0.88  # per episode, until the stimuli that must come early have come
+COST_OF_TURNS = 550  # a turn may miss by its timing, so a cheap stimulus is repeated until it has cost this much
+MOST_TURNS = 5
+FIRST_SWEEP_ROUND = 400  # episodes, after which the transfer sweep begins again
 LONGEST_STRIDE = 3  # in rungs
 CLIMBING_ALLOWANCE = 4000  # what attempts without effect may cost, plus this share of the other episodes' cost
 CLIMBING_SHARE = 0.3
@@ -153,7 +154,14 @@ BATCH_BYTES = (128_000, 1_000_000)
 SURGE_BYTES = (16_000, 256_000)  # of an ordinary surge with large values
 LONG_SURGE_NS = 8 * SECOND  # from here on, values grow too, for the systems whose thresholds are in bytes
 LONG_SURGE_BYTES = 2_000_000
+HUGE_BATCH_WRITES = 72
+HUGE_BATCH_BYTES = 4_700_000  # above the usual limits of a message, which are 1 to 4 MiB
+UNCOMMITTED_BYTES = 1_500_000
+PAGE_SPANNING_BYTES = 5000
+SEVERED_BYTES = (300, 5000, 40_000)  # at least, and at most twice that
 SHORTEST_HOLD_NS = 8 * SECOND
+NO_QUORUM_NS = 5500 * MILLISECOND  # outlasts the usual timeouts of requests
+NO_QUORUM_REQUESTS = 150
 HOLD_FAILOVERS = 5
 HOLD_DOUBLINGS = 3
 HOLD_REQUESTS = 900  # in the shortest hold
@@ -169,7 +177,7 @@ TRAP_ALLOWANCE = 12  # traps that may fire in a campaign, plus this many for eac
 TRAPS_PER_EPISODE = 0.15
 MOST_TRAPS = 24
 MOST_TRAPS_IN_SWEEP = 48
-MOST_TRAPS_FIRED = 8  # in one episode
+MOST_TRAPS_FIRED = 3  # in one episode, outside the transfer sweep
 
 # Strikes.
 ALTERNATIVES = 5  # rare sites at which one strike waits
@@ -214,7 +222,7 @@ EPISODES_IN_SHORT_RUNS = 80  # later runs are twice as long, so that starting an
 PAIR = 2  # the smallest cluster that has links
 SMALLEST_CLUSTER = 3  # that tolerates a failure
 SMALL_CLUSTER = 0.35  # the weight of a run with two members, and of one with a single member
-EPISODES_BEFORE_SMALL_CLUSTERS = 20
+EPISODES_BEFORE_SMALL_CLUSTERS = 40
 READMISSION = 0.06  # the chance per episode that a node returns which should stay removed for most of the run
 FALSE_ELECTION_VOTES = -3  # for a log line that failed to mark a new leader
 TIMES_KEPT = 15

@@ -4,8 +4,10 @@ from nemesis.aliases import LEADER
 from nemesis.draws import sample
 from nemesis.storm import tuning
 from nemesis.storm.episode import Opening
-from nemesis.storm.script import MUTE, Script
+from nemesis.storm.script import ISOLATE, MUTE, Script, group
 from nemesis.storm.tuning import FLASH, MAJOR, NORMAL, SHORT, WITHIN_FAILOVER
+
+QUORUM_LOSSES = ("partition", "kill", "pause")
 
 
 def interrupted_actions(script: Script) -> Opening:
@@ -16,12 +18,35 @@ def interrupted_actions(script: Script) -> Opening:
     scene, dice = script.scene, script.dice
     lasting = {*scene.offer.undoes, *scene.offer.undoes.values()}
     names = [name for name in scene.action_weights() if name not in lasting or dice.chance(tuning.RARELY)]
-    script.add("partition", LEADER, 2 * dice.moment_ns, params=MUTE)
+    if scene.take_turns("links", {"stay cut": NORMAL, "return": NORMAL}) == "return":
+        script.add("partition", LEADER, 2 * dice.moment_ns, params=MUTE)
+    else:  # no answer to its requests can precede the news of its successor
+        script.depose(LEADER, dice.short_ns, "partition", shape=MUTE, at_ns=-tuning.IN_FLIGHT_NS)
+        script.writes_in_flight()
     script.probe_all(dice.moment_ns)
     for name in sample(dice.draw, names, tuning.ALTERNATIVES):
         node = scene.take_turns(f"subject of {name}", {script.cluster.follower: MAJOR, LEADER: NORMAL})
         script.act(name, node, at_ns=dice.time(FLASH))
     script.depose(LEADER, SHORT, "pause", at_ns=dice.moment_ns)
+    return script.opening(subject=LEADER, grace_ns=0)
+
+
+def lost_quorum(script: Script) -> Opening:
+    """The leader has no quorum for so long that all its requests time out. They are many, and often large.
+
+    Whatever it has reserved for them must be released, and no late result may go to another request.
+    """
+    scene, dice = script.scene, script.dice
+    length_ns = max(tuning.NO_QUORUM_NS, dice.patience_ns)
+    kind = scene.take_turns("loss", {kind: NORMAL for kind in QUORUM_LOSSES if scene.has(kind)})
+    if kind == "partition":
+        script.add(kind, LEADER, length_ns, params=ISOLATE)
+    else:
+        script.add(kind, group(script.cluster.followers), length_ns)
+    total_bytes = tuning.UNCOMMITTED_BYTES if kind == "partition" else 0  # those writes are discarded, and cost little
+    script.add_uncommitted(LEADER, early=False, writes=tuning.NO_QUORUM_REQUESTS, total_bytes=total_bytes)
+    script.read_at(LEADER, dice.short_ns)
+    script.probe(LEADER, 2 * dice.short_ns, at_ns=length_ns - dice.short_ns)
     return script.opening(subject=LEADER, grace_ns=0)
 
 

@@ -230,6 +230,7 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
         "",
         "long outage",
         "failed snapshot",  # this model's action takes no snapshot
+        "interrupted snapshot",
         "tail behind a snapshot",
     }
 

@@ -395,7 +395,7 @@ def test_steps_of_a_transfer_are_learned_although_it_begins_only_during_the_veri
     storm(BackingOff(SECOND), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)
     (sightings,) = memory.sites["state transfer"]["log:installing snapshot"].values()
     transfers = sum(count for key, count in memory.tried.items() if key.startswith("led to a state"))
-    interrupted = memory.tried.get("transfer in kill sweep", 0)
+    interrupted = sum(memory.tried.get(f"transfer in {test} sweep", 0) for test in ("kill", "sender"))
     assert sightings.nodes >= transfers - interrupted > 0
 
 

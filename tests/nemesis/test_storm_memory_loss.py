@@ -56,7 +56,7 @@ class Appending(Timers):
 
 
 def episodes_of(model, kinds=KINDS):
-    plan = storm(model, 1, offered=kinds, seconds=60)
+    plan = storm(model, 1, offered=kinds, seconds=100)
     ends_ns = {index: time_ns for time_ns, edge, index, *_ in model.rows if edge == "end"}
     begun = defaultdict(list)
     for time_ns, edge, index, kind, nodes, _ in model.rows:

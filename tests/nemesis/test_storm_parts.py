@@ -159,7 +159,9 @@ def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catc
 
 
 @pytest.mark.parametrize("kind", ERRORS)
-def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind):
+def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind, monkeypatch):
+    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)  # no episode is played, so the agenda would never end
+
     def crashes_before_verification(episode):
         return any(fault.kind in CRASHES and fault.trigger for fault in episode.faults + episode.during_recovery)
 
@@ -221,16 +223,16 @@ def test_stimulus_with_operator_actions_leaves_the_agenda_and_is_not_charged_for
     stimuli = {name: STIMULI[name]}
     action = Fault("action", "one", at_ns=0, params={"name": "defragment"})
     episode = Episode((name,), Opening(SECOND, SECOND), (action,), stimulus=name)
-    for _ in range(STIMULI[name].early):
-        assert any(next_on_agenda(scene, stimuli) for _ in range(30))
+    for _ in range(tuning.MOST_TURNS):
+        assert any(next_on_agenda(scene, stimuli) for _ in range(300))
         learn(scene, episode, Outcome(7, name, is_routine=False, operations=5000), [])
-    assert not any(next_on_agenda(scene, stimuli) for _ in range(30))
+    assert not any(next_on_agenda(scene, stimuli) for _ in range(300))
     assert scene.knowledge.cost(name) == tuning.USUAL_COST
 
 
 def test_appends_are_soon_torn_in_a_crash_loop_and_then_recovered_once_more(scene):
     scene.knowledge.add(Memory(reached={WRITE: 100}))
-    (episode,) = [episode for episode in episodes(scene, 40) if "append sweep" in episode.parts]
+    episode, _repetition = [episode for episode in episodes(scene, 200) if "append sweep" in episode.parts]
     cuts = [fault for fault in episode.faults if fault.kind == "power" and fault.name == STRIKE]
     assert len({cut.trigger for cut in cuts}) >= 3
     assert all(cut.trigger.endswith(WRITE) and cut.params["unsynced"] == "torn" for cut in cuts)

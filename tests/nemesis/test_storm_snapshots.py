@@ -59,7 +59,7 @@ def play(scene, stimulus):
 
 
 def swept(scene, test):
-    episodes = (play(scene, TRANSFER) for _ in range(10))
+    episodes = (play(scene, TRANSFER) for _ in range(20))
     return next(episode for episode in episodes if f"{test} sweep" in episode.parts)
 
 
@@ -158,7 +158,7 @@ def test_long_campaign_repeats_the_transfer_sweep_at_growing_intervals():
             begun_at.append(episodes)
         while due_test(scene):
             play(scene, TRANSFER)
-    assert begun_at == [100, 200, 400, 800, 1600]
+    assert begun_at == [100, 400, 800, 1600]
 
 
 def test_one_snapshot_in_a_quiet_period_is_an_accident_if_writes_cause_snapshots():

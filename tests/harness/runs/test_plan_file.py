@@ -104,6 +104,20 @@ def test_other_system_keeps_the_plans_arguments_or_says_what_it_drops(system, ca
     assert noted in capsys.readouterr().err
 
 
+def test_option_may_repeat_what_the_plan_says(system):
+    plan = read_plan(written(system.parent, {"cluster": {"nodes": 5}}), PlanOptions(str(system), nodes=5))
+    assert plan.cluster.nodes == 5
+
+
+@pytest.mark.parametrize("actions", [5, "snapshot"])
+def test_actions_that_are_no_list_are_a_mistake_in_the_system_file(tmp_path, actions):
+    file = tmp_path / "store.py"
+    members = f"actions = {actions!r}\n    command = connect = lambda self, node, cluster: None"
+    file.write_text(f"from harness import System\nclass Store(System):\n    {members}\n")
+    with pytest.raises(UserError, match="actions must list"):
+        plan_for(PlanOptions(str(file)))
+
+
 def test_options_never_silently_contradict_a_plan(system: Path) -> None:
     with pytest.raises(UserError, match="--nodes"):
         read_plan(written(system.parent, {"cluster": {"nodes": 3}}), PlanOptions(str(system), nodes=5))

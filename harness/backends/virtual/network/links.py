@@ -21,6 +21,7 @@ from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.streams import timeval_ns
 from harness.backends.virtual.kernel.tracee import Thread
+from harness.backends.virtual.network.severing import Severing
 from harness.backends.virtual.network.socket_options import Key, Options
 from harness.backends.virtual.network.withholding import Withholding
 from harness.masking import Mask
@@ -73,6 +74,8 @@ class Network:
         """All open sockets, the oldest first."""
         self.withholdings: dict[Withholding, Machine] = {}
         """The active faults that withhold messages, each with their receiver."""
+        self.severings: dict[Severing, Machine] = {}
+        """Likewise, those that wait to break a connection."""
         self.messages = self.bytes = 0
         self.split_share = 0.0
         self.buffer_bytes = 0
@@ -123,6 +126,12 @@ class Network:
         if not source.is_node:
             return None
         return next((one for one, receiver in self.withholdings.items() if receiver is target and one.is_open), None)
+
+    def severings_between(self, source: Machine, target: Machine) -> list[Severing]:
+        """The faults that may break a connection now. Those of clients are spared."""
+        if not source.is_node:
+            return []
+        return [one for one, receiver in self.severings.items() if receiver is target and not one.has_fired]
 
     def split(self, size: int) -> tuple[int, int] | None:
         """Randomly split a TCP message.

@@ -44,6 +44,8 @@ class Transmitter:
         """A segment was lost, and nothing is transmitted until its retry."""
         self._withheld: list[tuple[int, int, Segment]] = []
         """The segments that a fault keeps in the network, each with the times of its ``send`` and of its arrival."""
+        self._is_severed = False
+        """A fault has broken the connection, so no more data arrives."""
 
     def is_idle(self) -> bool:
         return not (self.unsent or self._holds or self._withheld)
@@ -86,11 +88,32 @@ class Transmitter:
                 return
             unsent.popleft()
             self.retry_ns = FIRST_RETRY_NS
+            if (network.severings or self._is_severed) and type(segment) is bytes:
+                segment = self._part_before_break(segment)
+                if not segment:
+                    continue
             arrives_ns = scheduler.now + min(delays)
             if self._withheld or (network.withholdings and self._joins_withholding(segment)):
                 self._withheld.append((sent_ns, arrives_ns, segment))
             else:
                 self._deliver(sent_ns, arrives_ns, segment)
+
+    def _part_before_break(self, data: bytes) -> bytes:
+        """The bytes that the fault ``sever`` lets through. If those are not all, it breaks the connection."""
+        if self._is_severed:
+            return b""
+        sock = self._socket
+        severings = sock.network.severings_between(sock.machine, sock.target)
+        nearest = min(severings, key=lambda severing: severing.room(self), default=None)
+        if nearest is None or nearest.room(self) >= len(data):
+            for severing in severings:
+                severing.count(self, len(data))
+            return data
+        nearest.has_fired = True
+        self._is_severed = True
+        scheduler = sock.machine.scheduler
+        scheduler.at(scheduler.now, self.lose_connection)  # the sender's call must return first
+        return data[: nearest.room(self)]
 
     def _deliver(self, sent_ns: int, arrives_ns: int, segment: Segment) -> None:
         sock = self._socket

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Thread
+from harness.backends.virtual.network.severing import Severing
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import OPEN
 from harness.backends.virtual.network.withholding import Withholding
@@ -157,10 +158,18 @@ def withhold(machine: Machine, params: Params, seed: int) -> Injection:
     yield {"connections": len(withholding.senders)}
 
 
+def sever(machine: Machine, params: Params, seed: int) -> Injection:
+    severing = Severing(int(params["after_bytes"]))
+    machine.network.severings[severing] = machine
+    yield {"severed": 0}
+    del machine.network.severings[severing]
+    yield {"severed": int(severing.has_fired)}
+
+
 OPERATIONS: dict[str, Callable[[Machine, Params, int], Injection]] = {
     function.__name__: function
     for function in (
         *(stutter, hog, starve, stall, pause_process, stutter_process),
-        *(clock_jump, clock_drift, reset, hold, withhold),
+        *(clock_jump, clock_drift, reset, hold, withhold, sever),
     )
 }

@@ -153,6 +153,20 @@ def test_withholding_spares_the_other_direction_and_reports_that_it_had_no_effec
     assert (talking.lines(0)[-1], talking.lines(1)) == ("b", ["a 0"])
 
 
+@pytest.mark.parametrize(("after_bytes", "received"), [(2, ["ab"]), (3, ["abc"]), (4, ["abc", "d"])])
+def test_severed_connection_delivers_exactly_its_bytes_and_resets_the_sender(cluster, after_bytes, received):
+    cluster.start(0, "serve")
+    cluster.advance(0.1)
+    cluster.simulation.inject(7, "sever", [0], {"after_bytes": after_bytes}, 1)
+    cluster.simulation.inject(8, "sever", [0], {"after_bytes": 5}, 1)
+    cluster.start(1, "ask", "abc", "def")
+    assert cluster.finish(1)[-1] == "ECONNRESET"
+    cluster.advance(0.1)
+    assert cluster.lines(0)[1:] == received
+    assert cluster.simulation.undo(7) == {"n1": {"severed": 1}}
+    assert cluster.simulation.undo(8) == {"n1": {"severed": 0}}
+
+
 def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(cluster):
     clocks = "time.sleep(10) or (round(time.time() - 1767225600), round(time.monotonic() - 1000))"
     cluster.simulation.inject(0, "clock_jump", [0], {"offset_ns": -5 * 10**9}, 0)

@@ -1,0 +1,65 @@
+"""Breaks connections amid a message, while both ends stay up.
+
+The sender does not know what has arrived, and the receiver holds a fragment. A crash would clear the state of one of them,
+and a partition mostly only delays the message.
+"""
+
+from nemesis.aliases import LEADER
+from nemesis.plan import SECOND
+from nemesis.storm import tuning
+from nemesis.storm.compaction import compacting_action
+from nemesis.storm.effects import transfer_announcements
+from nemesis.storm.episode import TRAP, Opening
+from nemesis.storm.kinds import SEVER
+from nemesis.storm.script import Script
+from nemesis.storm.sizes import value_bytes
+from nemesis.storm.tuning import NORMAL, SHORT
+
+
+def broken_connections(script: Script) -> Opening:
+    """Every node takes writes, and loses connections that carry them or their answers."""
+    scene, dice = script.scene, script.dice
+    length_ns = 2 * dice.short_ns
+    load = tuning.PATIENT_WRITES
+    size = 0
+    if scene.take_turns("values", {"large": NORMAL, "short": NORMAL}) == "large":
+        writes = len(script.cluster.members) * load["per_second"] * length_ns / SECOND
+        size = value_bytes(scene, writes, max(tuning.BATCH_BYTES))
+    script.fix_message_delay()
+    script.surge("all", length_ns, params={**load, "together": min(tuning.WRITES_TOGETHER), "value_bytes": size})
+    for node in script.cluster.members:
+        for at_ns in (dice.within(dice.short_ns), dice.short_ns):
+            after_bytes = 1 + dice.within(size or min(tuning.SEVERED_BYTES))
+            script.add(SEVER, node, length_ns - at_ns, at_ns=at_ns, params={"after_bytes": after_bytes})
+    return script.opening(grace_ns=0)
+
+
+def sever_transfer(script: Script, transfer: Opening) -> None:
+    """The size of the snapshot is unknown, so each of the follower's connections gets further than the one before.
+
+    If an action allows it, the leader has a newer snapshot for its next attempt.
+    """
+    dice = script.dice
+    length_ns = transfer.grace_ns + dice.patience_ns
+    for least_bytes in tuning.SEVERED_BYTES:
+        after_bytes = least_bytes + dice.within(least_bytes)
+        script.add(SEVER, transfer.subject, length_ns, at_ns=transfer.strike_ns, params={"after_bytes": after_bytes})
+    if compaction := compacting_action(script.scene):
+        for at_ns in range(transfer.grace_ns, length_ns, dice.failover_ns):
+            script.act(compaction, LEADER, at_ns=transfer.strike_ns + at_ns)
+
+
+def lose_sender(script: Script, transfer: Opening) -> None:
+    """The leader crashes amid the transfer. Its successor sends another snapshot to a node that has a part of the first."""
+    dice = script.dice
+    sending, receiving = transfer_announcements(script.scene.knowledge)
+    begun = [*sending, *receiving][0]
+    # Otherwise a sender that awaits no acknowledgements would be done at once.
+    after_bytes = int(dice.log_uniform(*tuning.SEVERED_BYTES[-2:]))
+    length_ns = transfer.grace_ns + dice.moment_ns
+    script.add(SEVER, transfer.subject, length_ns, at_ns=transfer.strike_ns, params={"after_bytes": after_bytes})
+    script.depose(LEADER, SHORT, "kill", on=begun, at_ns=transfer.strike_ns, after_ns=tuning.IN_FLIGHT_NS, name=TRAP)
+    if compaction := compacting_action(script.scene):
+        for node in script.cluster.followers:
+            if node != transfer.subject:
+                script.act(compaction, node, at_ns=transfer.strike_ns)

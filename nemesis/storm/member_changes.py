@@ -1,0 +1,65 @@
+"""Changes the members while a follower is away, so that it must learn of that from a snapshot."""
+
+from nemesis.storm.compaction import compacting_action
+from nemesis.storm.kinds import ACTION
+from nemesis.storm.parts import Trait
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import Script
+from nemesis.storm.tuning import CENTRAL, FLASH, MAJOR, NEVER, NORMAL, SMALLEST_CLUSTER
+
+
+def change_members(script: Script, absent: str) -> str:
+    """Add or remove a member at the start of an outage.
+
+    That member may be the absent node itself, as when a node joins a cluster. Returns the kind of change.
+    """
+    scene, cluster, dice = script.scene, script.cluster, script.dice
+    additions = scene.offer.additions()
+    if not additions or not scene.has(ACTION) or Trait.LAGGING in scene.traits:
+        return "none"
+    change = _choose_change(scene)
+    if change == "none":
+        return change
+    addition = dice.pick(list(additions))
+    others = [node for node in cluster.followers if node != absent]
+    if change == "remove":
+        for number, node in enumerate(others[: len(cluster.members) - SMALLEST_CLUSTER]):
+            script.act(additions[addition], node, at_ns=number * dice.moment_ns + dice.time(FLASH))
+        return change
+    if change == "rejoin":
+        script.act(additions[addition], absent, at_ns=dice.time(FLASH))
+        script.act(addition, absent, at_ns=dice.moment_ns)
+        return change
+    node = absent if change == "join" else dice.pick(others)
+    if cluster.removed and change == "add":
+        node = dice.pick(cluster.removed)
+    else:
+        script.act(additions[addition], node, at_ns=-2 * dice.short_ns)
+    compaction = compacting_action(scene)
+    if change == "join" and compaction:
+        # Otherwise the crash may make it forget its removal, and it returns to the members that it knows.
+        script.act(compaction, node, at_ns=-dice.short_ns)
+    script.act(addition, node, at_ns=dice.time(FLASH))
+    return change
+
+
+def _choose_change(scene: Scene) -> str:
+    cluster = scene.cluster
+    can_join = len(cluster.members) >= SMALLEST_CLUSTER and Trait.UNDISTURBED not in scene.traits
+    can_shrink = len(cluster.members) > SMALLEST_CLUSTER
+    if Trait.REMOVAL in scene.traits:
+        return "remove" if can_shrink else "rejoin"
+    if Trait.CHANGES_MEMBERS in scene.traits:
+        return "add" if can_shrink or cluster.removed else "join"
+    if Trait.SWEPT in scene.traits:
+        return "none"
+    changes = {
+        "add": CENTRAL if can_shrink or cluster.removed else NEVER,
+        "remove": NORMAL if can_shrink else NEVER,
+        "join": MAJOR if can_join else NEVER,
+        "rejoin": NORMAL if can_join else NEVER,
+        "none": MAJOR,
+    }
+    # A restart reads the members from the disk again, so the episodes without further faults suit this best.
+    is_best_chance = Trait.UNDISTURBED in scene.traits and changes["add"]
+    return "add" if is_best_chance else scene.choose("members", changes)

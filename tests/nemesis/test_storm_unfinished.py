@@ -1,0 +1,159 @@
+"""The search notices when a stimulus stops short, and tests what nodes do with work that they cannot finish."""
+
+from dataclasses import replace
+
+import msgspec
+import pytest
+
+from nemesis.faults import KINDS
+from nemesis.plan import SECOND
+from nemesis.storm import composer
+from nemesis.storm.agenda import next_on_agenda
+from nemesis.storm.early_sweeps import EARLY_SWEEPS
+from nemesis.storm.effects import completion, never_seen, note_effect
+from nemesis.storm.memory import Memory
+from nemesis.storm.parts import Trait
+from nemesis.storm.promotion import among_former_members
+from nemesis.storm.scene import Cluster
+from nemesis.storm.sizes import note_trial
+from nemesis.storm.stimuli import STIMULI, stimuli_for
+from tests.nemesis.test_storm import Model, storm
+from tests.nemesis.test_storm_memory_loss import Appending, episodes_of, first
+from tests.nemesis.test_storm_snapshots import SAVE, end_ns, of_kind, play, scene_with, swept, targets_of
+
+
+def with_large_values(scene, *kinds):
+    note_trial(scene.knowledge, 65_536, accepted=True)
+    offer = msgspec.structs.replace(scene.offer, max_value_bytes=65_536, log_events=("elected",))
+    return replace(scene, offer=offer, kinds={**scene.kinds, **dict.fromkeys(kinds, 1.0)})
+
+
+def test_stimulus_whose_disk_errors_hit_nothing_is_reported(monkeypatch):
+    monkeypatch.setattr(KINDS["disk_full"].steps, "took_effect", lambda targets, evidence: False)
+    memory = Memory()
+    storm(Model(), 1, offered=("kill", "disk_full"), seconds=30, known=memory)
+    reported = " ".join(never_seen(memory))
+    assert "needed disk fails" in reported
+    assert "restart" not in reported
+
+
+def test_stimulus_whose_triggers_never_fire_is_reported():
+    class NeverReelects(Model):
+        def _reach(self, scheduler, node, sites):
+            pass
+
+    memory = Memory(election_votes={"log:a line that never comes": 1000})
+    storm(NeverReelects(), 1, offered=("partition", "power"), seconds=60, known=memory)
+    assert "forgotten vote" in " ".join(never_seen(memory))
+
+
+@pytest.mark.parametrize(("outcomes", "is_due"), [([True], False), ([False], True), ([False, False], False)])
+def test_incomplete_turn_is_repeated_once(outcomes, is_due):
+    scene = scene_with()
+    for worked in outcomes:
+        scene.knowledge.note_cost("hung start", 1000)
+        note_effect(scene.knowledge, completion("hung start"), worked=worked)
+    assert any(next_on_agenda(scene, {"hung start": STIMULI["hung start"]}) for _ in range(20)) == is_due
+
+
+@pytest.mark.parametrize(("cost", "turns"), [(1000, 1), (200, 3), (1, 5)])
+def test_cheaper_test_gets_more_turns(cost, turns):
+    scene = scene_with()
+    for _ in range(200):
+        if next_on_agenda(scene, {"hung start": STIMULI["hung start"]}):
+            scene.knowledge.note_cost("hung start", cost)
+    assert scene.knowledge.total_cost("hung start") == cost * turns
+
+
+@pytest.mark.parametrize("working", ["quick", "patient"])
+def test_comeback_settles_on_the_pace_that_works(working):
+    scene = with_large_values(scene_with("backup"))
+    paces = []
+    for _ in range(20):
+        paces.append(play(scene, "comeback").opening.variant)
+        note_effect(scene.knowledge, completion("comeback", paces[-1]), worked=paces[-1] == working)
+    assert paces.count(working) > 14
+
+
+def test_leader_without_a_quorum_gets_requests_then_leads_again_and_only_then_restarts():
+    episodes = episodes_of(Appending(careless=False))
+    lost = first(episodes, "lost quorum")
+    promotion, recovery = episodes[episodes.index(lost) + 1 :][:2]
+    (cut,), requests = lost.of_kind("partition"), lost.of_kind("surge")[0]
+    assert cut.nodes == requests.nodes == {lost.leader}
+    assert cut.end_ns - requests.end_ns > 5 * SECOND
+    assert promotion.elections[-1][1] == lost.leader
+    assert [fault.nodes for fault in recovery.faults] == [{lost.leader}]
+
+
+def test_large_snapshot_is_severed_at_growing_offsets_once_the_follower_returns():
+    episode = swept(with_large_values(scene_with(), "sever"), "sever")
+    (down,), breaks = of_kind(episode, "kill"), of_kind(episode, "sever")
+    assert of_kind(episode, "surge")[0].params["value_bytes"] > 1000
+    assert {(fault.target, fault.at_ns) for fault in breaks} == {(down.target, end_ns(down))}
+    offsets = [fault.params["after_bytes"] for fault in breaks]
+    assert min(offsets) < 1000 < 30_000 < max(offsets)
+
+
+def test_sender_is_killed_when_the_transfer_has_begun():
+    down, sender = of_kind(swept(scene_with(), "sender"), "kill")
+    assert (sender.target, sender.trigger, sender.wait_ns) == ("agent:@leader", "log:installing snapshot", end_ns(down))
+
+
+def test_connections_to_every_node_break_within_a_large_value():
+    episode = play(with_large_values(scene_with(), "sever"), "broken connections")
+    (writes,), breaks = of_kind(episode, "surge"), of_kind(episode, "sever")
+    assert len({fault.target for fault in breaks}) == 3
+    assert all(fault.params["after_bytes"] <= writes.params["value_bytes"] for fault in breaks)
+    assert all(writes.at_ns <= fault.at_ns < end_ns(writes) for fault in breaks)
+
+
+@pytest.mark.parametrize(("size", "actions"), [(3, ["remove", "add"]), (5, ["remove", "remove"])])
+def test_members_are_removed_while_the_follower_is_down(size, actions):
+    episode = swept(replace(scene_with("add", "remove"), cluster=Cluster(size)), "removal")
+    (down,), changes = of_kind(episode, "kill"), of_kind(episode, "action")
+    assert [change.params["name"] for change in changes] == actions
+    assert all(down.at_ns < change.at_ns < end_ns(down) for change in changes)
+    assert all((change.target == down.target) == (size == 3) for change in changes)
+
+
+def test_node_is_left_with_the_removed_ones_until_they_could_have_a_leader():
+    scene = replace(scene_with(), cluster=Cluster(5, ["@follower3", "@follower4"]))
+    cut, requests = among_former_members(scene, "@follower1").faults
+    assert targets_of(cut) == {"@follower1", "@follower3", "@follower4"}
+    assert scene.dice.failover_ns < requests.at_ns < end_ns(cut)
+
+
+def test_follower_misses_over_four_mebibytes_but_only_at_the_end_of_a_run():
+    scene = with_large_values(scene_with())
+    assert "huge batch" not in scene.weights(STIMULI)
+    episode = play(scene.having(Trait.RUN_ENDS), "huge batch")
+    (writes,), (down,) = of_kind(episode, "surge"), of_kind(episode, "kill")
+    assert writes.params["together"] * writes.params["value_bytes"] > 4 << 20
+    assert end_ns(writes) < end_ns(down)
+
+
+def test_each_node_is_killed_at_another_step_of_its_snapshot():
+    kills = of_kind(play(scene_with("snapshot"), "interrupted snapshot"), "kill")
+    _, nodes, steps = zip(*(kill.trigger.split(" ", 2) for kill in kills), strict=True)
+    assert len(set(nodes)) == 3
+    assert set(steps) == set(SAVE)
+
+
+def test_writes_during_a_disk_error_need_new_pages():
+    episode = play(with_large_values(scene_with("backup")), "needed disk fails")
+    (error,) = [fault for fault in of_kind(episode, "io_error") if fault.name == "stimulus"]
+    writes = [surge for surge in of_kind(episode, "surge") if surge.at_ns == error.at_ns]
+    assert max(surge.params.get("value_bytes", 0) for surge in writes) > 4096
+
+
+def test_subject_and_leader_each_lose_power_at_their_first_sync_in_an_action(monkeypatch):
+    scene = with_large_values(scene_with("transfer"), "power")
+    scene.knowledge.add(Memory(observed={"action transfer": 1}))
+    monkeypatch.setattr(composer, "next_on_agenda", lambda scene, stimuli: "action sweep")
+    triggers = []
+    while EARLY_SWEEPS["action sweep"].due_site(scene, stimuli_for(scene)):
+        action, cut = composer.compose(scene).faults
+        assert (action.target, action.at_ns, cut.kind) == ("agent:@follower1", cut.wait_ns, "power")
+        triggers.append(cut.trigger)
+    assert triggers == ["agent @follower1 synced", "agent @leader synced"]
