@@ -137,8 +137,15 @@ SEVER = Kind(
     "sever",
     "simulation",
     "Breaks the first TCP connection on which another node sends more than `after_bytes` to the target. The target "
-    "reads those bytes and then the end of the stream, and the sender gets a reset. In virtual time only.",
+    "gets those bytes, and the sender gets a reset. In virtual time only.",
     "break a connection to {targets} after {after_bytes} bytes",
-    {"after_bytes": ParameterSpec(100, 0, 1 << 40, about="how many more bytes the connection delivers")},
+    {
+        "after_bytes": ParameterSpec(100, 0, 1 << 40, about="how many more bytes the connection delivers"),
+        "then": ParameterSpec(
+            "end",
+            choices=("end", "silence"),
+            about="what the target reads after them: the end of the stream, or nothing",
+        ),
+    },
     steps=Sever(),
 )

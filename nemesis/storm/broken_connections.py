@@ -11,6 +11,7 @@ from nemesis.storm.compaction import compacting_action
 from nemesis.storm.effects import transfer_announcements
 from nemesis.storm.episode import TRAP, Opening
 from nemesis.storm.kinds import SEVER
+from nemesis.storm.parameters import Parameters
 from nemesis.storm.script import Script
 from nemesis.storm.sizes import value_bytes
 from nemesis.storm.tuning import NORMAL, SHORT
@@ -42,11 +43,15 @@ def sever_transfer(script: Script, transfer: Opening) -> None:
     dice = script.dice
     length_ns = transfer.grace_ns + dice.patience_ns
     for least_bytes in tuning.SEVERED_BYTES:
-        after_bytes = least_bytes + dice.within(least_bytes)
-        script.add(SEVER, transfer.subject, length_ns, at_ns=transfer.strike_ns, params={"after_bytes": after_bytes})
+        _sever(script, transfer, length_ns, least_bytes, then="end")
     if compaction := compacting_action(script.scene):
         for at_ns in range(transfer.grace_ns, length_ns, dice.failover_ns):
             script.act(compaction, LEADER, at_ns=transfer.strike_ns + at_ns)
+
+
+def _sever(script: Script, transfer: Opening, length_ns: int, least_bytes: int, *, then: str) -> None:
+    params: Parameters = {"after_bytes": least_bytes + script.dice.within(least_bytes), "then": then}
+    script.add(SEVER, transfer.subject, length_ns, at_ns=transfer.strike_ns, params=params)
 
 
 def lose_sender(script: Script, transfer: Opening) -> None:
@@ -54,11 +59,11 @@ def lose_sender(script: Script, transfer: Opening) -> None:
     dice = script.dice
     sending, receiving = transfer_announcements(script.scene.knowledge)
     begun = [*sending, *receiving][0]
-    # Otherwise a sender that awaits no acknowledgements would be done at once.
-    after_bytes = int(dice.log_uniform(*tuning.SEVERED_BYTES[-2:]))
-    length_ns = transfer.grace_ns + dice.moment_ns
-    script.add(SEVER, transfer.subject, length_ns, at_ns=transfer.strike_ns, params={"after_bytes": after_bytes})
-    script.depose(LEADER, SHORT, "kill", on=begun, at_ns=transfer.strike_ns, after_ns=tuning.IN_FLIGHT_NS, name=TRAP)
+    # The connection breaks first, because a sender that awaits no acknowledgements would be done at once.
+    kind = script.scene.kind("power") or "kill"
+    then = "silence" if kind == "power" else "end"
+    _sever(script, transfer, transfer.grace_ns + dice.moment_ns, tuning.BYTES_BEFORE_CRASH, then=then)
+    script.depose(LEADER, SHORT, kind, on=begun, at_ns=transfer.strike_ns, after_ns=tuning.IN_FLIGHT_NS, name=TRAP)
     if compaction := compacting_action(script.scene):
         for node in script.cluster.followers:
             if node != transfer.subject:

@@ -40,7 +40,9 @@ def snapshot_steps(scene: Scene) -> list[str]:
     own = [site for site in own if knowledge.reach(context, site) > EVENLY]
     if action:  # the action mostly finds too short a log to remove anything, which a surge shows
         own += [site for site in knowledge.sites_in(SURGE) if site not in own and knowledge.reach(SURGE, site) > EVENLY]
-    return [site for site in own if site.startswith(FILE) and not risk_of(site) and site not in routine]
+    steps = [site for site in own if site.startswith(FILE) and not risk_of(site) and site not in routine]
+    # A surge also rotates the log, so the files that are named like snapshots come first.
+    return sorted(steps, key=lambda step: not STATE_WORDS.search(step))
 
 
 def _is_caused(roles: Roles) -> bool:

@@ -141,7 +141,7 @@ def _batch(script: Script, writes: int, total_bytes: float, *, is_missed: bool) 
     script.surge(LEADER, tuning.BURST_NS, params=load)
     if len(script.cluster.members) < SMALLEST_CLUSTER or not is_missed:
         return script.opening(window_ns=tuning.BURST_NS)
-    away_ns = tuning.BURST_NS + dice.moment_ns + dice.time(BRIEF)
+    away_ns = tuning.BURST_NS + 2 * dice.short_ns + dice.time(BRIEF)  # the leader may sync each write by itself
     node = script.cluster.follower
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)  # a connection would keep the messages apart
     script.take_away(node, away_ns, scene.crash_kind() if is_down else None)

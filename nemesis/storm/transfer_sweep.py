@@ -18,7 +18,7 @@ from nemesis.storm.old_messages import overtaken_snapshot
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
-from nemesis.storm.slow_snapshot import can_slow_snapshot, with_slow_snapshot
+from nemesis.storm.slow_snapshot import can_slow_snapshot, slow_down_sender, with_slow_snapshot
 from nemesis.storm.traps import own_steps, traps_at
 from nemesis.storm.tuning import FIRST_SWEEP_ROUND
 
@@ -26,9 +26,11 @@ MEMBER = "member"
 _LATE_REQUEST = "late request"
 _REMOVAL = "removal"
 _SENDER = "sender"
-_TESTS = ("kill", MEMBER, SEVER, WITHHOLD, STALL, "io_error", _REMOVAL, _SENDER, _LATE_REQUEST)
+_BUSY_SENDER = "busy sender"
+_TESTS = ("kill", MEMBER, SEVER, WITHHOLD, STALL, "io_error", _REMOVAL, _SENDER, _BUSY_SENDER, _LATE_REQUEST)
 """For ``MEMBER`` and ``_REMOVAL``, the members change while the follower is away. ``SEVER`` breaks the connections of
-the transfer, and ``_SENDER`` kills the leader during it. ``STALL`` holds up the follower's own snapshot.
+the transfer, and ``_SENDER`` crashes the leader during it. ``STALL`` holds up the follower's own snapshot, and
+``_BUSY_SENDER`` the leader's.
 With ``WITHHOLD``, an old snapshot follows the transfer, and with ``_LATE_REQUEST`` requests that the new one contains.
 A fault of another kind hits the follower at each of its steps."""
 _TRAITS = {
@@ -63,7 +65,7 @@ def _tries(knowledge: Knowledge, test: str) -> int:
 def _is_possible(scene: Scene, test: str) -> bool:
     if test in (MEMBER, _REMOVAL):
         return scene.has(ACTION) and bool(scene.offer.additions())
-    if test == STALL:
+    if test in (STALL, _BUSY_SENDER):
         return can_slow_snapshot(scene)
     if test in (WITHHOLD, SEVER):
         return scene.has(test)
@@ -88,7 +90,12 @@ def with_test(episode: Episode, scene: Scene, test: str) -> Episode:
         return with_slow_snapshot(episode, scene)
     if test == WITHHOLD:
         return _with_old_snapshot(episode, scene)
-    additions = {SEVER: sever_transfer, _SENDER: lose_sender, _LATE_REQUEST: _late_requests}
+    additions = {
+        SEVER: sever_transfer,
+        _SENDER: lose_sender,
+        _BUSY_SENDER: slow_down_sender,
+        _LATE_REQUEST: _late_requests,
+    }
     if test in additions:
         script = Script(scene, STIMULUS)
         additions[test](script, episode.opening)

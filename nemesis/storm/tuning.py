@@ -159,6 +159,7 @@ HUGE_BATCH_BYTES = 4_700_000  # above the usual limits of a message, which are 1
 UNCOMMITTED_BYTES = 1_500_000
 PAGE_SPANNING_BYTES = 5000
 SEVERED_BYTES = (300, 5000, 40_000)  # at least, and at most twice that
+BYTES_BEFORE_CRASH = 1000  # likewise; more than a greeting, and less than most snapshots
 SHORTEST_HOLD_NS = 8 * SECOND
 NO_QUORUM_NS = 5500 * MILLISECOND  # outlasts the usual timeouts of requests
 NO_QUORUM_REQUESTS = 150

@@ -100,6 +100,14 @@ def test_sender_is_killed_when_the_transfer_has_begun():
     assert (sender.target, sender.trigger, sender.wait_ns) == ("agent:@leader", "log:installing snapshot", end_ns(down))
 
 
+def test_follower_is_kept_away_until_the_leader_is_held_in_its_next_snapshot():
+    episode = swept(scene_with(), "busy sender")
+    (down,), (cut,), (stall,) = (of_kind(episode, kind) for kind in ("kill", "partition", "stall"))
+    assert stall.trigger == "agent @leader file:sync snap.tmp"
+    assert (cut.target, cut.until) == (down.target, f"fault:{stall.name}")
+    assert cut.at_ns < end_ns(down)
+
+
 def test_connections_to_every_node_break_within_a_large_value():
     episode = play(with_large_values(scene_with(), "sever"), "broken connections")
     (writes,), breaks = of_kind(episode, "surge"), of_kind(episode, "sever")

@@ -6,7 +6,9 @@ from collections import Counter
 class Severing:
     """Counts the bytes of each connection, until one of them exceeds the limit."""
 
-    def __init__(self, after_bytes: int) -> None:
+    def __init__(self, after_bytes: int, *, is_silent: bool) -> None:
+        self.is_silent = is_silent
+        """Whether the receiver never learns of the break, unless it sends something."""
         self.has_fired = False
         self._after_bytes = after_bytes
         self._carried: Counter[object] = Counter()

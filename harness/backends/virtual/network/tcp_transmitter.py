@@ -8,6 +8,7 @@ from typing import Protocol
 
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.network.links import CLOSE, Network
+from harness.backends.virtual.network.severing import Severing
 from harness.backends.virtual.network.tcp_segments import FIN, Segment
 from nemesis.faults.messages import CLIENTS
 
@@ -44,8 +45,8 @@ class Transmitter:
         """A segment was lost, and nothing is transmitted until its retry."""
         self._withheld: list[tuple[int, int, Segment]] = []
         """The segments that a fault keeps in the network, each with the times of its ``send`` and of its arrival."""
-        self._is_severed = False
-        """A fault has broken the connection, so no more data arrives."""
+        self._severed_by: Severing | None = None
+        """The fault that has broken the connection, so no more data arrives."""
 
     def is_idle(self) -> bool:
         return not (self.unsent or self._holds or self._withheld)
@@ -88,7 +89,9 @@ class Transmitter:
                 return
             unsent.popleft()
             self.retry_ns = FIRST_RETRY_NS
-            if (network.severings or self._is_severed) and type(segment) is bytes:
+            if self._severed_by and self._severed_by.is_silent and segment == FIN:
+                continue
+            if (network.severings or self._severed_by) and type(segment) is bytes:
                 segment = self._part_before_break(segment)
                 if not segment:
                     continue
@@ -100,7 +103,7 @@ class Transmitter:
 
     def _part_before_break(self, data: bytes) -> bytes:
         """The bytes that the fault ``sever`` lets through. If those are not all, it breaks the connection."""
-        if self._is_severed:
+        if self._severed_by:
             return b""
         sock = self._socket
         severings = sock.network.severings_between(sock.machine, sock.target)
@@ -110,7 +113,7 @@ class Transmitter:
                 severing.count(self, len(data))
             return data
         nearest.has_fired = True
-        self._is_severed = True
+        self._severed_by = nearest
         scheduler = sock.machine.scheduler
         scheduler.at(scheduler.now, self.lose_connection)  # the sender's call must return first
         return data[: nearest.room(self)]

@@ -159,7 +159,7 @@ def withhold(machine: Machine, params: Params, seed: int) -> Injection:
 
 
 def sever(machine: Machine, params: Params, seed: int) -> Injection:
-    severing = Severing(int(params["after_bytes"]))
+    severing = Severing(int(params["after_bytes"]), is_silent=params["then"] == "silence")
     machine.network.severings[severing] = machine
     yield {"severed": 0}
     del machine.network.severings[severing]

@@ -157,14 +157,23 @@ def test_withholding_spares_the_other_direction_and_reports_that_it_had_no_effec
 def test_severed_connection_delivers_exactly_its_bytes_and_resets_the_sender(cluster, after_bytes, received):
     cluster.start(0, "serve")
     cluster.advance(0.1)
-    cluster.simulation.inject(7, "sever", [0], {"after_bytes": after_bytes}, 1)
-    cluster.simulation.inject(8, "sever", [0], {"after_bytes": 5}, 1)
+    cluster.simulation.inject(7, "sever", [0], {"after_bytes": after_bytes, "then": "end"}, 1)
+    cluster.simulation.inject(8, "sever", [0], {"after_bytes": 5, "then": "end"}, 1)
     cluster.start(1, "ask", "abc", "def")
     assert cluster.finish(1)[-1] == "ECONNRESET"
     cluster.advance(0.1)
     assert cluster.lines(0)[1:] == received
     assert cluster.simulation.undo(7) == {"n1": {"severed": 1}}
     assert cluster.simulation.undo(8) == {"n1": {"severed": 0}}
+
+
+@pytest.mark.parametrize(("then", "is_served"), [("end", True), ("silence", False)])
+def test_receiver_keeps_waiting_on_a_silently_severed_connection(talking, then, is_served):
+    talking.simulation.inject(7, "sever", [0], {"after_bytes": 0, "then": then}, 1)
+    assert talking.finish(1) == ["a 0", "ECONNRESET"]
+    talking.start(1, "ask", "next")
+    talking.advance(5)
+    assert ("next" in talking.lines(0)) == is_served
 
 
 def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(cluster):
