@@ -35,7 +35,8 @@ def test_the_power_is_cut_between_a_write_and_its_sync(tmp_path: Path) -> None:
     program = disk.program(lambda: append_and_sync(9))
     seen = []
     while not seen or seen[-1] != ("appended", 3):
-        disk.control.release_hold()
+        if seen:  # otherwise this could release the first write, and the program would stay one step ahead
+            disk.control.release_hold()
         event = disk.next_event()
         seen.append((event.kind, event.number))
         assert event.file == "log"
