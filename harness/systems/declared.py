@@ -109,7 +109,7 @@ def _invalid_lists(system: System) -> Iterator[str]:
     yield from _invalid_choices("corruptions", system.corruptions, DAMAGE.choices)
     if not system.corruptions:
         yield 'corruptions must not be empty; the default is ("bit",)'
-    if isinstance(system.actions, str) or not isinstance(system.actions, Iterable):
+    if not isinstance(system.actions, Iterable):  # a single name works in written plans, so it stays allowed
         yield f'actions must list the names of methods, such as ("snapshot",), not {system.actions!r}'
     if not isinstance(system.undoes, dict):
         yield 'undoes must be a dict from an action to the one that it undoes, such as {"rejoin": "decommission"}'

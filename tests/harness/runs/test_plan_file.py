@@ -109,7 +109,7 @@ def test_option_may_repeat_what_the_plan_says(system):
     assert plan.cluster.nodes == 5
 
 
-@pytest.mark.parametrize("actions", [5, "snapshot"])
+@pytest.mark.parametrize("actions", [5, None])
 def test_actions_that_are_no_list_are_a_mistake_in_the_system_file(tmp_path, actions):
     file = tmp_path / "store.py"
     members = f"actions = {actions!r}\n    command = connect = lambda self, node, cluster: None"
