@@ -137,7 +137,7 @@ class Outline:
 
 
 def _due(scene: Scene, stimuli: Mapping[str, Stimulus]) -> tuple[str, Sweep | None]:
-    """What takes precedence over a free choice: the name of an entry on the agenda or "", and a sweep or None."""
+    """Return the agenda's next entry or "", and a due sweep or None. Both take precedence over a free choice."""
     if survey := due_survey(scene, stimuli):
         return survey, None
     simple = predictable(stimuli)
