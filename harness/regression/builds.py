@@ -57,7 +57,7 @@ class Place(NamedTuple):
     def environment(self) -> dict[str, str]:
         """A search path keeps its entries after their counterparts, for untracked tools such as those in `.venv`."""
         if self.tree == self.original:
-            return dict(os.environ)
+            return git_environment()
         variables = git_environment() | {"PWD": str(self.directory)}
         for name in variables.keys() & SEARCH_PATHS:
             entries = variables[name].split(os.pathsep)
@@ -104,23 +104,14 @@ class PrivateTree(AbstractContextManager["PrivateTree"]):
 
     def build(self, commit: Commit, log: Path) -> None:
         """Check the commit out, and run the build command. Raises BuildFailed."""
-        if self._build is not None:
-            self._point_git_at(commit)
-        check_out(self._repository, commit, self.place.tree)
+        try:
+            check_out(self._repository, commit, self.place.tree)
+        except UserError as error:
+            raise BuildFailed(f"it cannot be checked out: {error}") from error
         self.place.directory.mkdir(parents=True, exist_ok=True)
         self._add_system_file(commit)
         if self._build is not None:
             run_build(self._build, self.place, log)
-
-    def _point_git_at(self, commit: Commit) -> None:
-        """Give the tree a repository of its own, for builds that call `git describe` or `git submodule`."""
-        tree = self.place.tree
-        with suppress(UserError):  # a partial or shallow clone may not lend its objects, and few builds need them
-            if not tree.exists():
-                self._repository.git("clone", "--quiet", "--shared", "--no-checkout", ".", str(tree))
-            variables = {"GIT_DIR": str(tree / ".git")}
-            Repository(tree).git("update-ref", "--no-deref", "HEAD", commit.hash, variables=variables)
-            Repository(tree).git("read-tree", commit.hash, variables=variables)
 
     def _add_system_file(self, commit: Commit) -> None:
         """A commit from before the system file gets today's."""

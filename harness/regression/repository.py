@@ -1,15 +1,19 @@
-"""Reads a git repository. Nothing here changes its working tree, index or references."""
+"""Reads a git repository. Nothing here changes its working tree, index, objects or references, or runs its hooks."""
 
-import subprocess
+import os
+import shutil
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Self
 
 import msgspec
 
 from harness.errors import UserError
-from harness.runs.record.own_commit import git_environment
+from harness.regression.git_command import reading_environment, records, run_git, submodule_commits
+from harness.temporary import TemporaryDirectory
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -26,6 +30,8 @@ class Commit(msgspec.Struct, frozen=True):
 @dataclass(frozen=True)
 class Repository:
     top: Path
+    is_bare: bool = False
+    """Whether ``top`` is a git directory, such as that of a submodule which is no longer checked out."""
 
     @classmethod
     def around(cls, directory: Path) -> Self | None:
@@ -36,17 +42,62 @@ class Repository:
             return None
         return repository if repository.find("HEAD") else None
 
-    def git(self, *arguments: str, variables: Mapping[str, str] | None = None) -> str:
+    def git(self, *arguments: str, variables: Mapping[str, str] | None = None, stdin: str = "") -> str:
         """Run git and return what it printed. Raises UserError if it fails."""
-        command = ["git", "-C", str(self.top), "--no-optional-locks", *arguments]
-        environment = git_environment() | dict(variables or {})
+        environment = self._environment() | dict(variables or {})
+        if not self._is_partial:
+            return run_git(self.top, arguments, environment, stdin)
+        # Merely reading a partial clone downloads objects, which must go elsewhere.
+        with TemporaryDirectory() as objects:
+            (objects / "info").mkdir()
+            (objects / "info/alternates").write_bytes(bytes(self.common_directory / "objects"))
+            return run_git(self.top, arguments, environment | {"GIT_OBJECT_DIRECTORY": str(objects)}, stdin)
+
+    def _environment(self) -> dict[str, str]:
+        environment = reading_environment()
+        if self.is_bare:  # its settings may name a working tree that is gone
+            environment |= {"GIT_DIR": str(self.top), "GIT_WORK_TREE": str(self.top)}
+        return environment
+
+    @cached_property
+    def _is_partial(self) -> bool:
+        return bool(self.settings(r"^remote\..*\.promisor$|^extensions\.partialclone$"))
+
+    @cached_property
+    def common_directory(self) -> Path:
+        """The git directory that linked worktrees share."""
+        return (self.top / run_git(self.top, ["rev-parse", "--git-common-dir"], self._environment())).resolve()
+
+    @cached_property
+    def _own_directory(self) -> Path:
+        return Path(self.git("rev-parse", "--absolute-git-dir"))
+
+    def settings(self, pattern: str) -> list[tuple[str, str]]:
+        """The keys that match a regular expression, and their values. A later one overrides an earlier one."""
         try:
-            done = subprocess.run(command, env=environment, capture_output=True, check=False)
-        except FileNotFoundError:
-            raise UserError("git is not installed; install it to compare revisions") from None
-        if done.returncode:
-            raise UserError(f"git {arguments[0]} failed in {self.top}: {done.stderr.decode(errors='replace').strip()}")
-        return done.stdout.decode(errors="surrogateescape").removesuffix("\n")
+            listing = run_git(self.top, ["config", "-z", "--get-regexp", pattern], self._environment())
+        except UserError:
+            return []
+        entries = (entry.partition("\n") for entry in records(listing))
+        return [(key, value if has_value else "true") for key, has_value, value in entries]
+
+    def shallow_boundary(self) -> set[str]:
+        """The commits at which the history of a shallow clone ends."""
+        file = self.common_directory / "shallow"
+        return set(file.read_text(encoding="ascii").split()) if file.exists() else set()
+
+    def submodule(self, path: str, name: str) -> "Repository | None":
+        """The repository that holds a submodule's commits. None if the user has never fetched it."""
+        checked_out = Repository(self.top / path)
+        has_checkout = (checked_out.top / ".git").exists()
+        for parent in (self._own_directory, self.common_directory):
+            directory = parent / "modules" / name
+            if not (directory / "objects").is_dir():
+                continue
+            if has_checkout and checked_out.common_directory == directory.resolve():
+                return checked_out
+            return Repository(directory, is_bare=True)
+        return checked_out if has_checkout else None
 
     def find(self, name: str) -> Commit | None:
         """The commit that a branch, tag or hash names; None if the repository lacks it."""
@@ -54,7 +105,7 @@ class Repository:
             full = self.git("rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}")
         except UserError:
             return None
-        time_s, _, subject = self.git("log", "-1", "--no-show-signature", "--format=%ct %s", full).partition(" ")
+        time_s, _, subject = self.git("log", "-1", "--format=%ct %s", full).partition(" ")
         return Commit(full, subject.encode(errors="replace").decode(), int(time_s))
 
     def commit(self, name: str) -> Commit:
@@ -78,12 +129,42 @@ class Repository:
 
     def changed_files(self, base: Commit, head: Commit | None = None) -> list[str]:
         """The tracked files that differ between ``base`` and ``head``, which is by default the working tree."""
-        commits = [base.hash] if head is None else [base.hash, head.hash]
-        return _names(self.git("diff", "--name-only", "--no-renames", "-z", *commits, "--"))
+        diff = ("diff", "--name-only", "--no-renames", "-z")
+        if head is not None:
+            return records(self.git(*diff, "--ignore-submodules=none", base.hash, head.hash, "--"))
+        with TemporaryDirectory() as scratch:
+            index = {"GIT_INDEX_FILE": str(scratch / "index")}
+            self._copy_index(scratch / "index")
+            by_content = ("-c", "diff.autoRefreshIndex=true", *diff, "--ignore-submodules=dirty")
+            changed = records(self.git(*by_content, base.hash, "--", variables=index))
+        for path in submodule_commits(self.git("ls-files", "--stage", "-z")):
+            if not (self.top / path / ".git").exists():
+                continue
+            submodule = Repository(self.top / path)
+            edits = submodule.changed_files(submodule.commit("HEAD")) + submodule.untracked_files()
+            changed += [f"{path}/{name}" for name in edits]
+        return changed
+
+    def _copy_index(self, copy: Path) -> None:
+        """The copy lacks the flags that hide an edit: assume-unchanged and skip-worktree."""
+        index = {"GIT_INDEX_FILE": str(copy)}
+        with suppress(FileNotFoundError):
+            shutil.copy2(self._own_directory / "index", copy)
+        flagged = []
+        for record in records(self.git("ls-files", "--stage", "-v", "-z", variables=index)):
+            tag, _, entry = record.partition(" ")
+            _, _, path = entry.partition("\t")
+            is_skipped = tag.upper() == "S"
+            if is_skipped and not os.path.lexists(self.top / path):
+                continue  # a sparse checkout leaves it out, so it was not deleted
+            if is_skipped or tag.islower():
+                flagged.append(f"{entry}\0")
+        if flagged:
+            self.git("update-index", "-z", "--index-info", variables=index, stdin="".join(flagged))
 
     def untracked_files(self) -> list[str]:
         """The files that git neither tracks nor ignores."""
-        return _names(self.git("ls-files", "--others", "--exclude-standard", "-z"))
+        return records(self.git("ls-files", "--others", "--exclude-standard", "-z"))
 
     def text(self, commit: Commit | None, path: str) -> str:
         """A file as of ``commit``, or of the working tree. Empty if it does not exist there."""
@@ -96,8 +177,4 @@ class Repository:
 
     def messages(self, base: Commit, head: Commit) -> str:
         """The messages of the commits that ``head`` has and ``base`` lacks."""
-        return self.git("log", "--no-show-signature", "--format=%B", f"{base.hash}..{head.hash}")
-
-
-def _names(listing: str) -> list[str]:
-    return [name for name in listing.split("\0") if name]
+        return self.git("log", "--format=%B", f"{base.hash}..{head.hash}")

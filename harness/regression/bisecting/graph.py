@@ -36,7 +36,7 @@ class Graph:
 
 def read_graph(repository: Repository, good: Commit, bad: Commit) -> Graph:
     """``good`` must be an ancestor of ``bad``. Raises UserError if there are too many commits."""
-    options = ("--topo-order", "--reverse", "--no-show-signature", "-z", "--format=%H%n%P%n%ct%n%s")
+    options = ("--topo-order", "--reverse", "-z", "--format=%H%n%P%n%ct%n%s")
     listing = repository.git("log", *options, f"--max-count={MAX_COMMITS + 1}", f"{good.hash}..{bad.hash}", "--")
     entries = [entry.split("\n", 3) for entry in listing.split("\0") if entry]
     if len(entries) > MAX_COMMITS:

@@ -1,12 +1,10 @@
-"""Which commit the gate compares with, and how it checks that commit out."""
+"""Which commit the gate compares with."""
 
 import pytest
 
 from harness.errors import UserError
 from harness.regression.change import TARGET_VARIABLES, find_change
-from harness.regression.checkout import check_out, checked_out
-from harness.regression.repository import Repository
-from tests.harness.regression.repositories import commit, new_repository
+from tests.harness.regression.repositories import clone_of, commit, new_repository
 
 
 def matters(path):
@@ -21,11 +19,6 @@ def repository(tmp_path, monkeypatch):
     commit(repository, {"src/a.py": "1", "README": "1"})
     commit(repository, {"src/a.py": "2"})
     return repository
-
-
-def clone_of(repository, *options):
-    repository.git("clone", "--quiet", *options, repository.top.as_uri(), "../clone")
-    return Repository(repository.top.with_name("clone"))
 
 
 def test_branch_is_compared_with_its_merge_base_although_main_has_moved(repository):
@@ -76,27 +69,3 @@ def test_shallow_clone_has_no_base(repository):
 def test_unknown_base_is_refused(repository, name):
     with pytest.raises(UserError, match="has no commit"):
         find_change(repository, matters, name)
-
-
-def test_checkout_leaves_the_users_repository_alone(repository):
-    (repository.top / "src/a.py").write_text("staged")
-    repository.git("add", "--all")
-    before = repository.git("status", "--porcelain"), repository.git("worktree", "list")
-    with checked_out(repository, repository.commit("HEAD^")) as tree:
-        assert (tree / "src/a.py").read_text() == "1"
-        assert (repository.git("status", "--porcelain"), repository.git("worktree", "list")) == before
-    assert not tree.exists()
-
-
-def test_second_checkout_removes_old_files_and_keeps_build_products(repository, tmp_path):
-    tree = tmp_path / "tree"
-    check_out(repository, commit(repository, {"src/b.py": "1"}), tree)
-    (tree / "program").write_text("")
-    check_out(repository, repository.commit("HEAD~2"), tree)
-    assert {file.name for file in tree.rglob("*")} == {"src", "a.py", "README", "program"}
-    assert (tree / "src/a.py").read_text() == "1"
-
-
-def test_checkout_can_be_limited_to_folders(repository, tmp_path):
-    check_out(repository, repository.commit("HEAD"), tmp_path / "tree", only=["src", "absent"])
-    assert {file.name for file in (tmp_path / "tree").rglob("*")} == {"src", "a.py"}
