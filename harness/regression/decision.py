@@ -131,6 +131,13 @@ def compare_virtual(
     return Comparison("virtual time", hard, "plan", findings, (note,))
 
 
+def with_noise_marked(finding: Finding) -> Finding:
+    """A wide interval around a harmless value comes from having few plans. It stays undecided, but the gate can pass."""
+    interval = finding.interval
+    looks_harmless = interval is not None and interval.ratio <= 1 + interval.floor
+    return msgspec.structs.replace(finding, within_noise=finding.decision == "unknown" and looks_harmless)
+
+
 def _as_counted_earlier(plans: Sequence[Figures]) -> list[Figures]:
     return [msgspec.structs.replace(plan, due=plan.wanted, served=plan.succeeded, outage_ns=0) for plan in plans]
 

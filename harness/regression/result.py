@@ -53,6 +53,8 @@ class Finding(msgspec.Struct, frozen=True):
     """Whether summaries show it even if it has not changed."""
     exact: bool = True
     """False if the machine's load affects it."""
+    within_noise: bool = False
+    """It is undecided, but a harmless change would often look like this. It is reported, and the gate can pass."""
 
 
 def is_accepted(metric: str, accepted: Sequence[str]) -> bool:
@@ -132,7 +134,7 @@ class GateResult(msgspec.Struct, frozen=True):
             return 4
         if self.interrupted:
             return 130
-        return 3 if self.unknown or self._undecided else 0
+        return 3 if self.unknown or self.undecided else 0
 
     @property
     def worse(self) -> list[str]:
@@ -145,9 +147,14 @@ class GateResult(msgspec.Struct, frozen=True):
         return [name for name in names if not is_accepted(name, self.accepted)]
 
     @property
-    def _undecided(self) -> list[str]:
+    def undecided(self) -> list[str]:
         """The inconclusive metrics that decide the exit code, or the advisory ones if nothing else was compared."""
-        return self._names("unknown", hard=any(comparison.hard for comparison in self.comparisons))
+        names = self._names("unknown", hard=any(comparison.hard for comparison in self.comparisons))
+        return [name for name in names if name not in self._within_noise]
+
+    @property
+    def _within_noise(self) -> list[str]:
+        return [one.metric for comparison in self.comparisons for one in comparison.findings if one.within_noise]
 
     @property
     def verdict(self) -> str:
@@ -164,8 +171,8 @@ class GateResult(msgspec.Struct, frozen=True):
             return "Interrupted before everything was compared."
         if self.unknown:
             return f"Cannot tell: {self.unknown[0]}."
-        if self._undecided:
-            return f"Cannot tell: too noisy in {', '.join(self._undecided)}."
+        if self.undecided:
+            return f"Cannot tell: too noisy in {', '.join(self.undecided)}."
         if advice := self._names("worse", hard=False):
             return f"It looks worse than {self.base} in {', '.join(advice)} (advisory)."
         if self.unaffected:
@@ -173,6 +180,8 @@ class GateResult(msgspec.Struct, frozen=True):
         grown = [name for one in self.comparisons for name in (*one.having("worse"), *one.having("unknown"))]
         if accepted := [name for name in grown if is_accepted(name, self.accepted)]:
             return f"Worse than {self.base} only in what was accepted: {_listed(accepted)}."
+        if noisy := self._within_noise:
+            return f"No regression from {self.base} was found; noise leaves {count(len(noisy), 'metric')} undecided."
         return f"Not worse than {self.base}."
 
 

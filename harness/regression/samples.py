@@ -4,12 +4,15 @@ A *sample* holds the costs of one run of one scenario. Base and head are sampled
 behaviour gives equal counts, so one pair usually settles a scenario. But a harmless change can also shift the random
 delays. So a cost that exceeds its tolerance is only a suspect, and further pairs are run until a t-test confirms it or
 its mean falls within the tolerance.
+
+A suspect that remains is *undecided*, never "the same". If the base varies as much from seed to seed, it is only
+reported. Otherwise it gets still more pairs, and then keeps the gate from passing.
 """
 
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from statistics import fmean, stdev
+from statistics import fmean, median, stdev
 
 import msgspec
 
@@ -18,11 +21,16 @@ from harness.regression.units import Unit, change_between, written
 from reports.wording import count
 
 MIN_PAIRS = 3
-MAX_PAIRS = 9
-_CRITICAL_T = {3: 22.33, 4: 10.21, 5: 7.17, 6: 5.89, 7: 5.21, 8: 4.79, 9: 4.50}
+MIN_PAIRS_WITH_FAULTS = 5
+"""With faults a cost often jumps between two levels, and three pairs can agree by chance."""
+USUAL_PAIRS = 9
+"""Every suspect gets this many pairs."""
+MAX_PAIRS = 27
+"""A suspect gets this many while noise does not explain it."""
+_CRITICAL_T = {3: 22.33, 4: 10.21, 5: 7.17, 6: 5.89, 7: 5.21, 8: 4.79, 9: 4.50, 13: 3.93, 19: 3.61, 27: 3.44}
 """By the number of pairs: Student's t for a one-sided error probability of 0.001."""
-MIN_EFFECT_SIZE = 0.8
-"""Even ``MAX_PAIRS`` would hardly confirm a suspect whose growth is this small against its variation."""
+NOISE_ERRORS = 3.0
+"""Noise explains a growth that exceeds the tolerance by at most this many standard errors."""
 OBVIOUS_RATIO = 1.5
 """Without faults, random delays move a mean by a few percent. This much growth needs no second pair."""
 HUGE_RATIO = 3.0
@@ -75,6 +83,7 @@ class Scenario(msgspec.Struct):
         if not self.base or len(self.head) >= MAX_PAIRS:
             return 0.0
         suspects = [cost for cost in self._measured() if self._decision(cost) == "unknown"]
+        suspects = [cost for cost in suspects if not self._may_be_noise(cost)]
         excesses = (self._excess(cost) for cost in suspects if not is_accepted(self._metric(cost), accepted))
         return max(excesses, default=0.0)
 
@@ -109,10 +118,21 @@ class Scenario(msgspec.Struct):
             return "unknown"
         if all(after >= HUGE_RATIO * (before + _tolerated(cost, before)) for before, after in self._pairs(cost)):
             return "worse"
-        effect = self._effect_size(cost)
-        if effect * math.sqrt(pairs) > _CRITICAL_T[min(pairs, MAX_PAIRS)]:
-            return "worse"
-        return "unknown" if pairs < MAX_PAIRS and effect >= MIN_EFFECT_SIZE else "same"
+        if not self.steady and pairs < MIN_PAIRS_WITH_FAULTS:
+            return "unknown"
+        critical_t = min(value for least, value in _CRITICAL_T.items() if least <= pairs)
+        return "worse" if self._effect_size(cost) * math.sqrt(pairs) > critical_t else "unknown"
+
+    def _may_be_noise(self, cost: Cost) -> bool:
+        """Only the base shows what is noise. Outliers that the head alone has are part of the change."""
+        pairs = len(self.head)
+        if pairs < USUAL_PAIRS:
+            return False
+        before = _totals(self.base, cost)
+        after = _totals(self.head, cost)
+        typical = fmean if cost.exact else median  # a busy machine causes outliers on either side
+        standard_error = stdev(before) * math.sqrt(2 / pairs)
+        return typical(after) - typical(before) <= _tolerated(cost, typical(before)) + NOISE_ERRORS * standard_error
 
     def _pairs(self, cost: Cost) -> Iterator[tuple[float, float]]:
         return zip(_totals(self.base, cost), _totals(self.head, cost), strict=True)
@@ -156,14 +176,13 @@ class Scenario(msgspec.Struct):
             decision=decision,
             sentence=f"{change_between(before, after)} ({self._reason(cost, decision)})",
             causes=tuple(self._causes(cost)) if decision in ("worse", "unknown") else (),
+            within_noise=decision == "unknown" and self._may_be_noise(cost),
         )
 
     def _reason(self, cost: Cost, decision: Decision) -> str:
         pairs = f"{count(len(self.head), 'pair')} of runs"
         if decision == "unknown":
-            return f"not confirmed, {pairs}"
-        if decision == "same" and self._excess(cost) > 1:
-            return f"within the variation of {pairs}"
+            return f"undecided after {pairs}"
         if cost.slack > cost.tolerance * fmean(_totals(self.base, cost)):
             return f"tolerance {written(cost.slack, cost.unit)}"
         return f"tolerance {100 * cost.tolerance:.0f} %"

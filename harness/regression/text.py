@@ -86,7 +86,7 @@ def notable(comparison: Comparison) -> tuple[Finding, ...]:
     changed = [one for one in comparison.findings if not one.headline and one.decision != "same"]
     if comparison.having("worse"):
         changed = [one for one in changed if one.decision != "unknown"]  # their confirmation was not needed
-    changed.sort(key=lambda finding: finding.decision == "better")
+    changed.sort(key=lambda finding: (finding.decision == "better", finding.within_noise))
     return tuple(one for one in comparison.findings if one.headline or one in changed[:MAX_CHANGED])
 
 
@@ -131,7 +131,14 @@ def missed_places(result: GateResult, limit: int) -> list[str]:
 
 
 def advice(result: GateResult) -> Iterator[str]:
-    """What to do about a regression of a change."""
+    """What to do about a regression of a change, or about a cost that has grown and stays undecided."""
+    costs = {one.metric for comparison in result.comparisons for one in comparison.findings if one.scenario}
+    undecided = [metric for metric in result.undecided if metric in costs]
+    if undecided and result.exit_code == 3:
+        yield (
+            f"{undecided[0].capitalize()} has grown with some seeds, by more than the base varies. If that is "
+            f"intended, pass `--accept {shlex.quote(undecided[0])}`."
+        )
     if result.broken or not result.worse or result.reach is None:
         return
     if functions := result.reach.functions:
@@ -224,7 +231,7 @@ def _case(comparison: Comparison, finding: Finding, accepted: Sequence[str]) -> 
     counts = comparison.hard and not is_accepted(finding.metric, accepted)
     if finding.decision == "worse" and counts:
         outcome = CaseOutcome("failure", message, "regression")
-    elif finding.decision == "unknown" and counts:
+    elif finding.decision == "unknown" and counts and not finding.within_noise:
         outcome = CaseOutcome("error", message, "cannot tell")
     else:
         outcome = CaseOutcome("system-out", text=shown(message, 500))

@@ -5,9 +5,9 @@ from collections.abc import Callable, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from harness.regression.decision import compare_virtual
+from harness.regression.decision import compare_virtual, with_noise_marked
 from harness.regression.measure import Measured, measure
-from harness.regression.result import Comparison, Finding
+from harness.regression.result import Comparison
 from harness.regression.system_plans import DURATION_NS, PLANS, system_plan
 from harness.runs.plan_file import complete_plan
 from harness.runs.record.figures import Figures
@@ -38,18 +38,6 @@ def compare_recovery(measure_pair: MeasurePair) -> Comparison | None:
         if not pairs:
             return None
         comparison = compare_virtual([base for base, _ in pairs], [head for _, head in pairs])
-        if comparison.having("worse") or not any(map(_is_suspect, comparison.findings)):
+        if comparison.having("worse") or not comparison.having("unknown"):
             break
-    return replace(comparison, findings=tuple(map(_settled, comparison.findings)))
-
-
-def _is_suspect(finding: Finding) -> bool:
-    if finding.decision != "unknown":
-        return False
-    return finding.interval is None or finding.interval.ratio > 1 + finding.interval.floor
-
-
-def _settled(finding: Finding) -> Finding:
-    """A wide interval around a harmless value comes from the few plans. Its sentence says what is not ruled out."""
-    is_harmless = finding.decision == "unknown" and not _is_suspect(finding)
-    return replace(finding, decision="same") if is_harmless else finding
+    return replace(comparison, findings=tuple(map(with_noise_marked, comparison.findings)))

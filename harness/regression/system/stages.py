@@ -14,7 +14,7 @@ from harness.regression.builds import BuildWorkers, OtherBuildRan, Place
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
 from harness.regression.result import Broken, Comparison, GateResult
-from harness.regression.samples import MAX_PAIRS, Scenario
+from harness.regression.samples import USUAL_PAIRS, Scenario
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
 from harness.regression.system.costs import COSTS, SCENARIOS, Amounts, CostRun, measure_costs
 from harness.regression.system.recovery import compare_recovery, measure_plan, numbered_plan
@@ -206,6 +206,6 @@ def _keep_plan(asked: PlanOptions, duration_ns: int, store: Path, measured: Meas
 
 
 def costs_to_store(build: Build) -> dict[str, list[Amounts]]:
-    """The samples for a baseline: as many as a comparison can need. A scenario that cannot be measured is left out."""
-    runs = {name: build.costs(name, range(1, MAX_PAIRS + 1), None) for name in SCENARIOS}
+    """The samples for a baseline. A scenario that cannot be measured is left out."""
+    runs = {name: build.costs(name, range(1, USUAL_PAIRS + 1), None) for name in SCENARIOS}
     return {name: [run.sample for run in own] for name, own in runs.items() if all(run.sample for run in own)}

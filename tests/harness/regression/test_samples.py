@@ -1,6 +1,7 @@
 """When a cost is worse, and what the page says about it."""
 
 import re
+from itertools import cycle
 from random import Random
 
 import pytest
@@ -11,7 +12,7 @@ from harness.regression.change import Change
 from harness.regression.page import WEEK_S, write_gate_page
 from harness.regression.repository import Commit
 from harness.regression.result import Broken, Comparison, GateResult, Reach
-from harness.regression.samples import Cost, Scenario
+from harness.regression.samples import USUAL_PAIRS, Cost, Scenario
 from harness.regression.text import junit_xml, lines, markdown
 from harness.regression.units import change_between, written
 from reports.index import write_index
@@ -73,7 +74,31 @@ def test_noise_far_above_the_tolerance_is_no_regression():
     def noisy():
         return {"": random.lognormvariate(0, 0.3)}
 
-    assert sum(measured(noisy, noisy)[0].decision in ("worse", "unknown") for _ in range(300)) <= 1
+    findings = [measured(noisy, noisy)[0] for _ in range(300)]
+    assert sum(result_of(finding).exit_code != 0 for finding in findings) <= 1
+    assert all(one.head_value <= 1.05 * one.base_value for one in findings if one.decision == "same")
+
+
+def result_of(finding):
+    return GateResult("base", "head", 9, (), (Comparison("costs", True, "pair of runs", (finding,)),))
+
+
+@pytest.mark.parametrize("period", [3, 100])
+def test_stall_that_only_the_head_has_gets_more_seeds_and_does_not_pass(period):
+    latencies = cycle([5000.0] + [100.0] * (period - 1))
+    finding, pairs = measured(lambda: {"": 100.0}, lambda: {"": next(latencies)})
+    assert pairs > USUAL_PAIRS
+    assert result_of(finding).exit_code == {3: 4, 100: 3}[period]
+
+
+def test_growth_within_the_noise_of_the_base_passes_as_undecided():
+    before = cycle([50.0, 100.0, 150.0])
+    after = cycle([180.0, 60.0, 120.0])
+    finding, pairs = measured(lambda: {"": next(before)}, lambda: {"": next(after)})
+    result = result_of(finding)
+    assert (finding.decision, pairs, result.exit_code) == ("unknown", USUAL_PAIRS, 0)
+    assert "undecided" in result.sentence
+    assert "<error" not in junit_xml(result)
 
 
 def test_percentage_agrees_with_the_values_as_written():
