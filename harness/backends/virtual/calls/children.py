@@ -11,11 +11,12 @@ import struct
 from harness.backends.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.kernel.tracee import WOULD_BLOCK, Process, StateChange, Thread, Waiting, signed
+from harness.backends.virtual.kernel.visible_ids import visible_user
 from harness.backends.virtual.kernel.waiting import takes_signal
 
 RUSAGE_BYTES = 144
-_CHILD_INFO = struct.Struct("i4xi4xi4xi")
-"""The start of a siginfo_t: SIGCHLD, what has happened, the child's id, and the signal that caused it."""
+_CHILD_INFO = struct.Struct("i4xi4xiIi")
+"""The start of a siginfo_t: SIGCHLD, what has happened, the child's id and user, and the signal that caused it."""
 _CHILD_TIMES_OFFSET = 32
 _CHILD_TIMES_BYTES = 16
 """The child's user and system time in that siginfo_t."""
@@ -48,7 +49,8 @@ def wait_for_info(thread: Thread, id_type: int, id_: int, info_at: int, options:
     change = _take_change(child, options)
     if info_at:
         code = os.CLD_STOPPED if change.wait_option == os.WUNTRACED else os.CLD_CONTINUED
-        thread.write(info_at, _CHILD_INFO.pack(signal.SIGCHLD, code, child.pid, change.signal))
+        user = visible_user(thread, child)
+        thread.write(info_at, _CHILD_INFO.pack(signal.SIGCHLD, code, child.pid, user, change.signal))
     return 0
 
 

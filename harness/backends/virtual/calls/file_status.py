@@ -27,6 +27,7 @@ from harness.backends.virtual.kernel.devices import CHANGING, stable_device
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.seccomp import libc
 from harness.backends.virtual.kernel.tracee import Thread, signed
+from harness.backends.virtual.kernel.visible_ids import visible_id
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.messages import BOOT_NS
 
@@ -137,6 +138,7 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, flags: 
     # A ptrace stop also lets the thread take a pending signal of its process.
     data = None if thread.process.signals_sent else _status_from_tracer(thread, directory, path, flags)
     if data is not None:
+        _translate_owner(thread, data)
         _show_status(thread, directory, address, buffer, data)
         return UNLOGGED_SUCCESS
     if thread.execute_call() == 0:
@@ -168,6 +170,11 @@ def _own_status(directory: int, path: bytes, flags: int) -> bytearray | None:
     status = ctypes.create_string_buffer(x86_64.STAT_SIZE)
     has_failed = libc.syscall(NUMBERS["newfstatat"], directory, path, status, signed(flags))
     return None if has_failed else bytearray(status.raw)
+
+
+def _translate_owner(thread: Thread, data: bytearray) -> None:
+    user, group = struct.unpack_from("II", data, _STAT_OWNER)
+    struct.pack_into("II", data, _STAT_OWNER, visible_id(thread, "uid", user), visible_id(thread, "gid", group))
 
 
 def _show_status(thread: Thread, directory: int, address: int, buffer: int, data: bytearray) -> None:

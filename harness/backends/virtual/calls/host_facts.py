@@ -15,6 +15,7 @@ from harness.backends.host_names import hosts_lines
 from harness.backends.isolation.network import DEVICE, mac_address
 from harness.backends.isolation.private_files import BOOT_ID, boot_id
 from harness.backends.virtual.kernel.tracee import Thread
+from harness.backends.virtual.kernel.visible_ids import with_visible_ids
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.network.socket_tables import TABLES, table
 
@@ -96,7 +97,7 @@ def _replacement(thread: Thread, name: str) -> str | None:
         process_name, thread_id, file = match.groups()
         pid = int(thread_id or own.get(process_name) or process_name)
         stopped = any(process.stopped and process.pid == pid for process in thread.machine.processes)
-        return _process_file(pid, file, "T" if stopped else "S", thread.machine.virtual.processors)
+        return _process_file(thread, pid, file, "T" if stopped else "S")
     if name in _CONSTANT:
         return _CONSTANT[name]
     if not name.startswith("/proc/") or _STABLE.fullmatch(name) or _PROCESS_DIRECTORY.match(name):
@@ -104,16 +105,18 @@ def _replacement(thread: Thread, name: str) -> str | None:
     return "" if os.path.isfile(name) else None  # noqa: PTH113
 
 
-def _process_file(pid: int, name: str, state: str, processors: int) -> str | None:
+def _process_file(thread: Thread, pid: int, name: str, state: str) -> str | None:
     if name not in ("stat", "status", "maps"):
         return _CONSTANT_PROCESS_FILES.get(name)
     text = Path(f"/proc/{pid}/{name}").read_text(errors="surrogateescape")
     if name == "maps":  # without devices and inodes
         return re.sub(r"^(\S+ \S+ \S+) \S+ (0 ?|\d+ )", r"\1 00:00 0 ", text, flags=re.MULTILINE)
     if name == "status":
+        text = with_visible_ids(thread, pid, text)
         text = _MEMORY_SIZES.sub(r"\1   25600 kB", text)
         text = _SWITCHES.sub(r"\g<1>0", text)
         text = re.sub(r"State:\t[^Z].*", f"State:\t{state}", text)
+        processors = thread.machine.virtual.processors
         allowed = f"Cpus_allowed:\t{2**processors - 1:x}\nCpus_allowed_list:\t{_processor_list(processors)}"
         return re.sub(r"Cpus_allowed:\t.*\n.*", allowed, text)
     return _masked_stat(text, pid, state)

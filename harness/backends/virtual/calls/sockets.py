@@ -20,6 +20,7 @@ from harness.backends.virtual.calls.table import Handler, handles
 from harness.backends.virtual.kernel.descriptors import DONT_WAIT, UNLOGGED, Result
 from harness.backends.virtual.kernel.streams import KernelSocket, as_socket, kernel_option
 from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting, signed
+from harness.backends.virtual.kernel.visible_ids import simulated_identity
 from harness.backends.virtual.kernel.waiting import retry_in_kernel
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.network.links import CLOSE, LISTEN, SEGMENT_BYTES, SYN_SENT, InetSocket
@@ -184,6 +185,8 @@ def get_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
     sock = describe(thread, signed(fd))
     key = (signed(level), signed(name))
     if not isinstance(sock, _Simulated):
+        if key == (socket.SOL_SOCKET, socket.SO_PEERCRED) and thread.machine.image:
+            _show_simulated_peer(thread, address, size_at)
         return UNLOGGED
     size = thread.read_int(size_at)
     if size < 0:
@@ -194,6 +197,17 @@ def get_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
         value = bytes([sock.linux_state()]).ljust(len(value), b"\0")
     thread.write_int(size_at, thread.scatter([(address, size)], value))
     return 0
+
+
+def _show_simulated_peer(thread: Thread, address: int, size_at: int) -> None:
+    """Execute the call for SO_PEERCRED, and replace the peer's user and group if they are simulated."""
+    credentials = struct.Struct("iII")
+    if thread.execute_call() != 0 or thread.read_int(size_at) < credentials.size:
+        return
+    pid = thread.read_int(address)
+    identity = simulated_identity(thread, pid)
+    if identity is not None:
+        thread.write(address, credentials.pack(pid, *identity.owner))
 
 
 def _simulated_option(thread: Thread, fd: int, sock: TcpSocket | UdpSocket, key: Key) -> int | None:

@@ -8,6 +8,7 @@ clock.py           clocks that are read without a system call, by injected_code.
 descriptors.py     what a file descriptor refers to; streams.py, emulated.py and epoll.py are the kinds that block
 seccomp.py         the filter that decides which system calls reach the tracer
 call_log.py        the log of system calls, whose hash (the digest) identifies a run
+visible_ids.py     user and group ids as a program sees them; identity.py simulates them in images
 interfaces.py      what this package asks of those above it
 x86_64.py          system call numbers and registers
 """

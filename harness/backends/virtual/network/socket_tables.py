@@ -7,6 +7,7 @@ import struct
 from harness.backends.virtual.kernel.descriptors import Result
 from harness.backends.virtual.kernel.streams import KernelSocket
 from harness.backends.virtual.kernel.tracee import Spans, Thread
+from harness.backends.virtual.kernel.visible_ids import visible_user
 from harness.backends.virtual.network.links import CLOSE, Address, InetSocket
 
 TABLES = {
@@ -32,6 +33,7 @@ def table(family: int, kind: int, thread: Thread) -> str:
     machine = thread.machine
     lines = [_HEADING.format("rem" if family == socket.AF_INET else "remote")]
     sockets = [sock for sock in machine.network.sockets if sock.machine is machine]
+    user = visible_user(thread, thread.process)  # the creator of a socket is not recorded
     for sock in sockets:
         if (sock.family, sock.kind) != (family, kind):
             continue
@@ -43,7 +45,7 @@ def table(family: int, kind: int, thread: Thread) -> str:
             inode = 0 if sock.identity is None else machine.stable_number(*sock.identity)
             lines.append(
                 f"{len(lines) - 1:4}: {_hexadecimal(sock, sock.local)} {_hexadecimal(sock, sock.remote)} {state:02X} "
-                f"{unsent:08X}:{unread:08X} 00:00000000 00000000     0        0 "
+                f"{unsent:08X}:{unread:08X} 00:00000000 00000000 {user:5}        0 "
                 f"{inode} 1 0000000000000000 100 0 0 10 0\n"
             )
     return "".join(lines)

@@ -36,11 +36,11 @@ class Cluster:
     def start(self, node, *probe):
         self.start_command(node, (sys.executable, "-S", "-u", str(PROBES), *probe))
 
-    def start_command(self, node, command, **environment):
+    def start_command(self, node, command, *, user=0, group=0, **environment):
         self.starts[node] += 1
         self.exit_codes.pop(node, None)
         self.simulation.start(
-            node, Program("", command, {"PATH": "/usr/bin:/bin", **environment}, self._log(node).name, 0, 0)
+            node, Program("", command, {"PATH": "/usr/bin:/bin", **environment}, self._log(node).name, user, group)
         )
 
     def advance(self, seconds, until=lambda: False, watched=()):
