@@ -1,7 +1,7 @@
 """PySyncObj, a Raft library in Python. Each node runs a small server, defined in this file, that wraps the library.
 
-Reads go through the log like writes. The journal is enabled, although the library's default is off;
-``--system "pysyncobj --memory"`` disables it.
+Reads go through the log like writes. The journal and snapshots are stored on disk, unlike by default;
+``--system "pysyncobj --memory"`` disables that.
 """
 
 from __future__ import annotations
@@ -17,15 +17,12 @@ PATIENCE_S = 5.0
 
 
 def serve(own: str, journal: str, *others: str) -> None:
-    from pysyncobj import SyncObj, SyncObjConf, replicated
+    from pysyncobj import SyncObj, SyncObjConf, SyncObjConsumer, replicated
 
-    class Store(SyncObj):  # type: ignore[misc]
+    class Store(SyncObjConsumer):  # type: ignore[misc]
         def __init__(self) -> None:
+            super().__init__()  # snapshots omit the attributes that are set before this
             self.held: dict[str, Any] = {}
-            flags = [word for word in others if word.startswith("--")]
-            partners = [f"{peer}:{PEERS}" for peer in others if peer != own and peer not in flags]
-            conf = SyncObjConf(journalFile=None if "--memory" in flags else journal, appendEntriesUseBatch=False)
-            super().__init__(f"{own}:{PEERS}", partners, conf)
 
         @replicated  # type: ignore[untyped-decorator]
         def read(self, key: str) -> Any:
@@ -43,7 +40,12 @@ def serve(own: str, journal: str, *others: str) -> None:
             self.held[key] = new
             return [True, None]
 
+    flags = [word for word in others if word.startswith("--")]
+    partners = [f"{peer}:{PEERS}" for peer in others if peer != own and peer not in flags]
+    # The library truncates its journal after each snapshot, so that must be stored too.
+    files = {} if "--memory" in flags else {"journalFile": journal, "fullDumpFile": f"{journal}.snapshot"}
     store = Store()
+    SyncObj(f"{own}:{PEERS}", partners, SyncObjConf(appendEntriesUseBatch=False, **files), consumers=[store])
 
     class Handler(socketserver.StreamRequestHandler):
         def handle(self) -> None:
