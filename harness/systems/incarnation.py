@@ -1,6 +1,7 @@
 """What a node runs in one incarnation (from a start to the next exit). Every backend starts its nodes from this."""
 
 import os
+import pwd
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -115,9 +116,21 @@ def _after_preparation(system: System, steps: Sequence[object], command: tuple[s
 def _account(system: System, container: Container | None) -> tuple[int, int]:
     """The user and the group."""
     user, group = (container.user, container.group) if container else (os.getuid(), os.getgid())
-    if user == 0 and system.refuses_root:
+    if not system.refuses_root:
+        return user, group
+    # Such programs also look up their user's name, and `docker run --user` gives it none.
+    is_nameless = container is None and not _has_name(user)
+    if user == 0 or is_nameless:
         return NOBODY, NOBODY
     return user, group
+
+
+def _has_name(user: int) -> bool:
+    try:
+        pwd.getpwuid(user)
+    except KeyError:
+        return False
+    return True
 
 
 def _job(container: Container, inherited: Mapping[str, str]) -> Incarnation:

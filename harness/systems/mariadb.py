@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 from harness.systems.system import Cluster, Node, System
 
 PORT = 3306
-START = """[ -d "$1/mysql" ] || mariadb-install-db --no-defaults --user=root --auth-root-authentication-method=normal \\
+START = """[ -d "$1/mysql" ] || mariadb-install-db --no-defaults --auth-root-authentication-method=normal \\
   --skip-test-db --datadir="$1" >/dev/null || { rm -rf "$1"; exit 1; }
 shift; exec mariadbd "$@" """
 OPEN = """\
@@ -27,6 +27,7 @@ class MariaDB(System):
     missing = "apt install mariadb-server"
     packages = ("pymysql",)
     nodes = 1
+    refuses_root = True
     start_timeout_s = 90.0
     recovery_s = 30.0
     version_command = ("mariadbd", "--version")
@@ -34,7 +35,7 @@ class MariaDB(System):
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         data = str(node.folder / "data")
-        options = ["--no-defaults", "--user=root", f"--datadir={data}"]
+        options = ["--no-defaults", f"--datadir={data}"]
         options += [f"--bind-address={node.address}", f"--port={PORT}"]
         options += [f"--socket=/tmp/{node.name}.sock", f"--transaction-isolation={self.setting('isolation')}"]
         options += [f"--init-file={node.folder / 'open.sql'}", "--innodb-buffer-pool-size=64M", "--skip-name-resolve"]
