@@ -10,8 +10,10 @@ on:
 permissions:
   contents: read
 
+# A job for a pull request judges all of it, so it replaces the earlier one. A job for a push judges only that push, so
+# it gets a group of its own: within a group, GitHub cancels waiting jobs even without cancel-in-progress.
 concurrency:
-  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name == 'pull_request' && github.ref || github.run_id }}
   cancel-in-progress: true
 
 jobs:
@@ -35,7 +37,7 @@ jobs:
       - run: .ci/run
         if: github.event_name != 'schedule'
         env:
-          GATE_BASE: ${{ github.event_name == 'push' && github.event.before || '' }}
+          GATE_BASE: ${{ github.event.pull_request.base.sha || (!github.event.created && github.event.before) || '' }}
       - run: exec make nightly
         if: github.event_name == 'schedule'
       - name: Keep the runs
