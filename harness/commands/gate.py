@@ -124,9 +124,7 @@ def command(
     if asked is None and not for_baseline:
         return _judge_change(options, jobs, store, as_json)
     if asked is not None and options["build"] is not None and not for_baseline:
-        from harness.commands import gate_system
-
-        return gate_system.judge_change(asked, options, jobs, store, as_json)
+        return _judge_system_change(asked, options, jobs, store, as_json)
     _refuse_with_baseline(for_baseline, searches=asked is not None and not write_baseline and not draw_plans)
     if asked is not None:
         _prepare_plans(asked, plans_path, options["duration"], draw=draw_plans, write_baseline=write_baseline)
@@ -156,16 +154,40 @@ def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:
 
 
 def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
+    from msgspec.structs import replace
+
     from harness.commands.gate_output import finish_gate
     from harness.paxos.gate.judge import Options, judge
+    from harness.paxos.gate.sources import project_root
     from harness.runs.record.store import ensure_writable
     from harness.systems.find import DEFAULT_SYSTEM
 
     ensure_writable(store / "gate")
     budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
+    request = Options(store, budget_s, jobs, options["base"], options["head"], options["accept"])
+    root = project_root()
     with Terminal(quiet=as_json) as terminal:
-        result = judge(Options(store, budget_s, jobs, options["base"], options["head"], options["accept"]), terminal)
+        result = judge(request, terminal, root)
+    if not Path.cwd().is_relative_to(root):
+        note = f"this is the built-in Paxos in {root}; for your own system, add --system"
+        result = replace(result, notes=(*result.notes, note))
     return finish_gate(result, store, DEFAULT_SYSTEM, as_json)
+
+
+def _judge_system_change(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
+    from harness.commands import gate_system
+    from harness.commands.gate_output import finish_gate
+    from harness.regression.change import find_change
+    from harness.regression.preconditions import refuse_store_among_sources, without_base
+    from harness.regression.repository import Repository
+    from harness.runs.system_plan import run_name, system_used
+
+    if repository := Repository.around(Path.cwd()):
+        refuse_store_among_sources(repository, store, options["head"])
+        change = find_change(repository, lambda _: True, options["base"], options["head"])
+        if change.base is None:
+            return finish_gate(without_base(change), store, run_name(system_used(asked).name), as_json)
+    return gate_system.judge_change(asked, options, jobs, store, as_json)
 
 
 def _compare_with_baseline(

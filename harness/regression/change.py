@@ -1,16 +1,23 @@
 """Decides which change the gate judges: its base, its head, and the files that differ."""
 
-import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import msgspec
 
+from harness.regression.base import NO_HISTORY, Base, BaseFinder, named_base
+from harness.regression.changed_lines import same_code
 from harness.regression.repository import Commit, Repository
 
-MAIN_BRANCHES = ("origin/HEAD", "origin/main", "origin/master", "main", "master")
-TARGET_VARIABLES = ("GITHUB_BASE_REF", "CI_MERGE_REQUEST_TARGET_BRANCH_NAME", "CHANGE_TARGET")
-"""Where GitHub, GitLab and Jenkins name the target branch of a pull request."""
+_PROBABLY_NOT_CODE = re.compile(
+    r"""
+      (docs?|tests?|\.github|\.idea|\.vscode)/.*
+    | (.*/)?(\.git[^/]*|\.editorconfig|AUTHORS|CHANGELOG|CHANGES|CODEOWNERS|COPYING|LICENSE|NEWS|NOTES|README|TODO)
+    | (?!.*(CMakeLists|constraints|requirements)).*\.(adoc|gif|html|jpg|log|md|org|pdf|png|rst|svg|txt)
+    """,
+    re.VERBOSE,
+)
+"""A change to these files is judged, but on the main branch together with the last change to other files."""
 _ACCEPT_LINE = re.compile(r"^Gate-Accept:[ \t]*(\S.*?)[ \t]*$", re.IGNORECASE | re.MULTILINE)
 
 
@@ -21,9 +28,9 @@ class Change(msgspec.Struct, frozen=True):
     edited: bool
     """Whether the working tree differs from ``head``."""
     base: Commit | None
-    """None if the repository has nothing to compare with, such as a clone of depth 1."""
+    """None if the repository lacks it, or does not show where the change begins."""
     why: str
-    """How the base was chosen, such as "the merge base with main"."""
+    """How the base was chosen, such as "the merge base with main", or why there is none."""
     files: tuple[str, ...] = ()
     """The changed files that can affect the system."""
     accepted: tuple[str, ...] = ()
@@ -42,53 +49,31 @@ def find_change(
     head = repository.commit(head_name or "HEAD")
     in_working_tree = head_name is None
     untracked = list(filter(matters, repository.untracked_files())) if in_working_tree else []
-    edited = in_working_tree and bool(untracked or repository.changed_files(head))
+    edits = repository.changed_files(head) if in_working_tree else []
+    edited = bool(untracked or edits)
+
+    def code_differs(older: Commit, newer: Commit | None) -> bool:
+        paths = edits if newer is None else repository.changed_files(older, newer)
+        return any(_is_code_change(repository, path, older, newer) for path in filter(matters, paths))
+
     if base_name is not None:
-        named = repository.commit(base_name)
-        base: Commit | None = repository.merge_base(named.hash, head.hash) or named
-        why = "as requested" if base == named else f"the merge base with {base_name}"
+        base = named_base(repository, head, base_name)
     else:
-        base, why = _default_base(repository, head, edited)
-    change = Change(head, in_working_tree, edited, base, why)
-    if base is None:
+        # An untracked file may be a note or a build product, so it is no reason to leave a commit out.
+        base = BaseFinder(repository, head, code_differs(head, None), code_differs).find()
+    is_first_commit = base.why == NO_HISTORY and not repository.shallow_boundary()
+    if is_first_commit and edited:
+        base = Base(head, "the last commit")
+
+    change = Change(head, in_working_tree, edited, base.commit, base.why)
+    if base.commit is None:
         return change
-    files = {*filter(matters, repository.changed_files(base, change.newer)), *untracked}
-    accepted = _ACCEPT_LINE.findall(repository.messages(base, head))
+    files = {*filter(matters, repository.changed_files(base.commit, change.newer)), *untracked}
+    accepted = _ACCEPT_LINE.findall(repository.messages(head, without=[base.commit.hash, *base.merged]))
     return msgspec.structs.replace(change, files=tuple(sorted(files)), accepted=tuple(accepted))
 
 
-def _default_base(repository: Repository, head: Commit, edited: bool) -> tuple[Commit | None, str]:
-    """The merge base. If the main branch already contains ``head``, the change is the edits or the last commit."""
-    base, branch = _nearest_merge_base(repository, head)
-    if base is not None and base != head:
-        return base, f"the merge base with {branch}"
-    if edited:
-        return head, "the last commit"
-    parent = repository.find(f"{head.hash}^")
-    if parent is None:
-        return None, "this clone has no earlier commit"
-    return parent, "the previous commit"
-
-
-def _nearest_merge_base(repository: Repository, head: Commit) -> tuple[Commit | None, str]:
-    for branch in _target_branches():
-        if base := repository.merge_base(branch, head.hash):
-            return base, branch
-    nearest: Commit | None = None
-    nearest_branch = ""
-    own_branch = repository.branch()
-    for branch in MAIN_BRANCHES:
-        base = None if branch == own_branch else repository.merge_base(branch, head.hash)
-        if base is None or base == nearest:
-            continue
-        if nearest is None or repository.merge_base(nearest.hash, base.hash) == nearest:
-            nearest = base
-            nearest_branch = branch
-    return nearest, nearest_branch
-
-
-def _target_branches() -> Iterator[str]:
-    for variable in TARGET_VARIABLES:
-        if branch := os.environ.get(variable):
-            yield f"origin/{branch}"
-            yield branch
+def _is_code_change(repository: Repository, path: str, older: Commit, newer: Commit | None) -> bool:
+    if _PROBABLY_NOT_CODE.fullmatch(path):
+        return False
+    return not path.endswith(".py") or not same_code(repository.text(older, path), repository.text(newer, path))

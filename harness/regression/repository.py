@@ -2,7 +2,7 @@
 
 import os
 import shutil
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -137,13 +137,13 @@ class Repository:
             self._copy_index(scratch / "index")
             by_content = ("-c", "diff.autoRefreshIndex=true", *diff, "--ignore-submodules=dirty")
             changed = records(self.git(*by_content, base.hash, "--", variables=index))
-        for path in submodule_commits(self.git("ls-files", "--stage", "-z")):
-            if not (self.top / path / ".git").exists():
-                continue
-            submodule = Repository(self.top / path)
-            edits = submodule.changed_files(submodule.commit("HEAD")) + submodule.untracked_files()
-            changed += [f"{path}/{name}" for name in edits]
+        for path, submodule in self._checked_out_submodules().items():
+            changed += [f"{path}/{name}" for name in submodule.changed_files(submodule.commit("HEAD"))]
         return changed
+
+    def _checked_out_submodules(self) -> dict[str, "Repository"]:
+        paths = submodule_commits(self.git("ls-files", "--stage", "-z"))
+        return {path: Repository(self.top / path) for path in paths if (self.top / path / ".git").exists()}
 
     def _copy_index(self, copy: Path) -> None:
         """The copy lacks the flags that hide an edit: assume-unchanged and skip-worktree."""
@@ -162,9 +162,16 @@ class Repository:
         if flagged:
             self.git("update-index", "-z", "--index-info", variables=index, stdin="".join(flagged))
 
+    def tracked_files(self, folder: str, commit: Commit) -> list[str]:
+        """The files of a folder that are in the index or in ``commit``."""
+        return records(self.git("ls-files", f"--with-tree={commit.hash}", "-z", "--", f":(literal){folder}"))
+
     def untracked_files(self) -> list[str]:
-        """The files that git neither tracks nor ignores."""
-        return records(self.git("ls-files", "--others", "--exclude-standard", "-z"))
+        """The files that git neither tracks nor ignores, those in submodules included."""
+        files = records(self.git("ls-files", "--others", "--exclude-standard", "-z"))
+        for path, submodule in self._checked_out_submodules().items():
+            files += [f"{path}/{name}" for name in submodule.untracked_files()]
+        return files
 
     def text(self, commit: Commit | None, path: str) -> str:
         """A file as of ``commit``, or of the working tree. Empty if it does not exist there."""
@@ -175,6 +182,6 @@ class Repository:
         except (OSError, UserError):
             return ""
 
-    def messages(self, base: Commit, head: Commit) -> str:
-        """The messages of the commits that ``head`` has and ``base`` lacks."""
-        return self.git("log", "--format=%B", f"{base.hash}..{head.hash}")
+    def messages(self, head: Commit, without: Sequence[str]) -> str:
+        """The messages in the history of ``head``, except those in the history of the hashes ``without``."""
+        return self.git("log", "--format=%B", head.hash, "--not", *without, "--")

@@ -4,6 +4,7 @@ The stages are a short search, the costs, recovery from faults, the TCP server, 
 the budget. The first violation ends the gate at once, and a regression ends it after its stage.
 """
 
+import shutil
 import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -34,10 +35,12 @@ from harness.paxos.gate.search import Search
 from harness.paxos.gate.server_search import ServerSearch
 from harness.paxos.gate.session import Moment, Session, Violated
 from harness.paxos.meters.requests import Check, Failed, MeasureLibrary
+from harness.regression.base import NO_HISTORY
 from harness.regression.change import Change, find_change
 from harness.regression.changed_lines import Line
 from harness.regression.checkout import check_out
 from harness.regression.gate import BASELINE, read_baseline
+from harness.regression.preconditions import without_base
 from harness.regression.repository import Repository
 from harness.regression.result import Broken, Comparison, GateResult
 from harness.runs.record.own_commit import PACKAGE_ROOT
@@ -71,6 +74,8 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
     if repository is None and (options.base or options.head):
         raise UserError(f"--base and --head need a git clone of this project, but it runs from {root}")
     change = find_change(repository, sources.matters, options.base, options.head) if repository else None
+    if change is not None and change.base is None and change.why != NO_HISTORY:
+        return without_base(change)
     changed = sources.changed_code(repository, change) if repository and change else {}
     result = _without_runs(change, options)
     if change is not None and change.base is not None and not changed:
@@ -118,7 +123,7 @@ def _prepare_trees(
         copy_packages(root, head)
     lines = sources.lines_to_aim_at(changed, head)
     add_meters(head)
-    copy_packages(head, scratch / "probed")
+    shutil.copytree(head, scratch / "probed", ignore_dangling_symlinks=True, ignore=shutil.ignore_patterns(".git"))
     add_probes(scratch / "probed", lines)
     add_counters(head)
     if repository and change and change.base:

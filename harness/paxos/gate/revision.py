@@ -18,6 +18,7 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, NamedTuple
 
+from harness.errors import UserError
 from harness.paxos.gate.sources import PACKAGES, matters
 from harness.paxos.meters.requests import HITS_VARIABLE, Request
 from harness.regression.changed_lines import Line, with_probes
@@ -27,6 +28,15 @@ from harness.runs.record.own_commit import PACKAGE_ROOT, git_environment
 METERS = "harness.paxos.meters"
 _METERS_FOLDER = Path(*METERS.split("."))
 _INSTALL_METER = f"\n__import__('importlib').import_module('{METERS}.real_agent').install()\n"
+_FORGET_EDITABLE_INSTALL = """\
+import sys
+
+for finder in list(sys.meta_path):
+    module = sys.modules.get(finder.__module__)
+    if "paxos_impl" in getattr(module, "MAPPING", ()):
+        sys.meta_path.remove(finder)
+"""
+"""After `pip install -e`, a finder of setuptools would take each module that a revision lacks from the working tree."""
 _UNCHECKED_PYC = importlib.util.MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The header of a compiled module that Python uses without looking at its source (PEP 552)."""
 _INVALID = (SyntaxError, UnicodeDecodeError)
@@ -45,11 +55,14 @@ class Answer(NamedTuple):
 
 def copy_packages(source: Path, tree: Path) -> None:
     for package in PACKAGES:
+        if not (source / package).is_dir():
+            raise UserError(f"{source} lacks {package}/; check that folder out, or judge a commit with --head")
         shutil.copytree(source / package, tree / package, ignore_dangling_symlinks=True)
 
 
 def add_meters(tree: Path) -> None:
-    """Give a copy the measuring code of the running gate, in place of its own."""
+    """Give a copy the measuring code of the running gate, in place of its own, and keep its imports inside it."""
+    (tree / "sitecustomize.py").write_text(_FORGET_EDITABLE_INSTALL, encoding="utf-8")
     shutil.rmtree(tree / _METERS_FOLDER, ignore_errors=True)
     shutil.copytree(PACKAGE_ROOT / _METERS_FOLDER, tree / _METERS_FOLDER)
     with contextlib.suppress(FileNotFoundError), (tree / "paxos_impl" / "__init__.py").open("a") as package:

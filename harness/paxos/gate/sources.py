@@ -5,6 +5,7 @@ from pathlib import Path
 from harness.regression.change import Change
 from harness.regression.changed_lines import Line, affected_lines, same_code
 from harness.regression.repository import Repository
+from harness.runs.record.own_commit import PACKAGE_ROOT
 
 PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
 SYSTEM = "paxos_impl/"
@@ -22,6 +23,19 @@ LIBRARY = ("paxos_impl/process/", "paxos_impl/calls.py", "paxos_impl/comparing.p
 """What the library's TCP server has besides the protocol."""
 
 
+def project_root() -> Path:
+    """The copy of this project that the user is in, such as a linked worktree, or else the one that is running."""
+    here = Path.cwd()
+    repository = Repository.around(here)
+    # A sparse checkout may lack the folders, so ask git first.
+    if repository is not None and set(PACKAGES) <= set(repository.git("ls-tree", "--name-only", "HEAD").split("\n")):
+        return repository.top
+    for directory in (here, *here.parents):
+        if all((directory / package).is_dir() for package in PACKAGES):
+            return directory
+    return PACKAGE_ROOT
+
+
 def matters(path: str) -> bool:
     """Whether a change to this file can change a result of the gate."""
     is_text = path.endswith((".md", ".rst", ".typed"))
@@ -33,7 +47,9 @@ def changed_code(repository: Repository, change: Change) -> dict[str, str]:
     changed = {}
     for path in change.files:
         old = repository.text(change.base, path)
-        if not path.endswith(".py") or not same_code(old, repository.text(change.newer, path)):
+        new = repository.text(change.newer, path)
+        may_be_missing = not old or not new  # even an empty module can be imported
+        if may_be_missing or not path.endswith(".py") or not same_code(old, new):
             changed[path] = old
     return changed
 

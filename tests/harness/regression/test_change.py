@@ -1,10 +1,14 @@
 """Which commit the gate compares with."""
 
+import json
+
 import pytest
 
 from harness.errors import UserError
-from harness.regression.change import TARGET_VARIABLES, find_change
-from tests.harness.regression.repositories import clone_of, commit, new_repository
+from harness.regression.build_server import TARGET_VARIABLES
+from harness.regression.change import find_change
+from harness.regression.preconditions import refuse_store_among_sources
+from tests.harness.regression.repositories import clone_of, commit, git, new_repository
 
 
 def matters(path):
@@ -44,12 +48,12 @@ def test_unpushed_commits_on_main_are_judged_together(repository):
     assert find_change(clone, matters).files == ("src/b.py", "src/c.py")
 
 
-def test_new_file_is_an_edit_only_if_it_matters(repository):
+def test_new_file_is_an_edit_only_if_it_matters_and_hides_no_commit(repository):
     (repository.top / "notes.txt").write_text("")
     assert not find_change(repository, matters).edited
     (repository.top / "src/new.py").write_text("")
     change = find_change(repository, matters)
-    assert (change.base, change.files) == (change.head, ("src/new.py",))
+    assert (change.base, change.files) == (repository.commit("HEAD^"), ("src/a.py", "src/new.py"))
 
 
 def test_pull_request_is_compared_with_its_target(repository, monkeypatch):
@@ -69,3 +73,68 @@ def test_shallow_clone_has_no_base(repository):
 def test_unknown_base_is_refused(repository, name):
     with pytest.raises(UserError, match="has no commit"):
         find_change(repository, matters, name)
+
+
+@pytest.mark.parametrize(("path", "text"), [("README", "edited"), ("src/a.py", "2  # a comment")])
+def test_harmless_edit_or_commit_does_not_hide_the_commit_before_it(repository, path, text):
+    base = repository.commit("HEAD^")
+    (repository.top / path).write_text(text)
+    assert find_change(repository, lambda _: True).base == base
+    commit(repository, {})
+    assert find_change(repository, lambda _: True).base == base
+
+
+@pytest.mark.parametrize("flag", ["--assume-unchanged", "--skip-worktree"])
+def test_edit_that_git_status_hides_is_a_change(repository, flag):
+    git(repository, "update-index", flag, "src/a.py", "README")
+    (repository.top / "src/a.py").write_text("3")
+    change = find_change(repository, lambda _: True)
+    assert (change.base, change.files) == (change.head, ("src/a.py",))
+
+
+def test_forgotten_branch_does_not_revive_an_old_acceptance(repository):
+    git(repository, "branch", "master")
+    commit(repository, {"src/a.py": "3"}, "Gate-Accept: all")
+    (repository.top / "src/a.py").write_text("4")
+    change = find_change(repository, matters)
+    assert (change.base, change.accepted) == (change.head, ())
+
+
+def test_named_head_is_compared_with_the_checked_out_main_branch(repository):
+    git(repository, "switch", "--create", "topic")
+    commit(repository, {"src/b.py": "1"})
+    commit(repository, {"src/c.py": "1"})
+    git(repository, "switch", "main")
+    assert find_change(repository, matters, head_name="topic").files == ("src/b.py", "src/c.py")
+
+
+def test_main_branch_of_a_fork_is_compared_with_upstream(repository):
+    git(repository, "update-ref", "refs/remotes/upstream/main", "HEAD")
+    commit(repository, {"src/b.py": "1"})
+    commit(repository, {"src/c.py": "1"})
+    git(repository, "update-ref", "refs/remotes/origin/main", "HEAD")
+    assert find_change(repository, matters).files == ("src/b.py", "src/c.py")
+
+
+@pytest.mark.parametrize("server", ["GitHub", "GitLab"])
+def test_all_commits_of_a_push_are_judged(repository, server, monkeypatch, tmp_path):
+    before = repository.commit("HEAD")
+    commit(repository, {"src/b.py": "1"})
+    after = commit(repository, {"src/c.py": "1"})
+    if server == "GitHub":
+        (tmp_path / "event").write_text(json.dumps({"before": before.hash, "after": after.hash}))
+        monkeypatch.setenv("GITHUB_EVENT_PATH", str(tmp_path / "event"))
+    else:
+        monkeypatch.setenv("CI_COMMIT_BEFORE_SHA", before.hash)
+        monkeypatch.setenv("CI_COMMIT_SHA", after.hash)
+    assert find_change(repository, matters).base == before
+    assert find_change(clone_of(repository, "--depth=2"), matters).base is None
+
+
+def test_store_may_hold_committed_results_but_no_sources(repository):
+    store = repository.top / "store"
+    commit(repository, {"store/gate/history.jsonl": "", "store/kv/20260101T000000-1/plan.json": "", "stores/a.go": ""})
+    refuse_store_among_sources(repository, store, None)
+    commit(repository, {"store/gate/lock.go": ""})
+    with pytest.raises(UserError, match="--store"):
+        refuse_store_among_sources(repository, store, None)

@@ -14,7 +14,7 @@ from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract, requests
 from harness.paxos.meters.requests import Check
-from harness.regression.change import TARGET_VARIABLES
+from harness.regression.build_server import TARGET_VARIABLES
 from harness.runs.record.own_commit import PACKAGE_ROOT
 from nemesis.plan import decode_plan
 from paxos_impl.process.files import DirectoryFiles
@@ -112,6 +112,30 @@ def test_change_to_comments_and_other_packages_runs_nothing(tmp_path):
     )
     result = judged(project, 600)
     assert (result.exit_code, result.unaffected, result.schedules) == (0, True, 0)
+
+
+def test_unfetched_target_is_inconclusive(tmp_path, monkeypatch):
+    project = new_repository(tmp_path / "project")
+    commit(project, {"paxos_impl/log.py": "SIZE = 1\n"})
+    monkeypatch.setenv("CHANGE_TARGET", "release")
+    result = judged(project, 600)
+    assert result.exit_code == 3
+    assert "--base" in result.sentence
+
+
+def test_project_is_the_worktree_that_the_user_is_in(tmp_path, monkeypatch):
+    project = new_repository(tmp_path / "project")
+    commit(project, {f"{package}/__init__.py": "" for package in sources.PACKAGES})
+    project.git("worktree", "add", "../linked")
+    monkeypatch.chdir(tmp_path / "linked/paxos_impl")
+    assert sources.project_root() == project.top.with_name("linked")
+
+
+@pytest.mark.slow
+def test_missing_module_is_not_taken_from_the_installed_project(project):
+    (project.top / "paxos_impl/acceptor.py").unlink()
+    (broken,) = judged(project, 1).broken
+    assert "No module named 'paxos_impl.acceptor'" in broken.sentence
 
 
 def test_every_scenario_is_a_valid_plan():
