@@ -73,7 +73,7 @@ def command(good: str, bad: str, odds: int, restart: bool, store: Path, as_json:
         raise click.UsageError("say what to look for, with either --plan or --metric")
     only_with("--plan", options["plan"] is not None, "runs")
     only_with("--metric", options["metric"] is not None, "workload", "nodes")
-    target = _finding(options) if options["plan"] else _slowdown(options)
+    target = _finding(good, bad, options) if options["plan"] else _slowdown(good, bad, options)
     target = target._replace(max_runs=options["runs"] or target.max_runs)
     with Terminal(quiet=as_json) as terminal:
         result = bisect(target, good, bad, odds=odds, store=store, restart=restart, listener=terminal)
@@ -83,7 +83,7 @@ def command(good: str, bad: str, odds: int, restart: bool, store: Path, as_json:
     return result.exit_code
 
 
-def _finding(options: dict[str, Any]) -> Target:
+def _finding(good: str, bad: str, options: dict[str, Any]) -> Target:
     import msgspec
 
     from harness.paxos.gate import bisecting as paxos
@@ -105,10 +105,11 @@ def _finding(options: dict[str, Any]) -> Target:
     if stored is None and _is_built_in(options):
         return paxos.finding_target(file, measured, options["build"], options["jobs"])
     asked = PlanOptions(options["system"] or "", options["settings"])
-    return systems.finding_target(file, stored or SystemUsed(""), measured, asked, options["build"], options["jobs"])
+    builds = systems.Builds(options["build"], good, bad)
+    return systems.finding_target(file, stored or SystemUsed(""), measured, asked, builds, options["jobs"])
 
 
-def _slowdown(options: dict[str, Any]) -> Target:
+def _slowdown(good: str, bad: str, options: dict[str, Any]) -> Target:
     from harness.paxos.gate import bisecting as paxos
     from harness.regression.bisecting import systems
     from harness.runs.system_plan import PlanOptions
@@ -116,7 +117,8 @@ def _slowdown(options: dict[str, Any]) -> Target:
     if _is_built_in(options):
         return paxos.slowdown_target(options["metric"], options["build"], options["jobs"])
     asked = PlanOptions(options["system"], options["settings"], options["workload"], nodes=options["nodes"])
-    return systems.slowdown_target(options["metric"], asked, options["build"], options["jobs"])
+    builds = systems.Builds(options["build"], good, bad)
+    return systems.slowdown_target(options["metric"], asked, builds, options["jobs"])
 
 
 def _is_built_in(options: dict[str, Any]) -> bool:

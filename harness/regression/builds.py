@@ -6,6 +6,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from functools import partial
@@ -16,9 +17,9 @@ from harness.campaigns.workers.pool import LocalExecutor, Pool
 from harness.errors import UserError
 from harness.own_files import file_of
 from harness.regression.checkout import check_out
+from harness.regression.confined_build import INSTALL_ADVICE, TRUST_VARIABLE, confined, discarded_code
 from harness.regression.repository import Commit, Repository
 from harness.runs.record.own_commit import git_environment
-from harness.runs.variables import is_own_code
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import SystemUsed
 
@@ -32,8 +33,10 @@ class BuildFailed(Exception):
     """The message says how the build command ended."""
 
 
-class OtherBuildRan(UserError):
-    """A run has used the working tree's build, so every commit would give the same result."""
+class Built(NamedTuple):
+    began_ns: int
+    discarded: Mapping[str, str]
+    """Path -> hash of the code that the command tried to write outside its tree."""
 
 
 class Place(NamedTuple):
@@ -73,16 +76,6 @@ class Place(NamedTuple):
             name = self.relocated(str(file_of(name).resolve())) + class_name
         return shlex.join([name, *map(self.relocated, used.arguments)])
 
-    def must_have_run_own_build(self, opened: Mapping[str, str]) -> None:
-        """``opened`` has the files that a run has used. Raises OtherBuildRan."""
-        for path in filter(is_own_code, opened):
-            counterpart = self.relocated(path)
-            if counterpart != path and not Path(path).is_relative_to(self.tree) and Path(counterpart).is_file():
-                raise OtherBuildRan(
-                    f"the run used {path} from your working tree, and not that of the commit under test; let the "
-                    "system file find it relative to `__file__`, or on PATH"
-                )
-
 
 class PrivateTree(AbstractContextManager["PrivateTree"]):
     """A temporary checkout. Build products stay in it from commit to commit, so that builds are incremental."""
@@ -102,16 +95,37 @@ class PrivateTree(AbstractContextManager["PrivateTree"]):
     def __exit__(self, *_: object) -> None:
         self._temporary.remove()
 
-    def build(self, commit: Commit, log: Path) -> None:
-        """Check the commit out, and run the build command. Raises BuildFailed."""
+    def build(self, commit: Commit, log: Path, edited: Sequence[str] = ()) -> Built:
+        """Check the commit out, add the ``edited`` files of the working tree, and build. Raises BuildFailed."""
         try:
             check_out(self._repository, commit, self.place.tree)
         except UserError as error:
             raise BuildFailed(f"it cannot be checked out: {error}") from error
         self.place.directory.mkdir(parents=True, exist_ok=True)
         self._add_system_file(commit)
-        if self._build is not None:
-            run_build(self._build, self.place, log)
+        for name in edited:
+            self._copy_from_working_tree(name)
+        if self._build is None:
+            return Built(time.time_ns(), {})
+        return run_build(self._build, self.place, log)
+
+    def clear(self) -> None:
+        """Make the next build start from nothing."""
+        shutil.rmtree(self.place.tree, ignore_errors=True)
+
+    def _copy_from_working_tree(self, name: str) -> None:
+        source = self.place.original / name
+        target = self.place.tree / name
+        if not target.parent.resolve().is_relative_to(self.place.tree) or target.parent.is_file():
+            return  # its folder has been replaced, and is copied under its own name
+        if target.is_dir() and not target.is_symlink():
+            shutil.rmtree(target)
+        target.unlink(missing_ok=True)
+        if source.is_dir() and not source.is_symlink():  # a submodule
+            shutil.copytree(source, target, symlinks=True, ignore=shutil.ignore_patterns(".git"))
+        elif os.path.lexists(source):
+            target.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(source, target, follow_symlinks=False)
 
     def _add_system_file(self, commit: Commit) -> None:
         """A commit from before the system file gets today's."""
@@ -126,12 +140,26 @@ class PrivateTree(AbstractContextManager["PrivateTree"]):
             shutil.copyfile(file, self.place.tree / name)
 
 
-def run_build(command: str, place: Place, log: Path) -> None:
-    """Run a shell command, with its output in ``log``. Raises BuildFailed."""
+def run_build(command: str, place: Place, log: Path, also_writable: Sequence[Path] = ()) -> Built:
+    """Run a shell command that may change only the tree, with its output in ``log``. Raises BuildFailed."""
+    began_ns = time.time_ns()
+    with TemporaryDirectory() as scratch:
+        words = confined(place.relocated(command), [place.tree, *also_writable], scratch)
+        code = _exit_code(words, place, log)
+        discarded = discarded_code(scratch)
+    if code == 0:
+        return Built(began_ns, discarded)
+    failure = f"the build ended with code {code}; see {log}"
+    if b"read-only file system" in log.read_bytes().lower():
+        failure += f"; {INSTALL_ADVICE} ({TRUST_VARIABLE}=1 lets it write anywhere)"
+    raise BuildFailed(failure)
+
+
+def _exit_code(words: Sequence[str], place: Place, log: Path) -> int:
     log.parent.mkdir(parents=True, exist_ok=True)
     with log.open("wb") as output:
         process = subprocess.Popen(
-            ["/bin/sh", "-c", place.relocated(command)],
+            words,
             cwd=place.directory,
             env=place.environment(),
             stdin=subprocess.DEVNULL,
@@ -140,15 +168,13 @@ def run_build(command: str, place: Place, log: Path) -> None:
             start_new_session=True,
         )
     try:
-        code = process.wait(BUILD_LIMIT_S)
+        return process.wait(BUILD_LIMIT_S)
     except subprocess.TimeoutExpired:
         raise BuildFailed(f"the build did not end within {BUILD_LIMIT_S // 3600} hours; see {log}") from None
     finally:
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)
         process.wait()
-    if code:
-        raise BuildFailed(f"the build ended with code {code}; see {log}")
 
 
 class BuildWorkers(Pool[int]):

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import lru_cache
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +26,7 @@ from harness.runs.record.store import read_environment
 from harness.systems.find import located
 from harness.systems.hooks import has_hook
 from harness.systems.incarnation import client_command, commands_of, make_cluster
-from harness.systems.resolve import system_used
+from harness.systems.resolve import system_of, system_used
 from harness.systems.sources import imported_files, string_literals
 from harness.systems.system import System
 from nemesis.plan import Plan, members
@@ -35,6 +36,7 @@ OPENED = "opened"
 OWN_PACKAGES = tuple(ROOT / package for package in ("harness", "nemesis", "paxos_impl"))
 _OPERATING_SYSTEM = ("/usr/", "/lib/", "/lib64/", "/bin/", "/sbin/", "/etc/", "/sys/", "/var/cache/", "/var/lib/")
 _PYTHON = (f"{sysconfig.get_path('stdlib')}/", *(f"{package}/" for package in (*OWN_PACKAGES, ROOT / "reports")))
+_NO_FOLDER = Path("/nonexistent")
 
 SOUGHT: ContextVar[set[str] | None] = ContextVar("sought", default=None)
 """If this is set, a run adds the paths that it has tried to open. Those that are in it already count as opened too."""
@@ -119,13 +121,28 @@ def _parse(script: str, version: int) -> tuple[tuple[str, ...], tuple[str, ...]]
 def command_words(plan: Plan, system: System) -> Iterator[str]:
     """The words of the commands that start the nodes and the client programs."""
     names = [name for name, _ in members(plan.cluster)]
-    cluster = make_cluster(system, names, node_address, Path("/nonexistent"))
+    cluster = make_cluster(system, names, node_address, _NO_FOLDER)
     for node in cluster.nodes:
         with suppress(UserError):  # a hook may need what setup() stores
             for command in commands_of(system, node, cluster).values():
                 yield from command
             if has_hook(system, "client_command"):
                 yield from client_command(system, node, cluster)
+
+
+def files_given_to_nodes(plan: Plan) -> list[str]:
+    """The files that commands name, and those that the ``files`` hook may copy, which no node opens on the host."""
+    system = system_of(plan)
+    words = list(command_words(plan, system))
+    files = files_named_by(words)
+    modules = [module.partition(".")[0] for option, module in pairwise(words) if option == "-m"]
+    for script in python_files(plan):
+        if any(f"/{module}/" in script or script.endswith(f"/{module}.py") for module in modules):
+            files.append(script)
+        if has_hook(system, "files"):
+            on_disk = {Path(word).name for word in words if word.startswith(str(_NO_FOLDER))}
+            files += [file for file in _used_by_script(script) if Path(file).name in on_disk]
+    return files
 
 
 def files_named_by(words: Iterable[str]) -> list[str]:

@@ -2,9 +2,10 @@
 
 import io
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, ExitStack, redirect_stderr
+from contextlib import AbstractContextManager, ExitStack, redirect_stderr, suppress
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -19,7 +20,8 @@ from harness.regression.bisecting.bisection import Target
 from harness.regression.bisecting.journal import Trial
 from harness.regression.bisecting.metrics import Metric, find_metric
 from harness.regression.bisecting.search import Untestable
-from harness.regression.builds import BuildFailed, BuildWorkers, OtherBuildRan, Place, PrivateTree
+from harness.regression.builds import BuildFailed, BuildWorkers, PrivateTree
+from harness.regression.provenance import OtherBuildRan, Provenance, StaleBuild
 from harness.regression.repository import Commit, Repository
 from harness.regression.system import costs
 from harness.regression.system.recovery import measure_plan
@@ -28,37 +30,47 @@ from harness.runs.record.results import Verdict
 from harness.runs.system_plan import PlanOptions
 from harness.systems.find import named
 from harness.temporary import TemporaryDirectory
-from nemesis.plan import Plan, SystemUsed
+from nemesis.plan import SECOND, Plan, SystemUsed
 from nemesis.reproducer import Reproducer, Symptom
 
 MAX_RUNS = 200
-RunTrial = Callable[[Place, str, int], Trial]
+JOURNAL_VERSION = 2
+"""Runs of version 1 are not resumed, because nothing shows which code they ran."""
+RunTrial = Callable[[Provenance, str, int], Trial]
 """It is called in a worker, with the build, its ``--system`` and the number of the trial."""
 
 
+class Builds(NamedTuple):
+    """The command that builds a commit, and the names of the first and the last one."""
+
+    command: str | None
+    good: str
+    bad: str
+
+
 def finding_target(
-    file: Path, stored: SystemUsed, measured: Reproducer, asked: PlanOptions, build: str | None, jobs: int
+    file: Path, stored: SystemUsed, measured: Reproducer, asked: PlanOptions, builds: Builds, jobs: int
 ) -> Target:
     """``stored`` is the system of the plan in ``file``. ``asked.system`` is empty unless the user has named one."""
     used = _system_of_plan(file, stored, str(asked.system))
     run = partial(_run_variation, file.absolute(), asked.settings)
     identity = (file.read_bytes(), asked.settings)
-    return _target(measured, run, identity, used, build, jobs if measured.backend in ("", "virtual") else 1)
+    return _target(measured, run, identity, used, builds, jobs if measured.backend in ("", "virtual") else 1)
 
 
-def slowdown_target(words: str, asked: PlanOptions, build: str | None, jobs: int) -> Target:
+def slowdown_target(words: str, asked: PlanOptions, builds: Builds, jobs: int) -> Target:
     metric = find_metric(words, costs.COSTS, list(costs.SCENARIOS))
-    return _target(metric, partial(_measure, metric, asked), (metric, asked), named(str(asked.system)), build, jobs)
+    return _target(metric, partial(_measure, metric, asked), (metric, asked), named(str(asked.system)), builds, jobs)
 
 
 def _target(
-    wanted: Reproducer | Metric, run: RunTrial, identity: object, used: SystemUsed, build: str | None, jobs: int
+    wanted: Reproducer | Metric, run: RunTrial, identity: object, used: SystemUsed, builds: Builds, jobs: int
 ) -> Target:
     repository = Repository.around(Path.cwd())
     if repository is None:
         raise UserError(f"{Path.cwd()} is not in a git repository; run this in the project that you want to bisect")
-    open_subject = partial(SystemSubject, repository, build, used, run, jobs)
-    return Target(repository, wanted, open_subject, (identity, used, build), MAX_RUNS)
+    open_subject = partial(SystemSubject, repository, builds, used, run, jobs)
+    return Target(repository, wanted, open_subject, (identity, used, builds.command, JOURNAL_VERSION), MAX_RUNS)
 
 
 def _system_of_plan(file: Path, stored: SystemUsed, asked: str) -> SystemUsed:
@@ -80,14 +92,18 @@ def _named_like(stored: SystemUsed) -> SystemUsed:
 
 class SystemSubject(AbstractContextManager["SystemSubject"]):
     def __init__(
-        self, repository: Repository, build: str | None, used: SystemUsed, run: RunTrial, jobs: int, logs: Path
+        self, repository: Repository, builds: Builds, used: SystemUsed, run: RunTrial, jobs: int, logs: Path
     ) -> None:
         self.batch = jobs
-        self._tree = PrivateTree(repository, build, used)
-        self._run = partial(_guarded, run, self._tree.place, self._tree.place.system(used))
+        self._repository = repository
+        self._compared = repository.changed_files(repository.commit(builds.good), repository.commit(builds.bad))
+        self._tree = PrivateTree(repository, builds.command, used)
+        self._system = self._tree.place.system(used)
+        self._run_trial = run
         self._logs = logs
         self._running = ExitStack()
-        self._workers: BuildWorkers | None = None
+        self._latest: Commit | None = None
+        self._run_trials: Callable[[Sequence[int]], list[Trial]] | None = None
 
     def __exit__(self, *error: object) -> None:
         with self._tree:
@@ -96,54 +112,76 @@ class SystemSubject(AbstractContextManager["SystemSubject"]):
     def build(self, commit: Commit) -> None:
         self._running.close()
         try:
-            self._tree.build(commit, self._logs / f"build-{commit.short}.log")
+            built = self._tree.build(commit, self._logs / f"build-{commit.short}.log")
         except BuildFailed as failure:
             raise Untestable(str(failure)) from failure
-        self._workers = self._running.enter_context(BuildWorkers(self._tree.place, self.batch))
+        edited = self._repository.changed_files(self._latest, commit) if self._latest else []
+        self._latest = commit
+        provenance = Provenance.of(commit.short, self._tree.place, built, self._compared, edited)
+        workers = self._running.enter_context(BuildWorkers(self._tree.place, self.batch))
+        self._run_trials = partial(workers.map, partial(_guarded, self._run_trial, provenance, self._system))
 
     def run(self, numbers: Sequence[int]) -> list[Trial]:
-        assert self._workers is not None
+        assert self._run_trials is not None and self._latest is not None
         try:
-            return self._workers.map(self._run, numbers)
+            return self._run_trials(numbers)
         except WorkerDied as error:
             return [Trial(obstacle=f"a worker died ({error})")] * len(numbers)
+        except StaleBuild:
+            self._running.close()
+            self._tree.clear()
+            self.build(self._latest)  # with nothing edited, it cannot be stale again
+            return self.run(numbers)
 
 
-def _guarded(run: RunTrial, place: Place, system: str, number: int) -> Trial:
+def _guarded(run: RunTrial, provenance: Provenance, system: str, number: int) -> Trial:
     try:
         with redirect_stderr(io.StringIO()):  # the notes about the plan would repeat for every run
-            return run(place, system, number)
+            return run(provenance, system, number)
     except OtherBuildRan:
         raise
     except HarnessFault as error:
         return Trial(obstacle=f"its runs end in an error: {error}")
     except Exception as error:
         if isinstance(error, UserError) or is_users_mistake(error):
-            raise Untestable(f"it cannot be run: {error}") from error
+            raise Untestable(f"it cannot be run: {provenance.explained(error)}") from error
         raise
 
 
-def _run_variation(file: Path, settings: Sequence[str], place: Place, system: str, number: int) -> Trial:
+def _run_variation(file: Path, settings: Sequence[str], provenance: Provenance, system: str, number: int) -> Trial:
     stored = subject_of(file, system, settings, None, Listener()).plan
     # A ``scenario`` marks a fault as generated, so that a site which is gone merely counts as not reached.
     stored = replace(stored, faults=tuple(replace(one, scenario=one.scenario or "bisect") for one in stored.faults))
-    runner = runner_for(stored.reproducer.backend if stored.reproducer else deterministic_backend(stored))
+    backend = stored.reproducer.backend if stored.reproducer else deterministic_backend(stored)
+    runner = runner_for(backend)
     tactics = runner.tactics()
 
     def attempt(plan: Plan) -> Attempt:
         with TemporaryDirectory() as scratch:
             done = tactics.attempt(runner, plan, scratch)
             discard_record(done.directory)
-        place.must_have_run_own_build(done.programs)
+        provenance.refuse_other_code(done.programs)
         return done
 
     plan = tactics.variation(stored, number) if number else stored
     done = attempt(plan)
+    if number == 0 and done.verdict is not Verdict.ERROR:
+        is_traced = backend == deterministic_backend(stored)
+        imported = [] if is_traced else _opened_in_virtual_time(plan)
+        provenance.check(plan, [*done.programs, *imported])
     if not done.failures:
         return Trial(obstacle=_obstacle(plan, done))
     control = without_faults(plan)
     control_symptoms = _symptoms(done if control == plan else attempt(control))
     return Trial(_symptoms(done), done.failures[0].sentence, control_symptoms)
+
+
+def _opened_in_virtual_time(plan: Plan) -> list[str]:
+    """In real time, the modules that a program imports cannot be seen. Empty if it does not run in virtual time."""
+    short = replace(without_faults(plan), duration_ns=min(plan.duration_ns, SECOND))
+    with suppress(UserError, HarnessFault), TemporaryDirectory() as scratch:
+        return list(runner_for(deterministic_backend(short)).attempt(short, scratch).programs)
+    return []
 
 
 def without_faults(plan: Plan) -> Plan:
@@ -163,14 +201,14 @@ def _obstacle(plan: Plan, attempt: Attempt) -> str:
     return f"its runs cannot be checked: {attempt.unchecked}" if attempt.unchecked else ""
 
 
-def _measure(metric: Metric, asked: PlanOptions, place: Place, system: str, number: int) -> Trial:
+def _measure(metric: Metric, asked: PlanOptions, provenance: Provenance, system: str, number: int) -> Trial:
     asked = replace(asked, system=system)
     if metric.scenario:
-        run = costs.measure_costs(place, asked, None, (metric.scenario, number + 1))
+        run = costs.measure_costs(provenance, asked, None, (metric.scenario, number + 1))
         value = sum(run.sample[metric.name].values()) if metric.name in run.sample else None
         problem = run.sentence
     else:
-        measured = measure_plan(asked, number)
+        measured = measure_plan(provenance, asked, number)
         value = None if measured.rule else metric.of_figures(measured.figures)
         problem = measured.sentence
     if value is None:

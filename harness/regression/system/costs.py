@@ -14,7 +14,7 @@ from harness.backends.lines.coverage import Coverage, read_coverage
 from harness.backends.virtual.kernel.call_log import count_calls
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.regression.builds import Place
+from harness.regression.provenance import Provenance, checking
 from harness.regression.samples import Cost
 from harness.regression.system.evidence import keep_run
 from harness.runs.execute import execute
@@ -65,9 +65,13 @@ class CostRun(NamedTuple):
     directory: str = ""
     """The kept run, if it broke a rule."""
     coverage: Coverage = Coverage()
+    opened: frozenset[str] = frozenset()
+    """The hashes of the files that it used."""
 
 
-def measure_costs(place: Place, asked: PlanOptions, store: Path | None, scenario_and_seed: tuple[str, int]) -> CostRun:
+def measure_costs(
+    provenance: Provenance | None, asked: PlanOptions, store: Path | None, scenario_and_seed: tuple[str, int]
+) -> CostRun:
     """Call this in a worker of the build. A failed run is kept in ``store``. Raises UserError or HarnessFault."""
     scenario, seed = scenario_and_seed
     fields = SCENARIOS[scenario] | {"seed": seed, "final_power_cut": False}
@@ -75,20 +79,21 @@ def measure_costs(place: Place, asked: PlanOptions, store: Path | None, scenario
     # Polls for the leader would count as the system's costs, and a disk whose speed varies with the seed as noise.
     plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True, typical_speeds=True))
     with TemporaryDirectory() as scratch:
-        done = execute(plan, scratch, backend=deterministic_backend(plan), report=False)
-        results = done.results
-        if results.interrupted:
-            raise KeyboardInterrupt
-        if results.verdict is Verdict.ERROR:
-            raise HarnessFault(f"scenario {scenario!r}: {results.sentence}")
-        place.must_have_run_own_build(opened_in(results.environment))
+        with checking(provenance, plan):
+            done = execute(plan, scratch, backend=deterministic_backend(plan), report=False)
+            results = done.results
+            if results.interrupted:
+                raise KeyboardInterrupt
+            if results.verdict is Verdict.ERROR:
+                raise HarnessFault(f"scenario {scenario!r}: {results.sentence}")
         if results.violations:
             first = results.violations[0]
             return CostRun({}, first.sentence, first.rule, keep_run(plan, done.directory, store) if store else "")
         usage = results.environment.get("usage", ())
         sample = costs_of(done.directory, *usage) if len(usage) == 2 else {}
         sentence = "" if sample else f"virtual time observed no successful operation: {results.sentence}"
-        return CostRun(sample, sentence, coverage=read_coverage(done.directory))
+        opened = frozenset(opened_in(results.environment).values())
+        return CostRun(sample, sentence, coverage=read_coverage(done.directory), opened=opened)
 
 
 def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> Amounts:

@@ -1,24 +1,25 @@
 """Judges a change to a user's system against its merge base, which it builds, or against a stored baseline."""
 
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.regression.builds import BuildFailed, BuildWorkers, Place, PrivateTree, run_build
+from harness.regression.build_files import DOCUMENTS
+from harness.regression.builds import BuildFailed, BuildWorkers, Place
 from harness.regression.change import Change, find_change
 from harness.regression.gate import Baseline
-from harness.regression.repository import Commit, Repository
+from harness.regression.provenance import StaleBuild
+from harness.regression.repository import Repository
 from harness.regression.result import GateResult
+from harness.regression.system.builder import Builder
 from harness.regression.system.changed_functions import changed_numbers
 from harness.regression.system.costs import Amounts
 from harness.regression.system.stages import Build, Settings, Stages, StoredCosts, costs_to_store
-from harness.runs.system_plan import PlanOptions, system_used
-
-DOCUMENTS = (".md", ".rst", ".adoc")
+from harness.runs.system_plan import PlanOptions
 
 
 class Request(NamedTuple):
@@ -50,17 +51,31 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
     if not change.files:
         return replace(result, unaffected=True)
     changed = changed_numbers(repository, change)
+    builder = Builder(repository, change, command, request.asked, request.settings, request.jobs)
     with ExitStack() as stack:
-        try:
-            newer = stack.enter_context(_built(repository, change.newer, command, request))
-        except BuildFailed as failure:
-            raise UserError(f"{name} cannot be judged: {failure}") from failure
+        newer = _must_build(builder.newer(), name, stack)
         older: Build | StoredCosts = {}
         try:
-            older = stack.enter_context(_built(repository, change.base, command, request))
+            older = stack.enter_context(builder.commit(change.base))
         except BuildFailed as failure:
-            result = replace(result, unknown=(f"the base cannot be compared: {failure}",))
-        return Stages(newer, older, changed, request.settings, result).run()
+            result = replace(result, unknown=(*result.unknown, f"the base cannot be compared: {failure}"))
+        try:
+            return Stages(newer, older, changed, request.settings, result).run()
+        except StaleBuild as stale:
+            note = f"{stale}, so a clean build of the working tree was judged; rebuild yours before you replay a run"
+            result = replace(result, notes=(*result.notes, note))
+            try:
+                newer = _must_build(builder.copy_of_working_tree(), name, stack)
+                return Stages(newer, older, changed, request.settings, result).run()
+            except UserError as error:
+                raise UserError(f"{stale}, and --build does not make it in a clean checkout either: {error}") from error
+
+
+def _must_build(build: AbstractContextManager[Build], name: str, stack: ExitStack) -> Build:
+    try:
+        return stack.enter_context(build)
+    except BuildFailed as failure:
+        raise UserError(f"{name} cannot be judged: {failure}") from failure
 
 
 def judge_with_baseline(request: Request, baseline: Baseline, result: GateResult) -> GateResult:
@@ -89,24 +104,4 @@ def _change(repository: Repository, store: Path, base: str | None, head: str | N
 @contextmanager
 def _in_place(asked: PlanOptions, jobs: int) -> Iterator[Build]:
     with BuildWorkers(Place.here(), jobs) as workers:
-        yield Build(Place.here(), asked, workers)
-
-
-@contextmanager
-def _built(repository: Repository, commit: Commit | None, command: str, request: Request) -> Iterator[Build]:
-    """None is the working tree. It is built in place, so that the user can replay its failures. Raises BuildFailed."""
-    name = commit.short if commit else "working-tree"
-    log = request.settings.store / "gate" / f"build-{name}.log"
-    request.settings.show(f"building {commit.short if commit else 'the working tree'}")
-    if commit is None:
-        run_build(command, Place.here(), log)
-        with _in_place(request.asked, request.jobs) as build:
-            yield build
-        return
-    used = system_used(request.asked)
-    with PrivateTree(repository, command, used) as tree:
-        tree.build(commit, log)
-        settings = tuple(f"{name}={value}" for name, value in used.settings.items())
-        asked = replace(request.asked, system=tree.place.system(used), settings=settings)
-        with BuildWorkers(tree.place, request.jobs) as workers:
-            yield Build(tree.place, asked, workers)
+        yield Build(None, asked, workers)

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from harness.regression.decision import compare_virtual, with_noise_marked
 from harness.regression.measure import Measured, measure
+from harness.regression.provenance import Provenance, checking
 from harness.regression.result import Comparison
 from harness.regression.system_plans import DURATION_NS, PLANS, system_plan
 from harness.runs.plan_file import complete_plan
@@ -24,8 +25,12 @@ def numbered_plan(asked: PlanOptions, number: int, duration_ns: int = DURATION_N
     return complete_plan(msgspec.json.encode(fields), f"plan {number + 1} of the gate", asked)
 
 
-def measure_plan(asked: PlanOptions, number: int, duration_ns: int = DURATION_NS) -> Measured:
-    return measure(numbered_plan(asked, number, duration_ns))
+def measure_plan(
+    provenance: Provenance | None, asked: PlanOptions, number: int, duration_ns: int = DURATION_NS
+) -> Measured:
+    plan = numbered_plan(asked, number, duration_ns)
+    with checking(provenance, plan):
+        return measure(plan)
 
 
 def compare_recovery(measure_pair: MeasurePair) -> Comparison | None:

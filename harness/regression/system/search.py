@@ -17,6 +17,7 @@ from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.regression.builds import BuildWorkers
 from harness.regression.changed_lines import Line
+from harness.regression.provenance import Provenance
 from harness.regression.result import Broken, Reach
 from harness.regression.system.changed_functions import Aimed, all_but, executed_lines
 from harness.regression.system.evidence import keep_run
@@ -47,6 +48,7 @@ class Search:
     def __init__(
         self,
         workers: BuildWorkers,
+        provenance: Provenance | None,
         asked: PlanOptions,
         coverage: Coverage,
         aimed: Sequence[Aimed],
@@ -55,7 +57,8 @@ class Search:
     ) -> None:
         self._workers = workers
         self._aimed = aimed
-        self._run = partial(_search_run, asked, all_but(coverage, aimed) if aimed else None, aimed, known, store)
+        unwatched = all_but(coverage, aimed) if aimed else None
+        self._run = partial(_search_run, provenance, asked, unwatched, aimed, known, store)
         self._memory = Memory(preferred=[one.site for one in aimed])
         self._executed = executed_lines(coverage, aimed)
         self._runs_on_change = 0
@@ -101,6 +104,7 @@ class Search:
 
 
 def _search_run(
+    provenance: Provenance | None,
     asked: PlanOptions,
     unwatched: Coverage | None,
     aimed: Sequence[Aimed],
@@ -114,6 +118,8 @@ def _search_run(
     with TemporaryDirectory() as scratch:
         with known_sites(memory), known_coverage(unwatched):
             attempt = runner_for(deterministic_backend(plan)).attempt(plan, scratch)
+        if provenance is not None:  # some code is loaded only after a fault
+            provenance.refuse_other_code(attempt.programs)
         plan = attempt.plan or plan
         record = Path(attempt.directory)
         learned = read_sites(record) or Memory()

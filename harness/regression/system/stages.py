@@ -10,9 +10,10 @@ from msgspec.structs import replace
 from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
 from harness.failures.findings.signature import Signature
-from harness.regression.builds import BuildWorkers, OtherBuildRan, Place
+from harness.regression.builds import BuildWorkers
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
+from harness.regression.provenance import OtherBuildRan, Provenance
 from harness.regression.result import Broken, Comparison, GateResult
 from harness.regression.samples import USUAL_PAIRS, Scenario
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
@@ -29,14 +30,23 @@ StoredCosts = Mapping[str, Sequence[Amounts]]
 
 
 class Build(NamedTuple):
-    place: Place
+    provenance: Provenance | None
+    """None if the gate has not built it."""
     asked: PlanOptions
     """The system as the workers see it."""
     workers: BuildWorkers
 
     def costs(self, scenario: str, seeds: Sequence[int], store: Path | None) -> list[CostRun]:
-        measure = partial(measure_costs, self.place, self.asked, store)
-        return self.workers.map(measure, [(scenario, seed) for seed in seeds])
+        measure = partial(measure_costs, self.provenance, self.asked, store)
+        try:
+            return self.workers.map(measure, [(scenario, seed) for seed in seeds])
+        except UserError as error:
+            if self.provenance is None or isinstance(error, OtherBuildRan):
+                raise
+            raise UserError(self.provenance.explained(error)) from error
+
+    def under_faults(self, numbers: Sequence[int], duration_ns: int) -> list[Measured]:
+        return self.workers.map(partial(measure_plan, self.provenance, self.asked, duration_ns=duration_ns), numbers)
 
 
 class Settings(NamedTuple):
@@ -70,6 +80,7 @@ class Stages:
         self._coverage = Coverage()
         self._search: Search | None = None
         self._runs = 0
+        self._ran_same_files: list[bool] = []
         self._unknown: list[str] = []
 
     def run(self) -> GateResult:
@@ -86,11 +97,17 @@ class Stages:
         settings = self._settings
         for name in SCENARIOS:
             self._compare_costs(name)
+        if isinstance(self._base, Build) and self._ran_same_files and all(self._ran_same_files):
+            self._note(
+                "without faults, both versions opened identical files, so their costs say nothing about the change"
+            )
         aimed = lines_to_aim_at(self._coverage, self._changed)
         if not aimed:
             why = "the change is in none of its source lines" if self._coverage.programs else "it has no source lines"
             self._note(f"the search covers the whole system evenly, because {why}")
-        self._search = Search(head.workers, head.asked, self._coverage, aimed, settings.known, settings.store)
+        self._search = Search(
+            head.workers, head.provenance, head.asked, self._coverage, aimed, settings.known, settings.store
+        )
         self._search_until(FIRST_SEARCH_SHARE)
         if isinstance(self._base, Build) and not self._result_so_far().worse:
             self._compare_recovery(self._base)
@@ -131,6 +148,7 @@ class Stages:
                 return False
         if scenario.base and len(bases) != len(heads):
             return False
+        self._ran_same_files += [base.opened == head.opened for base, head in zip(bases, heads, strict=False)]
         scenario.head += [run.sample for run in heads]
         scenario.base += [run.sample for run in bases]
         return True
@@ -161,14 +179,14 @@ class Stages:
     def _measure_plans(self, base: Build, numbers: Sequence[int]) -> list[tuple[Figures, Figures]]:
         head = self._head
         settings = self._settings
-        heads = head.workers.map(partial(measure_plan, head.asked, duration_ns=settings.duration_ns), numbers)
+        heads = head.under_faults(numbers, settings.duration_ns)
         self._runs += len(heads)
         for number, measured in zip(numbers, heads, strict=True):
             if measured.rule and not settings.known:  # with known findings, only the search can tell them apart
                 keep = partial(_keep_plan, head.asked, settings.duration_ns, settings.store, measured)
                 (broken,) = head.workers.map(keep, [number])
                 raise Violated(broken)
-        bases = base.workers.map(partial(measure_plan, base.asked, duration_ns=settings.duration_ns), numbers)
+        bases = base.under_faults(numbers, settings.duration_ns)
         pairs = zip(bases, heads, strict=True)
         return [(before.figures, after.figures) for before, after in pairs if not before.rule and not after.rule]
 

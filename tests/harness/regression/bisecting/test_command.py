@@ -12,7 +12,7 @@ from harness.cli import main
 from harness.errors import UserError
 from harness.regression.bisecting.graph import read_graph
 from harness.regression.bisecting.metrics import find_metric
-from harness.regression.builds import BuildFailed, OtherBuildRan, PrivateTree
+from harness.regression.builds import BuildFailed, PrivateTree
 from harness.regression.system.costs import COSTS, SCENARIOS
 from harness.systems.find import named
 from tests.harness.regression.repositories import commit, new_repository
@@ -56,8 +56,6 @@ def test_builds_leave_the_working_tree_alone(tmp_path, monkeypatch):
         assert [(built / name).read_text().strip() for name in ("program", "version")] == ["1", first.hash]
         assert (built / "path").read_text().startswith(f"{built}/bin:")
         assert tree.place.system(named("system.py")) == str(built / "system.py")
-        with pytest.raises(OtherBuildRan):
-            tree.place.must_have_run_own_build({str(repository.top / "system.py"): ""})
         with pytest.raises(BuildFailed):
             tree.build(broken, tmp_path / "log")
     assert not built.exists()
