@@ -84,11 +84,11 @@ class Provenance:
 
     def explained(self, error: Exception) -> str:
         """Why the system cannot be run, with a hint if its program may have been discarded."""
-        commands = [path for path in self.discarded if "/bin/" in path]
-        return f"{error}; the build wrote {min(commands)}, but {INSTALL_ADVICE}" if commands else str(error)
+        installed = [path for path in self.discarded if "/bin/" in path or build_files.is_installed(Path(path))]
+        return f"{error}; the build wrote {min(installed)}, but {INSTALL_ADVICE}" if installed else str(error)
 
     def refuse_other_code(self, paths: Iterable[str]) -> None:
-        """Raises OtherBuildRan."""
+        """Raise OtherBuildRan if one of these files belongs to another version."""
         opened = _resolved(paths)
         for file in opened:
             self._refuse_working_tree_copy(file)
@@ -99,7 +99,7 @@ class Provenance:
         self._refuse_stale_products(opened)
 
     def require_own_code(self, paths: Iterable[str], only_for_clients: Collection[Path] = ()) -> None:
-        """Raises OtherBuildRan."""
+        """If a changed source was not opened, raise OtherBuildRan unless some program of this commit ran."""
         opened = _resolved(paths)
         unseen = [name for name in self.compared if build_files.is_source(name) and self.tree / name not in opened]
         if not unseen or is_build_trusted():
@@ -134,8 +134,9 @@ class Provenance:
         if not originals or opened[file] in originals.values() or originals.keys() & opened.keys():
             return
         original = min(originals, key=lambda one: not self._is_committed(one))
-        error = StaleBuild if is_in_tree and self.edited_ns else OtherBuildRan
-        raise error(
+        if is_in_tree and self.edited_ns and str(file) not in self.discarded:
+            raise self._stale(file, original)
+        raise OtherBuildRan(
             f"the run of {self.name} used {file}, which differs from its {original.relative_to(self.tree)}; "
             f"{self._advice(original)}"
         )

@@ -12,7 +12,7 @@ from harness.regression.build_files import DOCUMENTS
 from harness.regression.builds import BuildFailed, BuildWorkers, Place
 from harness.regression.change import Change, find_change
 from harness.regression.gate import Baseline
-from harness.regression.provenance import StaleBuild
+from harness.regression.provenance import OtherBuildRan, StaleBuild
 from harness.regression.repository import Repository
 from harness.regression.result import GateResult
 from harness.regression.system.builder import Builder
@@ -67,8 +67,10 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
             try:
                 newer = _must_build(builder.copy_of_working_tree(), name, stack)
                 return Stages(newer, older, changed, request.settings, result).run()
+            except OtherBuildRan:
+                raise
             except UserError as error:
-                raise UserError(f"{stale}, and --build does not make it in a clean checkout either: {error}") from error
+                raise UserError(f"{stale}, and a clean build does not run: {error}") from error
 
 
 def _must_build(build: AbstractContextManager[Build], name: str, stack: ExitStack) -> Build:

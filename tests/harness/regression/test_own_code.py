@@ -102,6 +102,7 @@ def test_gate_finds_the_bug_behind_a_stale_binary(torture):
     assert "older than store.c" in torture(*GATE, "--build", "true")["error"]
 
 
+@pytest.mark.nightly
 def test_bisection_rebuilds_a_stale_binary(torture):
     _, commits = write_history(Path.cwd(), 3, {"second sync": range(2, 4)})
     assert torture(*BISECT, "--metric", "syncs", "--build", LAZY_BUILD)["culprit"]["hash"] == commits[2].hash
