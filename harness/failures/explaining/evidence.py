@@ -53,6 +53,7 @@ class Evidence:
         """By the number of an HTTP message: its method and path, or its status. Its content is only the body."""
         self.mask = Mask({})
         self._http: dict[_Direction, HttpReader | None] = {}
+        self._http_methods: dict[int, deque[bytes]] = {}
         self._last_sent: dict[_Direction, Message] = {}
         self._with_content: deque[Message | FileCall] = deque()
         self._content_bytes = 0
@@ -118,7 +119,8 @@ class Evidence:
         """Make the content of a TCP message decodable by itself. Returns False if it is only HTTP's own traffic."""
         direction = (message.connection, message.node)
         if direction not in self._http:
-            self._http[direction] = reader_for(message.content)
+            methods = self._http_methods.setdefault(message.connection, deque())
+            self._http[direction] = reader_for(message.content, methods)
         if (reader := self._http[direction]) is not None:
             try:
                 if not message.content:

@@ -156,17 +156,17 @@ def _protobuf_values(data: bytes) -> list[Any]:
 
 
 def _protobuf_fields(data: bytes, depth: int) -> Fields:
+    """The fields may come in any order. They are sorted, so that equal messages look the same."""
     repeated: dict[int, list[Any]] = {}
-    last = (0, _VARINT)
+    wire_types: dict[int, int] = {}
     for field in UnknownFieldSet(Empty.FromString(data)):
         number, wire_type = field.field_number, field.wire_type
-        is_in_order = number > last[0] or (number, wire_type) == last  # encoders write the fields by their numbers
-        if not is_in_order or number > MAX_FIELD_NUMBER or wire_type == _GROUP:
+        keeps_its_type = wire_types.setdefault(number, wire_type) == wire_type
+        if not keeps_its_type or not 0 < number <= MAX_FIELD_NUMBER or wire_type == _GROUP:
             _refuse()
-        last = (number, wire_type)
         value = _protobuf_bytes(field.data, depth) if wire_type == _LENGTH_DELIMITED else field.data
         repeated.setdefault(number, []).append(value)
-    collapsed = {number: values if len(values) > 1 else values[0] for number, values in repeated.items()}
+    collapsed = {number: values if len(values) > 1 else values[0] for number, values in sorted(repeated.items())}
     return Fields({number: value for number, value in collapsed.items() if value})
 
 

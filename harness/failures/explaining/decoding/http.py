@@ -1,6 +1,8 @@
 """Takes the bodies out of one direction of an HTTP/1 or HTTP/2 connection."""
 
 import re
+from collections import deque
+from http import HTTPStatus
 from typing import NamedTuple, Protocol
 
 import h11
@@ -13,6 +15,7 @@ FRAME_HEADER_BYTES = 9
 MAX_BUFFERED_BYTES = 1 << 20
 _REQUEST_LINE = re.compile(rb"[A-Z]{3,7} \S+ HTTP/1\.[01]\r\n")
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] \d{3}")
+_STATUS_START = b"HTTP/1."
 _SETTINGS_FRAME = re.compile(rb"\x00\x00.\x04\x00\x00\x00\x00\x00", re.DOTALL)
 _SHOWN_HEADERS = (":method", ":path", ":status")
 _ERROR_HEADERS = ("grpc-status", "grpc-message")
@@ -34,31 +37,43 @@ class HttpReader(Protocol):
         """Takes the bytes of the next send. Raises NotHttp."""
 
 
-def reader_for(first: bytes) -> HttpReader | None:
-    """``first``: the first bytes in that direction."""
+def reader_for(first: bytes, methods: deque[bytes] | None = None) -> HttpReader | None:
+    """``first``: the first bytes in that direction.
+
+    ``methods``: both directions of a connection share it. It holds the methods of the requests that await a reply.
+    """
     if first.startswith(PREFACE) or _SETTINGS_FRAME.match(first):
         return _Http2Reader()
     if _REQUEST_LINE.match(first) or _STATUS_LINE.match(first):
-        return _Http1Reader(reads_requests=not _STATUS_LINE.match(first))
+        return _Http1Reader(deque() if methods is None else methods, reads_requests=not _STATUS_LINE.match(first))
     return None
 
 
 class _Http1Reader:
-    """h11 plays the receiver. It sees only one direction, so each message gets a connection of its own."""
+    """h11 plays the receiver. It sees only one direction, so each message gets a connection of its own.
 
-    def __init__(self, *, reads_requests: bool) -> None:
+    A reply to HEAD announces a body, but has none. If the request was not seen, the next status line shows that.
+    """
+
+    def __init__(self, methods: deque[bytes], *, reads_requests: bool) -> None:
+        self._methods = methods
         self._reads_requests = reads_requests
         self._connection = self._connect()
+        self._may_lack_body = False
+        self._is_tunnel = False
+        """Whether the connection has switched to another protocol, whose bytes are passed on."""
 
     def _connect(self) -> h11.Connection:
         if self._reads_requests:
             return h11.Connection(h11.SERVER)
         connection = h11.Connection(h11.CLIENT)
-        connection.send(h11.Request(method="GET", target="/", headers=[("Host", "peer")]))
+        connection.send(h11.Request(method="GET", target="/", headers=[("Host", "peer"), ("Upgrade", "any")]))
         connection.send(h11.EndOfMessage())
         return connection
 
     def feed(self, data: bytes) -> Unwrapped:
+        if self._is_tunnel:
+            return Unwrapped("", data)
         try:
             return self._read(data)
         except h11.ProtocolError as error:
@@ -68,20 +83,51 @@ class _Http1Reader:
         headings = []
         bodies = []
         self._receive(data)
-        while (event := self._connection.next_event()) is not h11.NEED_DATA:
+        while not self._is_tunnel and (event := self._next_event()) is not h11.NEED_DATA:
             if isinstance(event, h11.Request):
+                self._methods.append(event.method)
                 headings.append(f"{event.method.decode()} {_without_query(event.target.decode('latin-1'))}")
             elif isinstance(event, h11.Response | h11.InformationalResponse):
                 headings.append(str(event.status_code))
+                self._begin_reply(event.status_code)
             elif isinstance(event, h11.Data):
                 bodies.append(bytes(event.data))
             elif isinstance(event, h11.EndOfMessage):
-                rest, _ = self._connection.trailing_data
-                self._connection = self._connect()
-                self._receive(rest)
+                self._end_message()
             else:
                 raise NotHttp
+        if self._is_tunnel:
+            bodies.append(self._unread())
         return Unwrapped(" ".join(headings), b"".join(bodies))
+
+    def _begin_reply(self, status: int) -> None:
+        if status < HTTPStatus.OK:
+            self._is_tunnel = status == HTTPStatus.SWITCHING_PROTOCOLS
+            return
+        method = self._methods.popleft() if self._methods else None
+        self._may_lack_body = method is None
+        self._is_tunnel = method == b"CONNECT" and status < HTTPStatus.MULTIPLE_CHOICES
+        if method == b"HEAD":
+            self._end_message()
+
+    def _next_event(self) -> object:
+        if self._may_lack_body:
+            unread = self._unread()
+            if _STATUS_START.startswith(unread):
+                return h11.NEED_DATA
+            self._may_lack_body = False
+            if unread.startswith(_STATUS_START):
+                self._end_message()
+        return self._connection.next_event()
+
+    def _end_message(self) -> None:
+        unread = self._unread()
+        self._connection = self._connect()
+        self._receive(unread)
+
+    def _unread(self) -> bytes:
+        data, _ = self._connection.trailing_data
+        return data
 
     def _receive(self, data: bytes) -> None:
         if data:  # to h11, no bytes mean the end of the connection

@@ -224,3 +224,47 @@ def test_secrets_are_masked_after_decoding(data):
 
 def test_field_with_a_secret_name_is_masked():
     assert shown(msgpack.packb({"password": "correct horse", "term": 2})) == "{password:${secret:password}, term:2}"
+
+
+@SEEDED
+@given(st.permutations([{1: 3}, {4: 500}, {7: b"key"}, {7: b"key"}, {12: {2: 9, 3: b"value"}}]))
+def test_protobuf_fields_may_come_in_any_order(fields):
+    assert shown(grpc(b"".join(map(protobuf, fields)))) == "{1:3, 4:500, 7:[key, key], 12:{2:9, 3:value}}"
+
+
+def reply(status, header="Content-Length: 40"):
+    return f"HTTP/1.1 {status} X\r\nSet-Cookie: hidden\r\n{header}\r\n\r\n".encode()
+
+
+def received(methods, sends):
+    """The headings and the bodies of the replies to these requests."""
+    requests = [("n1", "n2", f"{method} / HTTP/1.1\r\nHost: n2\r\n\r\n".encode()) for method in methods]
+    traffic = requests + [("n2", "n1", data) for data in sends]
+    messages = [
+        Message(receiver, 1, len(data), b"", content=data, number=number, node=sender)
+        for number, (sender, receiver, data) in enumerate(traffic, 1)
+    ]
+    evidence = Evidence(messages)
+    replies = [message for message in evidence.messages if message.node == "n2"]
+    headings = " ".join(evidence.headings[message.number] for message in replies)
+    return headings.split(), b"".join(message.content for message in replies)
+
+
+@pytest.mark.parametrize("header", ["Content-Length: 40", "Transfer-Encoding: chunked", "Server: mine"])
+@pytest.mark.parametrize(
+    ("methods", "status"), [(["HEAD", "GET"], 200), ([], 200), (["GET"] * 2, 204), (["GET"] * 2, 304), (["PUT"], 100)]
+)
+def test_reply_without_a_body_does_not_swallow_the_next_one(methods, status, header):
+    first = reply(status, header)
+    data = first + reply(201, "Content-Length: 2") + b"{}"
+    for cut in (len(first) - 1, len(first), len(first) + 3, len(data) - 1):
+        assert received(methods, [data[:cut], data[cut:]]) == ([str(status), "201"], b"{}")
+
+
+def test_body_that_looks_like_a_reply_stays_a_body():
+    assert received(["GET"], [reply(200, "Content-Length: 12"), b"HTTP/1.1 500"]) == (["200"], b"HTTP/1.1 500")
+
+
+@pytest.mark.parametrize(("method", "status"), [("GET", 101), ("CONNECT", 200)])
+def test_switch_to_another_protocol_hides_the_headers(method, status):
+    assert received([method], [reply(status, "Content-Length: 0") + b"ab", b"cd"]) == ([str(status)], b"abcd")
