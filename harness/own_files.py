@@ -28,6 +28,22 @@ def file_of(name: str) -> Path:
     return Path(name.partition(".py:")[0].removesuffix(".py") + ".py")
 
 
+def name_of(class_: type, directory: str = "") -> str:
+    """``FILE.py:Class``, by which other processes can load the class. Raises UserError.
+
+    The path is relative if the file is below ``directory``.
+    """
+    file = Path(getattr(sys.modules.get(class_.__module__), "__file__", None) or "").absolute()
+    if not file.is_file() or class_.__qualname__ != class_.__name__:
+        raise UserError(f"other processes cannot load {class_.__qualname__}; define it at the top level of a file")
+    if class_.__module__ == "__main__" and b"__main__" not in file.read_bytes():
+        advice = 'put the code that starts the test under `if __name__ == "__main__":`'
+        raise UserError(f"{file}: other processes import this file to load {class_.__name__}; {advice}")
+    if directory and file.is_relative_to(directory):
+        file = file.relative_to(directory)
+    return f"{file}:{class_.__name__}"
+
+
 def load_class(name: str, base: type[Base], what: str) -> type[Base]:
     """Load a subclass of ``base``. Raises UserError.
 
@@ -69,11 +85,16 @@ def _load(path: Path) -> ModuleType:
         return sys.modules[name]
     module = sys.modules[name] = ModuleType(name)
     module.__file__ = str(path.resolve())
+    directory = str(path.resolve().parent)
+    sys.path.append(directory)  # for the modules beside it
     try:
         exec(compile(text, str(path), "exec"), vars(module))
     except (Exception, SystemExit) as error:
         del sys.modules[name]
         raise UserError(f"{path}{_line_of(error, path)} cannot be loaded: {type(error).__name__}: {error}") from error
+    finally:
+        if sys.path[-1] == directory:
+            sys.path.pop()
     return module
 
 
@@ -83,6 +104,8 @@ def errors_of(name: str) -> Iterator[None]:
     path = file_of(name)
     try:
         yield
+    except UserError:
+        raise
     except Exception as error:
         line = _line_of(error, path) if is_own_file(name) else ""
         if not line:

@@ -20,11 +20,12 @@ def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
 
     For a history, ``options`` are those of ``torture check``, such as ``model="register"``, ``level="serializable"`` or
     ``fields={"start": "call_ms"}``, and the result has ``verdict``, ``summary`` and ``violations``.
+    ``model`` may also be your own ``Model`` class, or an instance of it.
     """
     path = Path(target)
     if (path.is_file() and path.name != "plan.json") or is_history_folder(path):
         try:
-            with errors_of(options.get("model", "auto")):
+            with errors_of(str(options.get("model", "auto"))):
                 return check_file(path, **options)
         except ValueError as error:
             raise UserError(str(error)) from error

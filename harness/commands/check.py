@@ -247,11 +247,10 @@ def _answer(operation: dict[str, Any]) -> str:
     function = operation["f"]
     result = operation["result"]
     parts = []
-    if function == "cas":
-        if result != "unknown":
-            applied, *found = result
-            if not applied:
-                parts.append(f"failed, found {show_value(freeze(found[0]))}")
+    if function == "cas" and isinstance(result, list) and len(result) == 2:
+        applied, found = result
+        if not applied:
+            parts.append(f"failed, found {show_value(freeze(found))}")
     elif function in ("read", "dequeue") or result not in (None, "unknown", operation["value"]):
         parts.append(f"-> {show_value(freeze(result))}")
     if result == "unknown" and function != "append":

@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.own_files import is_own_file
 from harness.systems import resolve
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
@@ -115,12 +116,16 @@ def base_plan(asked: PlanOptions) -> Plan:
 def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
     """The workload as NAME@OPTIONS, such as ``append@serializable,keys=20``. Either part may be missing."""
     name, separator, options = (asked.workload or used.workload).partition("@")
-    name = name or default_workload(system)
+    name = name or default_workload(system, used.directory)
     if separator and "@" in name:  # the default workload has options of its own
         separator = ","
     spec = with_options(name + separator + options, asked.keys, asked.mix)
     if spec and not spec.startswith("@"):
-        find_workload(spec)  # raises if it is unknown
+        workload = find_workload(spec)  # raises if it is unknown
+        if is_own_file(name):
+            from harness.runs.own_workload import check_workload  # it imports the checkers, which is slow
+
+            check_workload(name, workload)
     return spec
 
 

@@ -16,6 +16,8 @@ from harness.systems.image import Image
 from harness.systems.references import all_names, own_attributes
 from harness.systems.service import Service
 from harness.systems.system import Cluster, Node, System
+from harness.workloads.catalogue import workload_name
+from harness.workloads.workload import Workload
 
 CALLED_ONCE = ("setup", "prepare")
 """If the class calls one of these itself, the harness does not."""
@@ -78,9 +80,12 @@ def services_of(system: System) -> list[Service]:
     return []
 
 
-def default_workload(system: System) -> str:
+def default_workload(system: System, directory: str = "") -> str:
     """The system's default workload, or "" if the workload should be chosen from the methods that its clients offer."""
     named: Any = system.workload
+    is_unused_class = isinstance(named, type) and "workload" not in referenced_names(type(system))
+    if is_unused_class or isinstance(named, Workload) or Workload in getattr(named, "__mro__", ()):
+        return workload_name(named, directory)
     if has_hook(system, "client_command"):
         return str(named or "plain-register")
     if isinstance(named, str) and "workload" not in referenced_names(type(system)):  # else it has another purpose

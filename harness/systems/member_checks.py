@@ -74,6 +74,8 @@ def invalid_members(system: System) -> Iterator[str]:
     for role in client_roles(system):
         if role not in roles_of(system):
             yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
+    if "model" in unused and hasattr(own_members(class_)["model"], "step"):
+        yield "model has no effect on a system; set it in your Workload class, and set workload to that class"
     yield from _invalid_images(system, unused)
 
 

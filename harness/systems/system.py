@@ -136,8 +136,8 @@ class System:
     """
     services: Sequence[Service] = ()
     """For nodes in images: their names, addresses and start order, and jobs that run once. See ``Service``."""
-    workload: ClassVar[str] = ""
-    """The workload, unless ``--workload`` is given.
+    workload: ClassVar[str | type] = ""
+    """The workload, as a name or as your ``Workload`` class, unless ``--workload`` is given.
 
     By default it is the first one that the clients' methods support, or ``plain-register`` with ``client_command``.
     """

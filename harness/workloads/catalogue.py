@@ -6,11 +6,12 @@ A user's ``FILE.py`` needs no registration.
 import math
 from collections.abc import Collection
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from harness import consistency_levels
 from harness.errors import UserError
-from harness.own_files import is_own_file, load_class
+from harness.own_files import file_of, is_own_file, load_class, name_of
 from harness.workloads.bank import Bank
 from harness.workloads.counter import Counting, SignedCounting, StaleCounting
 from harness.workloads.decisions import Decisions
@@ -25,7 +26,7 @@ from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
 from harness.workloads.versions import Revisions, Tags, Versions
 from harness.workloads.watch import CoalescedWatches, Watches
-from harness.workloads.workload import Workload
+from harness.workloads.workload import MODEL_ATTRIBUTE, Workload
 from harness.workloads.write_only import WriteOnly
 from nemesis.suggest import did_you_mean
 
@@ -72,11 +73,35 @@ def find_workload(name: str) -> type[Workload]:
     if options:
         return _configured(find_workload(name), options.split(","))
     if is_own_file(name):
-        return load_class(name, Workload, "a workload")
+        return _with_named_model(load_class(name, Workload, "a workload"), file_of(name))
     if name in WORKLOADS:
         return WORKLOADS[name]
     choices = f"there are {', '.join(WORKLOADS)}, or your own FILE.py:Class"
     raise UserError(f"unknown workload {name!r}{did_you_mean(name, WORKLOADS)}; {choices}")
+
+
+def _with_named_model(workload: type[Workload], file: Path) -> type[Workload]:
+    """The workload with a ``model`` that a run can record, and load again from the current directory."""
+    model = workload.model or ""
+    if isinstance(model, type) and model.__module__.startswith("harness.checkers."):
+        model = workload.model.name
+    elif not isinstance(model, str):
+        model = f"{file}:{workload.__name__}{MODEL_ATTRIBUTE}"
+    elif is_own_file(model) and not file_of(model).exists():
+        model = str(file.parent / model)
+    if model == workload.model:
+        return workload
+    return type(workload.__name__, (workload,), {"model": model})
+
+
+def workload_name(workload: Any, directory: str = "") -> str:
+    """The name under which a plan stores a workload that is given as a class. Raises UserError."""
+    if isinstance(workload, Workload):
+        raise UserError(f"each run creates its own workload, so give the class: workload = {type(workload).__name__}")
+    if not isinstance(workload, type) or not issubclass(workload, Workload):
+        shown = getattr(workload, "__name__", workload)
+        raise UserError(f"workload = {shown}: expected a name, or a class that derives from harness.Workload")
+    return workload.name if workload in WORKLOADS.values() else name_of(workload, directory)
 
 
 def likely_workload(spec: str) -> type[Workload] | None:

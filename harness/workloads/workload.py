@@ -5,7 +5,7 @@ A workload is a small class in ``harness/workloads/`` or in a user's file::
     class Votes(Workload):
         name = "votes"
         needs = ("add", "members")          # methods that a client of the system must have
-        model = "set"                       # `torture list models`, or FILE.py:Class
+        model = "set"                       # `torture list models`, or your Model class
 
         def next(self, client):
             return Request("add", "votes", (self.unique(),)) if self.draw() < 0.5 else Request("members", "votes")
@@ -22,6 +22,8 @@ import msgspec
 
 from nemesis.draws import weighted
 
+MODEL_ATTRIBUTE = ".model"
+"""A model that a workload holds as a class or an object is named ``FILE.py:Workload.model``."""
 METHODS = {
     "read": "read(key) returns the value of a register, or None",
     "write": "write(key, value)",
@@ -94,8 +96,9 @@ class Workload:
     about: ClassVar[str] = ""
     needs: ClassVar[tuple[str, ...]] = ()
     """Methods that a client of the system must have."""
-    model: ClassVar[str] = "register"
-    """The model that checks the history: a name from `torture list models`, or ``FILE.py:Class``."""
+    model: ClassVar[Any] = "register"
+    """The model that checks the history: a name from `torture list models`, your ``Model`` class or an instance of it,
+    or ``FILE.py:Class``. With "", no model checks the results."""
     init: ClassVar[Any] = None
     """The model's initial value; None means its default."""
 

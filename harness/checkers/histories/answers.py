@@ -6,7 +6,7 @@ It supplies the value read, the outcome of a compare-and-set, or the steps of a 
 from collections.abc import Callable
 from typing import Any
 
-from harness.checkers.histories.events import Event, NeedsGeneralReader, Nothing
+from harness.checkers.histories.events import Event, NeedsGeneralReader, Nothing, is_literal
 from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
 from harness.checkers.linearizability.registers import READS, is_transaction
 
@@ -37,6 +37,8 @@ def _result(op: Op, event: Event, *, nil_is_unknown: bool) -> Any:
     """The result in the form that the models expect. A mere echo of the argument or the key becomes None."""
     f = op.f
     value = event.value
+    if is_literal(f):
+        return value
     if f == "read":
         has_steps = op.value is not None
         return nil_reads_as_unknown(value) if nil_is_unknown and (value is None or has_steps) else value

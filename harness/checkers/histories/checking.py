@@ -33,6 +33,7 @@ from harness.checkers.linearizability.history import History, show
 from harness.checkers.linearizability.lost_write import as_lost_write
 from harness.checkers.linearizability.models import CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
+from harness.checkers.linearizability.own.adapter import Adapter, adapted
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.consistency_levels import LEVELS, WEAK
@@ -64,6 +65,8 @@ class CheckOptions(NamedTuple):
     steps: int
     configurations: int
     level: str | None
+    instance: Model | None = None
+    """The model, if the user gave a file, a class or an object."""
 
     def check(self, history: History, model: Model) -> Result:
         return check(history, model, engine=self.engine, steps=self.steps, configurations=self.configurations)
@@ -93,12 +96,16 @@ def check_history(
     find_weaker_levels: bool = True,
 ) -> CheckResult:
     """``known_model`` replaces the model of the options. Raises ValueError if the model does not fit the history."""
+    known_model = known_model or options.instance
     requested = known_model.name if known_model else options.model
     if all(op.pending for op in history.ops):
-        return _nothing_to_check(history, requested)
+        return _nothing_to_check(history, known_model or requested)
     guessed = requested == "auto"
     name = guess_model(history) if guessed else requested
     model = known_model or make_model(name, init_of(name, options.init, history), options.level)
+    model = adapted(model, history)
+    if isinstance(model, Adapter):
+        name = options.model  # its own name may be that of a bundled model
     _expect_options_fit(options, name, model)
     _expect_supported(history, name, model)
     history = with_expected_types(history, model)
@@ -179,7 +186,7 @@ def _expect_supported(history: History, name: str, model: Model) -> None:
         )
 
 
-def _nothing_to_check(history: History, model: str) -> CheckResult:
+def _nothing_to_check(history: History, model: str | Model) -> CheckResult:
     """INCONCLUSIVE, because a history without a successful operation proves nothing."""
     sentence = "the history has no client operations, so nothing was checked"
     if history.ops or history.failed:

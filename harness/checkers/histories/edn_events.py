@@ -79,10 +79,10 @@ def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTa
     if type_ == "ok":
         _check_other_fields(form, task)
     error = type_ == "fail" and form.get(":error") is not None
-    if form.get(key) is None:
+    if form.get(key) is None and not task.is_literal:
         event_key, value = _split_key_and_value(value)
     else:
-        event_key = edn.freeze_map(form[key])
+        event_key = edn.freeze_map(form.get(key))
     return Event(type_, process, task.names[f], value, line, time, event_key, error=error, index=index)
 
 

@@ -126,6 +126,24 @@ class FunctionNames(dict[Any, str]):
         return known
 
 
+LITERAL = "literal:"
+"""Marks a function whose operations are read as written. No rule for a known function matches such a name."""
+
+
+class LiteralNames(FunctionNames):
+    """Applies only the user's mappings, and marks each name as ``LITERAL``."""
+
+    def __missing__(self, token: Any) -> str:
+        written = strip_invisible(token).removeprefix(":")
+        name = self.own.get(written, written)
+        self[token] = name if name in (IGNORED, "txn") else LITERAL + name
+        return self[token]
+
+
+def is_literal(function: str) -> bool:
+    return function.startswith(LITERAL)
+
+
 KNOWN_FUNCTIONS = frozenset(ALIASES.values()).union(
     {"append", "txn", "drain", "transfer", "generate", "send", "poll", "watch", "leader", "assign", "subscribe"},
     {"vread", "vwrite", "vcas", "vdelete", "final-watch", "renew"},

@@ -6,7 +6,7 @@ inferred.
 """
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -40,6 +40,8 @@ class Export(NamedTuple):
     model: str | None
     level: str | None
     init: Any = None
+    rows: Sequence[Operation] = ()
+    """What was recorded, unless the system was the built-in Paxos."""
 
 
 def read_export(part: Part) -> Export | None:
@@ -61,7 +63,7 @@ def read_export(part: Part) -> Export | None:
         return Export(list(histories_of(calls.values())), model=None, level=None)
     history = history_of(rows)
     history.final_from = first.final_reads_ns
-    return Export([(history, None)], first.model, first.level, first.init)
+    return Export([(history, None)], first.model, first.level, first.init, rows)
 
 
 def _looks_like_paxos(calls: Collection[Call]) -> bool:

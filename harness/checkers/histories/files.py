@@ -9,7 +9,9 @@ It takes the first of three routes that applies:
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -23,14 +25,18 @@ from harness.checkers.histories.exported_runs import Export, read_export
 from harness.checkers.histories.limits import report_exhaustion
 from harness.checkers.histories.long_registers import IllegalKey, check_registers
 from harness.checkers.histories.order import Order
+from harness.checkers.histories.own_models import OwnReading
 from harness.checkers.histories.reader import Format, ReadOptions, Stream
 from harness.checkers.histories.source import HistorySource
 from harness.checkers.linearizability.check import Engine
-from harness.checkers.linearizability.choice import (
-    ANY,
-)
-from harness.checkers.linearizability.models import MODELS, Register
+from harness.checkers.linearizability.choice import ANY, GivenModel, make_model
+from harness.checkers.linearizability.models import MODELS, Model, Register
+from harness.checkers.linearizability.own.adapter import is_own
+from harness.checkers.linearizability.own.readings import with_literal_results
+from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
+from harness.errors import UserError
+from harness.own_files import is_own_file
 from harness.runs.record.results import RANK, CheckResult, Verdict
 
 
@@ -38,7 +44,7 @@ def check_file(
     path: Path,
     *,
     format: Format = "auto",
-    model: str = "auto",
+    model: GivenModel = "auto",
     init: Any = None,
     key_field: str | None = None,
     fails: Fails | None = None,
@@ -73,7 +79,9 @@ def check_file(
         names=dict(names or {}),
         order=order,
     )
-    options = CheckOptions(model, init, nothing, engine, steps, configurations, level)
+    name = model if isinstance(model, str) else ""
+    instance = make_model(model, init, level) if not name or is_own_file(name) else None
+    options = CheckOptions(name, init, nothing, engine, steps, configurations, level, instance)
     with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         stream = Stream(stored, given)
         result = _try_export(stream, options) or _try_fast_path(stream, options) or _check_in_full(stream, options)
@@ -96,6 +104,10 @@ def _try_export(stream: Stream, options: CheckOptions) -> CheckResult | None:
     options_decide_model = options.model != "auto" or options.level is not None or options.init is not None
     if options_decide_model and len(export.parts) > 1:
         raise ValueError(f"{name} has the operations of several models; leave out --model, --level and --init")
+    if options.instance and is_own(options.instance) and export.rows:
+        ((history, _),) = export.parts
+        history = with_literal_results(options.instance, history, history_of(export.rows, literal=True))
+        return check_history(history, Origin.of(stream), options)
     results = [
         check_history(history, Origin.of(stream), options, known_model=None if options_decide_model else model)
         for history, model in export.parts
@@ -169,5 +181,29 @@ def _check_in_full(stream: Stream, options: CheckOptions) -> CheckResult:
 
 
 def _read_and_check(stream: Stream, options: CheckOptions) -> CheckResult:
+    if options.instance and is_own(options.instance):
+        return _check_with_own_model(stream, options, options.instance)
     history = stream.history()
     return check_history(history, Origin.of(stream), options)
+
+
+def _check_with_own_model(stream: Stream, options: CheckOptions, model: Model) -> CheckResult:
+    """Raises ValueError if the verdict depends on whether a result such as "failed" is data or a status."""
+    reading = OwnReading(stream, model)
+    history = reading.history()
+    if not reading.doubtful_words:
+        return check_history(history, Origin.of(stream), options)
+    as_status = check_history(reading.history(doubtful_as_data=False), Origin.of(stream), options)
+    with suppress(UserError):  # the model may be unable to take the word
+        result = check_history(history, Origin.of(stream), options)
+        # A model that accepts the word, and makes use of it, has shown that it is data.
+        if result.verdict is as_status.verdict or (result.verdict is Verdict.PASS and reading.model_knows_words):
+            return result
+    word = min(reading.doubtful_words).removeprefix(":")
+    option = f"--names {shlex.quote(word)}"
+    raise ValueError(
+        f"{stream.stored.name}: the verdict depends on what the result {word!r} means. Choose one:\n"
+        f"  {option}=data  if it is an answer for the model to check\n"
+        f"  {option}=fail  if the operation had no effect\n"
+        f"  {option}=info  if it may have taken effect, as after a timeout"
+    )

@@ -14,7 +14,7 @@ dotted name, and ``names[word]`` is the canonical name of a function.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from harness.checkers.histories.events import KNOWN_FUNCTIONS, FunctionNames, strip_invisible
+from harness.checkers.histories.events import KNOWN_FUNCTIONS, FunctionNames, LiteralNames, strip_invisible
 from harness.checkers.histories.fields import EVENT_TYPES, ROLES, leaf, normalize_name
 from harness.checkers.histories.nested_maps import MapFlattener, Record
 
@@ -36,12 +36,16 @@ def flatten_records(
     """Flatten the records. The fields in ``given`` were named by the user, and are not flattened."""
     if all(map(_is_tagged_event, rows)):
         rows = [{"type": name, **inner} for row in rows for name, inner in row.items()]
-    flat = MapFlattener(rows, names, given).flatten()
+    is_literal = isinstance(names, LiteralNames)
+    if is_literal:
+        names = FunctionNames(names.own)  # known functions still reveal the structure of a record
+    flat = MapFlattener(rows, names, given, keep_data=is_literal).flatten()
     if any(name.startswith("value.") and leaf(name) in ("key", "k") for name in map(str, _field_names(flat))):
         note("the field 'value' is read as a key and its value")
     list_fields = [name for row in flat[:_SAMPLE_RECORDS] for name in row if isinstance(row[name], list)]
-    for name in dict.fromkeys(list_fields):
-        flat = _unpack_steps(flat, name)
+    if not is_literal:
+        for name in dict.fromkeys(list_fields):
+            flat = _unpack_steps(flat, name)
     if any(_is_transfer(row) for row in flat):
         flat = [_combine_transfer(row) for row in flat]
     for name in _field_names(flat):

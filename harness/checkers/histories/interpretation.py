@@ -15,6 +15,7 @@ from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import COUNTER_FUNCTIONS
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, freeze, show_value
 from harness.checkers.linearizability.models import Counter, Model, MultiRegister
+from harness.checkers.linearizability.own.adapter import Adapter
 from harness.checkers.linearizability.registers import has_append
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
@@ -57,6 +58,8 @@ def legal_interpretations(
 
 def _other_initial_values(history: History, part: History, model: Model, result: Result, steps: int) -> list[str]:
     """A hint, if another initial value makes the illegal ``part`` of the history legal."""
+    if isinstance(model, Adapter):
+        model = model.model
     unknown = type(model)(UNKNOWN)
     if isinstance(model, MultiRegister) and isinstance(unknown, MultiRegister):
         unknown.level = model.level

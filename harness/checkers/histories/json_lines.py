@@ -184,9 +184,9 @@ def _expect_no_hidden_failure(events: list[Event], *, may_have_errors: bool) -> 
 def _may_hold_status(value: Any) -> bool:
     if value is None:
         return False
-    if type(value) is tuple:  # a frozen map is a tuple of (name, value) pairs
+    if isinstance(value, tuple):  # a frozen map is a tuple of (name, value) pairs
         first = value[0] if value else None
-        return type(first) is tuple and len(first) == 2 and type(first[0]) is str
+        return isinstance(first, tuple) and len(first) == 2 and type(first[0]) is str
     return is_flag(value) or (type(value) is str and bool(outcome_of(value, {})))
 
 

@@ -37,14 +37,18 @@ _CONTENTS = frozenset({"value", "val", "v"})
 
 
 class MapFlattener:
-    def __init__(self, rows: Sequence[Record], names: FunctionNames, given: Iterable[str]) -> None:
+    def __init__(
+        self, rows: Sequence[Record], names: FunctionNames, given: Iterable[str], keep_data: bool = False
+    ) -> None:
         self.nested = rows
         self.names = names
         self.user_fields = {name for listed in given for name in listed.split("+")}
         """The fields that the user named."""
         self.forced_paths = {name[:at] for name in self.user_fields for at, letter in enumerate(name) if letter == "."}
         """The maps that must be flattened: ``a`` and ``a.b``, if the user named ``a.b.c``."""
-        if _values_are_requests(rows):
+        kept_whole = _data_fields(rows) if keep_data else []
+        self.user_fields.update(kept_whole)
+        if _values_are_requests(rows) and "value" not in kept_whole:
             self.forced_paths.add("value")
         self.written_shapes: set[frozenset[Any]] = set()
         """The sets of keys of the maps that are written as values."""
@@ -137,6 +141,23 @@ class MapFlattener:
             fields = content if isinstance(content, Mapping) else {}
             return {f"{path}.type": tag} | self._flatten_map(fields, f"{path}.", replies=True)
         return None
+
+
+def _data_fields(rows: Sequence[Record]) -> list[str]:
+    """The fields whose maps a literal reading keeps whole: arguments and results, unless they hold other roles."""
+    parts: dict[str, set[str]] = {}
+    for row in rows:
+        for name, value in row.items():
+            if isinstance(value, Mapping):
+                parts.setdefault(str(name), set()).update(map(leaf, value))
+    outer = {leaf(name) for row in rows for name in row}
+    needed: set[str] = set()
+    if outer.isdisjoint(_FUNCTION_FIELDS - _REQUESTS - {"type", "call"}):
+        needed |= _FUNCTION_FIELDS
+    if outer.isdisjoint(_names_of("time", "ret", "duration", "type") - REPLIES):
+        needed |= _names_of("time", "ret")
+    data = _names_of("result") if needed else _names_of("value", "result")
+    return [name for name, inner in parts.items() if leaf(name) in data and inner.isdisjoint(needed)]
 
 
 def _is_in_reply(path: str) -> bool:

@@ -17,6 +17,9 @@ not succeed, and the record does not say whether it may have taken effect. ``fai
 BY_SPECIFICITY: tuple[Outcome, ...] = ("ok", "no", "info", "fail", "missing", "differed")
 """If several fields of a record state an outcome, the most specific one is used, which is the one listed last here."""
 
+DATA = "data"
+"""In ``--names WORD=data``: this result is no status."""
+
 TRUE_WORDS = frozenset({"true", "yes", "ok", "success", "succeeded", "successful", "1", "done", "completed", "applied"})
 FALSE_WORDS = frozenset({"false", "no", "0"})
 NULL_WORDS = frozenset({"", "null", "nil", "none", "nan", "undefined", "-", "n/a"})

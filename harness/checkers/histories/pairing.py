@@ -6,9 +6,18 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from harness.checkers.histories.answers import apply_completion
-from harness.checkers.histories.events import KNOWN_FUNCTIONS, MAX_NOTES, NEMESIS, Event, Fails, FormatError, Nothing
+from harness.checkers.histories.events import (
+    KNOWN_FUNCTIONS,
+    MAX_NOTES,
+    NEMESIS,
+    Event,
+    Fails,
+    FormatError,
+    Nothing,
+    is_literal,
+)
 from harness.checkers.histories.faults import Faults
-from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
+from harness.checkers.linearizability.history import NEVER, UNKNOWN, FrozenMap, History, Op, show_value
 from harness.checkers.linearizability.models.fields import is_map
 
 Clock = Literal["place", "time"]
@@ -102,8 +111,8 @@ class Pairing:
                 key = event.key
                 value = event.value
                 if key_in_value:
-                    key, value = value if value.__class__ is tuple and len(value) == 2 else self._split(event)
-                if f == "read" and value.__class__ is not tuple:
+                    key, value = value if isinstance(value, tuple) and len(value) == 2 else self._split(event)
+                if f == "read" and not isinstance(value, tuple):
                     value = None  # a placeholder, since a read of one key has no argument
                 elif f in LOCKS:
                     key, value = self._split_lock_name(key, value)
@@ -117,7 +126,7 @@ class Pairing:
             invoked.ret = at
             value = event.value
             if key_in_value:
-                if value.__class__ is not tuple or len(value) != 2:
+                if not isinstance(value, tuple) or len(value) != 2:
                     self._store_keyed_result(invoked, event)
                     continue
                 _, value = value
@@ -190,9 +199,10 @@ class Pairing:
 
     def _store_keyed_result(self, op: Op, event: Event) -> None:
         if event.value is not None or event.f == "read":
-            if event.f == "read" and isinstance(event.value, tuple) and len(event.value) != 2:
+            is_list = isinstance(event.value, tuple)
+            if event.f == "read" and is_list and len(event.value) != 2:
                 self.note(event, "the reply has no key, so all of it is taken as the value read")
-            else:
+            elif not is_literal(event.f) or (is_list and len(event.value) == 2):
                 _, event.value = self._split(event)
         self._store_result(op, event)
 
@@ -215,10 +225,10 @@ class Pairing:
     def _split(self, event: Event) -> tuple[Any, Any]:
         """Split ``[key value]``, or a compare-and-set's ``[key expected new]``."""
         value = event.value
-        if value.__class__ is tuple:
+        if isinstance(value, tuple):
             if len(value) == 2:
                 return value
-            if len(value) == 3 and event.f == "cas":
+            if len(value) == 3 and (event.f == "cas" or is_literal(event.f)):
                 return value[0], value[1:]
         raise self.error(event, f"expected [key value] as the value, found {show_value(value)}")
 
@@ -235,7 +245,7 @@ class Pairing:
         if is_map(value):
             for name, inner in value:
                 if name in (":lock", "lock", ":name", "name"):
-                    return inner, tuple(pair for pair in value if pair[0] != name) or None
+                    return inner, FrozenMap(pair for pair in value if pair[0] != name) or None
         return key, value
 
     def line(self, event: Event) -> int:

@@ -15,13 +15,14 @@ from harness.checkers.histories.events import (
     Fails,
     FormatError,
     FunctionNames,
+    LiteralNames,
     NeedsGeneralReader,
     Nothing,
 )
 from harness.checkers.histories.keys import first_events, values_have_keys
 from harness.checkers.histories.limits import report_exhaustion
 from harness.checkers.histories.order import Order, OrderTracker, choose_order
-from harness.checkers.histories.outcomes import BY_SPECIFICITY
+from harness.checkers.histories.outcomes import BY_SPECIFICITY, DATA
 from harness.checkers.histories.pairing import Block, Clock, Reading, pair_blocks
 from harness.checkers.histories.registry import FORMATS as READERS
 from harness.checkers.histories.source import HistorySource
@@ -103,6 +104,8 @@ class ReadOptions(NamedTuple):
     fields: dict[str, str]
     names: dict[str, str]
     order: Order
+    literal: bool = False
+    """Keep functions and results as they are written; see ``own_models``."""
 
 
 KEYS_IN_VALUES = "every value is read as [key value], as in Jepsen's independent tests (override with --key-field)"
@@ -139,7 +142,7 @@ class Stream:
         task = ReadTask(
             self.stored.name,
             notes=[],
-            names=FunctionNames(given.names),
+            names=LiteralNames(given.names) if given.literal else FunctionNames(given.names),
             fields=given.fields,
             key_field=field,
             fails=given.fails,
@@ -177,7 +180,7 @@ class Stream:
     def _unused_function_names(self) -> list[str]:
         """The functions in ``--names`` that the file lacks. That option also defines status words; skip those."""
         in_file = self._functions_in_file()
-        functions = [name for name, meaning in self.task.names.own.items() if meaning not in BY_SPECIFICITY]
+        functions = [name for name, meaning in self.task.names.own.items() if meaning not in (*BY_SPECIFICITY, DATA)]
         return [name for name in functions if name not in in_file]
 
     def _read_and_pair(self) -> History:

@@ -38,7 +38,8 @@ def blocks(rows: Iterable[Row], task: ReadTask) -> Iterator[Block]:
     _register_function_codes(kept, fields, task)
     reader = RecordReader(fields, task, kept)
     events = reader.read()
-    reject_ambiguous_fields(reader.successes, fields.unknown(sample), fields, task)
+    task.unused_fields = fields.unknown(sample)
+    reject_ambiguous_fields(reader.successes, task.unused_fields, fields, task)
     yield from in_blocks(events)
 
 

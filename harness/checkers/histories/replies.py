@@ -21,7 +21,7 @@ and "seen". ``f`` is the operation's function. The ``STATUS_FUNCTIONS`` (writes,
 
 from typing import Any, NamedTuple
 
-from harness.checkers.histories.events import frozen
+from harness.checkers.histories.events import frozen, is_literal
 from harness.checkers.histories.fields import Fields
 from harness.checkers.histories.outcomes import BY_SPECIFICITY, Outcome, is_flag, none_if_blank
 from harness.checkers.histories.result_values import ResultValues
@@ -59,7 +59,10 @@ class ReplyParser:
         """
         result_fields = self.fields.all("result")
         result_field = result_field or next((name for name in result_fields if row.get(name) is not None), "")
-        tag_outcome, result = self._results.split_tag(frozen(row.get(result_field)))  # as in ["ok", 5]
+        result = frozen(row.get(result_field))
+        tag_outcome: Outcome = "ok"
+        if not is_literal(f):
+            tag_outcome, result = self._results.split_tag(result)  # as in ["ok", 5]
         result_outcome = self._results.status_in_record(row, result, f)  # as in "timeout"
         result_is_data = result_outcome is None
         field_outcomes = self._statuses.outcomes(row, f, line)

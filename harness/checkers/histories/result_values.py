@@ -19,6 +19,7 @@ The *changes* are the ``STATUS_FUNCTIONS``, such as write and delete, which retu
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from harness.checkers.histories.events import is_literal
 from harness.checkers.histories.fields import Fields
 from harness.checkers.histories.outcomes import Outcome, is_flag, is_http_status, outcome_of
 from harness.checkers.histories.status_fields import STATUS_FUNCTIONS, Record
@@ -42,6 +43,8 @@ class ResultValues:
 
     def status_in(self, result: Any, function: str) -> Outcome | None:
         """The outcome that the result stands for. None if the result is data."""
+        if is_literal(function):
+            return None
         if is_flag(result) and function in _FLAG_FUNCTIONS:
             return self._status_of_flag(result, function)
         is_named_by_user = function in STATUS_FUNCTIONS and str(result) in self._user_names

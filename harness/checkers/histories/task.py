@@ -7,7 +7,7 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from harness.checkers.histories.events import Fails, FormatError, FunctionNames, NeedsGeneralReader
+from harness.checkers.histories.events import Fails, FormatError, FunctionNames, LiteralNames, NeedsGeneralReader
 from harness.checkers.histories.pairing import Block, Clock
 from harness.checkers.histories.times import to_ns
 
@@ -41,6 +41,12 @@ class ReadTask(msgspec.Struct):
     """
     skipped_fields: set[str] = set()
     """Set by the EDN reader: the fields of successful completions that it skips, although they may hold data."""
+    unused_fields: list[str] = []
+    """Set by the general reader: the fields without a role."""
+
+    @property
+    def is_literal(self) -> bool:
+        return isinstance(self.names, LiteralNames)
 
     @property
     def given_fields(self) -> dict[str, str]:

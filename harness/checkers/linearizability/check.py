@@ -17,6 +17,7 @@ from harness.checkers.linearizability.containers import AppendList, SetModel
 from harness.checkers.linearizability.encode import Encoded, encode, observed_value
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, key_prefix, show
 from harness.checkers.linearizability.levels import check_set
+from harness.checkers.linearizability.own.adapter import Adapter, adapted
 from harness.checkers.linearizability.projection import lost_append, projections, without_unread
 from harness.checkers.linearizability.registers import CasRegister, KeyValue, MultiRegister, Register, Text
 from harness.checkers.linearizability.result import Result
@@ -39,6 +40,7 @@ def check(
     certify: bool = False,
 ) -> Result:
     """Check a history. ``steps`` and ``configurations`` bound the whole search. ``certify`` requests a legal order."""
+    model = adapted(model, history)
     stats: dict[str, Any] = {"operations": len(history.ops), "failed": len(history.failed)}
     if model.consistency in WEAK:
         result: Result | None = check_consistency(history, model, model.consistency, steps)
@@ -48,7 +50,7 @@ def check(
         result = _check_transactions(history, model, engine, steps)
     result = result or _run_engines(history, model, engine, steps, configurations, certify, stats)
     result.stats = stats | result.stats
-    return result
+    return model.qualify(result) if isinstance(model, Adapter) else result
 
 
 def _run_engines(

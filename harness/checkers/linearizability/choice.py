@@ -1,5 +1,7 @@
 """Choose the model for a history: infer it from the operations, look it up by name, or load it from the user's file."""
 
+import copy
+import inspect
 from typing import Any, NoReturn
 
 import msgspec
@@ -15,8 +17,10 @@ from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import is_transaction
 from harness.checkers.linearizability.result import Result
 from harness.own_files import is_own_file, load_class
+from harness.workloads.workload import MODEL_ATTRIBUTE, Workload
 from nemesis.suggest import did_you_mean
 
+GivenModel = str | type[Model] | Model
 ANY = "any"
 """The ``init`` for an unknown initial value."""
 COUNTER_FUNCTIONS = Counter.functions - {"read", "add"}
@@ -161,7 +165,39 @@ def _begins_as_empty_text(ops: list[Op]) -> bool:
     return all(isinstance(value, str) for value in written | read) and "" not in written
 
 
-def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
+def _find_model(name: GivenModel) -> type[Model] | Model:
+    if isinstance(name, str) and not is_own_file(name):
+        if name not in MODELS:
+            choices = f"the models are {', '.join(MODELS)}, or your own FILE.py:Class"
+            raise ValueError(f"unknown model {name!r}{did_you_mean(name, MODELS)}; {choices}")
+        return MODELS[name]
+    model: Any = name
+    if isinstance(name, str) and name.endswith(MODEL_ATTRIBUTE):
+        model = load_class(name.removesuffix(MODEL_ATTRIBUTE), Workload, "a workload").model
+    elif isinstance(name, str):
+        model = load_class(name, Model, "a model")
+    class_ = model if isinstance(model, type) else type(model)
+    if not issubclass(class_, Model):
+        raise ValueError(f"{class_.__name__} is not a model: derive it from {Model.__module__}.Model")
+    class_.name = class_.name or class_.__name__
+    return model if isinstance(model, Model) else class_
+
+
+def _create(model: type[Model] | Model, init: Any) -> Model:
+    if isinstance(model, Model):
+        if init is not None:
+            raise ValueError(f"the model {model.name} is an instance, which has its initial value; leave out init")
+        return copy.copy(model)
+    arguments = () if init is None else (init,)
+    try:
+        inspect.signature(model).bind(*arguments)
+    except TypeError as error:
+        advice = "its __init__ gets only the initial value (--init), if there is one"
+        raise ValueError(f"the model {model.name} cannot be created: {error}; {advice}") from None
+    return model(*arguments)
+
+
+def make_model(name: GivenModel, init: Any = None, level: str | None = None) -> Model:
     """Create a bundled model, or a user's ``FILE.py:Class``, with this initial value.
 
     ``level``: the isolation level of transactions, or the consistency level of a register or a set. Raises ValueError
@@ -169,14 +205,9 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
     """
     if name == "stale-set" and level in consistency_levels.LEVELS:
         name = "set"
-    if is_own_file(name):
-        model: type[Model] = load_class(name, Model, "a model")
-        model.name = model.name or model.__name__
-    elif name in MODELS:
-        model = MODELS[name]
-    else:
-        choices = f"the models are {', '.join(MODELS)}, or your own FILE.py:Class"
-        raise ValueError(f"unknown model {name!r}{did_you_mean(name, MODELS)}; {choices}")
+    model = _find_model(name)
+    if not isinstance(name, str):
+        name = model.name
     if init == ANY and not model.allows_unknown_init:
         supported = ", ".join(name for name, model in MODELS.items() if model.allows_unknown_init)
         raise ValueError(f"the model {name} needs a known initial value; --init any works with {supported}")
@@ -184,7 +215,7 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
         init = UNKNOWN
     elif init is not None and model.initial and not model.initial.fits(init):
         raise ValueError(f"--init {init}: the model {name} needs {model.initial.name}")
-    instance = model() if init is None else model(init)
+    instance = _create(model, init)
     if level in consistency_levels.LEVELS:
         instance.consistency = consistency_levels.LEVELS[level]
         if instance.consistency in consistency_levels.WEAK and name not in consistency_levels.MODELS:

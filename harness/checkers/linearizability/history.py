@@ -94,14 +94,20 @@ class Truth(Enum):
     __str__ = __repr__
 
 
+class FrozenMap(tuple[Any, ...]):
+    """The sorted pairs of a map. It equals a plain tuple; only a user's model is shown the difference."""
+
+    __slots__ = ()
+
+
 def freeze(value: Any) -> Any:
     """Convert a value to a hashable one, so that two results are equal exactly if the values are."""
-    if value is None or type(value) in (int, str):  # most values
+    if value is None or type(value) in (int, str, FrozenMap):  # most values
         return value
+    if isinstance(value, dict):
+        return FrozenMap(sorted(((freeze(k), freeze(v)) for k, v in value.items()), key=repr))
     if isinstance(value, (list, tuple)):
         return tuple([freeze(item) for item in value])
-    if isinstance(value, dict):
-        return tuple(sorted(((freeze(k), freeze(v)) for k, v in value.items()), key=repr))
     if isinstance(value, (set, frozenset)):
         return frozenset(freeze(item) for item in value)
     return Truth(value) if isinstance(value, bool) else value

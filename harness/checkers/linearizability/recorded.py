@@ -10,8 +10,11 @@ WITHOUT_RESULT = frozenset({"write", "append", "add", "enqueue", "delete"})
 """Functions whose result is not checked."""
 
 
-def history_of(rows: Iterable[Operation]) -> History:
-    """Pair the rows by (process, seq). ``value`` is the argument in an invocation, and the result in an ``ok``."""
+def history_of(rows: Iterable[Operation], *, literal: bool = False) -> History:
+    """Pair the rows by (process, seq). ``value`` is the argument in an invocation, and the result in an ``ok``.
+
+    ``literal``: keep each result as the client returned it.
+    """
     in_flight: dict[tuple[int, int], Op] = {}
     history = History([], [], times_are_ns=True, reconnects=True)
     for index, row in enumerate(rows):
@@ -27,7 +30,7 @@ def history_of(rows: Iterable[Operation]) -> History:
         if row.type == "fail":
             history.failed.append(completed)
         else:
-            completed.result = _answer(row)
+            completed.result = freeze(row.value) if literal else _answer(row)
     failed = {id(op) for op in history.failed}
     history.ops = [op for op in history.ops if id(op) not in failed]
     return history

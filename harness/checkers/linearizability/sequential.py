@@ -46,7 +46,7 @@ class Model:
 
     If not, the search treats equal operations of different clients as one.
     """
-    init: State = None
+    init: Any = None
     consistency: str = LINEARIZABLE
     """The level that a register or a set must satisfy."""
 

@@ -16,6 +16,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.consistency.check import weaker_levels
@@ -26,10 +27,15 @@ from harness.checkers.linearizability.models import Counter, KeyValue, Model, Mu
 from harness.checkers.linearizability.models.bank import Bank
 from harness.checkers.linearizability.models.unique_ids import UniqueIds
 from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_result
+from harness.checkers.linearizability.own.adapter import adapted, is_own
+from harness.checkers.linearizability.own.readings import with_literal_results
 from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
+from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
+from harness.errors import UserError
+from harness.own_files import is_own_file
 from harness.runs.record.excuses import Excuse, in_one_run
 from harness.runs.record.results import RANK, CheckResult, Coverage, Verdict
 from harness.workloads.guarded import GUARDED, group_of
@@ -99,11 +105,15 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
 
     Explanations count time from the start of the run. A history can be huge, so its times are changed in place.
     """
+    if is_own(model):
+        history = with_literal_results(model, history, history_of(case.operations, literal=True))
+        model = adapted(model, history)
     began_ns = case.started_ns
     _subtract_from_times(history, began_ns)
     result = check_linearizable(history, model, steps=STEPS)
     if result.legal is not False:
         return to_check_result(result, history, model)
+    _expect_fitting_model(case, history, model)
     result = shrink_result(history, model, result)
     result.mistake = find_mistake(history, model, result)
     calls_ns = [op.call + began_ns for op in result.ops]
@@ -118,6 +128,17 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     operations = tuple(op | {"seq": case.operations[op["index"]].seq} for op in violation.operations)
     violation = replace(violation, time_ns=violation.time_ns + began_ns, operations=operations)
     return replace(checked, violations=(violation,))
+
+
+def _expect_fitting_model(case: Case, history: History, model: Model) -> None:
+    """The system is not to blame if a user's workload has operations that its model does not know."""
+    workload = note(case, "workload").get("name", "").partition("@")[0]
+    unsupported = {op.f for op in history.ops if not op.pending}.difference(model.functions)
+    if is_own_file(workload) and model.functions and unsupported:
+        raise UserError(
+            f"{workload}: the model {model.name} does not support {', '.join(sorted(unsupported))}; set the "
+            "workload's model, or give each Request the model's name for it with recorded="
+        )
 
 
 def _subtract_from_times(history: History, offset_ns: int) -> None:

@@ -1,6 +1,6 @@
 """Sequential models: how each object behaves when operations run one at a time.
 
-A model is a small class with ``init`` (the initial state, hashable) and ``step(state, op)``, which returns the state
+A model is a small class with ``init`` (the initial state) and ``step(state, op)``, which returns the state
 after ``op``, or ``Illegal(why)`` if the object cannot answer ``op.result`` in that state. ``op.result`` is ``UNKNOWN``
 where no answer was recorded: then any answer is right. For instance a counter::
 
@@ -13,7 +13,8 @@ where no answer was recorded: then any answer is right. For instance a counter::
                 return state
             return Illegal(f"cannot read {op.result} from a counter of {state}")
 
-``sequential.Model`` documents the optional attributes and methods.
+``sequential.Model`` documents the optional attributes and methods. The bundled models get frozen values, and must have
+hashable states. The package ``own`` frees a user's model from both.
 """
 
 from harness.checkers.linearizability.containers import AppendList, Counter, Mutex, SetModel

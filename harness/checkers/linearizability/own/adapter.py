@@ -1,0 +1,174 @@
+"""A user's model as the engines see it: it gets plain values and its own copy of the state, and its steps are audited."""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.checkers.linearizability.history import UNKNOWN, History, Op, show
+from harness.checkers.linearizability.own import mistakes
+from harness.checkers.linearizability.own.states import COPY_FIRST, State
+from harness.checkers.linearizability.own.trial import type_of_maps
+from harness.checkers.linearizability.own.values import Pairs, thaw_op
+from harness.checkers.linearizability.own.vocabulary import Vocabulary
+from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.sequential import Illegal, Model
+from harness.errors import UserError
+
+AUDITED_AT_FIRST = 100
+AUDIT_INTERVAL = 100
+"""An audit costs several steps, so after the first steps of a function only one in so many gets one."""
+PAIRS_NOTE = "the model seems to iterate over a map as (key, value) pairs, so it got those; write .items() or .keys()"
+
+
+def is_own(model: Model) -> bool:
+    """Whether it is a user's model. A subclass of a bundled model keeps the conventions of that model."""
+    bundled_bases = [base for base in type(model).__mro__ if base.__module__.startswith("harness.checkers.")]
+    return bundled_bases == [Model]
+
+
+def adapted(model: Model, history: History) -> Model:
+    """The model for the engines. Raises UserError."""
+    if not isinstance(model, Model):
+        raise UserError(f"the model must be an instance of Model, such as Register(), not {model!r}")
+    if not is_own(model):
+        return model
+    adapter = _PruningAdapter if mistakes.overrides(model, "hopeless") else Adapter
+    return adapter(model, history)
+
+
+class Adapter(Model):
+    def __init__(self, model: Model, history: History) -> None:
+        for name in Model.__annotations__:
+            setattr(self, name, getattr(model, name))
+        self.model = model
+        self._vocabulary = Vocabulary(model)
+        mistakes.check_definition(model, self._vocabulary)
+        self.init = _kept(model.init)
+        self._maps = type_of_maps(model, self._vocabulary, history.ops)
+        if self._maps is Pairs and PAIRS_NOTE not in history.notes:
+            history.notes.append(PAIRS_NOTE)
+        self._doubts = mistakes.doubts(model, self._vocabulary, history)
+        self._occasions: Counter[Any] = Counter()
+        self._first_steps: dict[str, tuple[State, Op, Any]] = {}
+
+    def step(self, state: Any, op: Op) -> Any:
+        before = _as_state(state)
+        is_audited = self._is_due(op.f)
+        content = before.content() if is_audited or before.shares_objects else None
+        returned = self._call(before, op)
+        if content is not None and before.content() != content:
+            raise self._mistake(op, "changed an object in the old state", COPY_FIRST)
+        if is_audited:
+            self._audit(before, op, returned)
+        if isinstance(returned, Illegal):
+            self._vocabulary.can_reject = True
+            return returned
+        form = mistakes.verdict_form(returned)
+        is_usual = self._vocabulary.can_reject and form == mistakes.verdict_form(before.value)
+        if form and not is_usual and self._is_due((op.f, form)):
+            _, earlier, _ = self._first_steps.get(op.f, (before, op, returned))
+            earlier_result = self._plain(earlier).result
+            mistakes.check_returned(self.model, self._vocabulary, before, self._plain(op), returned, earlier_result)
+        if self.init is not UNKNOWN and self.is_query(op) and _differ(returned, before.value):
+            advice = f"return the state unchanged, or set queries to a set without {op.f!r}"
+            raise self._mistake(op, f"changed the state to {returned!r:.60} in a query", advice)
+        return _kept(returned)
+
+    def qualify(self, result: Result) -> Result:
+        """Add what is known about the model to its verdict."""
+        if result.legal is False:
+            return replace(result, because=result.because + self._doubts)
+        if why := mistakes.why_vacuous(self.model, self._vocabulary):
+            return replace(result, legal=None, sentence=why)
+        return result
+
+    def _plain(self, op: Op) -> Op:
+        return thaw_op(op, self._maps)
+
+    def _is_due(self, occasion: Any) -> bool:
+        self._occasions[occasion] += 1
+        count = self._occasions[occasion]
+        return count <= AUDITED_AT_FIRST or count % AUDIT_INTERVAL == 0
+
+    def _call(self, state: State, op: Op, *, reverse_dicts: bool = False) -> Any:
+        value = state.copy(reverse_dicts=reverse_dicts)
+        try:
+            return self.model.step(value, self._plain(op))
+        except MemoryError:
+            raise
+        except Exception as error:
+            raise mistakes.describe_exception(self.model, error, state.value, op) from error
+
+    def _audit(self, state: State, op: Op, returned: Any) -> None:
+        """The search tries many orders and merges equal states, so a step may depend on nothing else."""
+        if mistakes.verdict_form(returned) == "invalid":
+            return
+        for earlier_state, earlier_op, expected in [(state, op, returned), *self._first_steps.values()]:
+            if _differ(self._call(earlier_state, earlier_op), expected):
+                advice = "keep all that changes in the state, not in self or a global, and use no clock or randomness"
+                raise self._mistake(earlier_op, "gave two different answers in the same state", advice)
+        self._first_steps.setdefault(op.f, (state, op, returned))
+        if state.is_copied and _differ(self._call(state, op, reverse_dicts=True), returned):
+            raise self._mistake(op, "depends on the order of a dict", "sort its keys, or use an OrderedDict")
+
+    def _mistake(self, op: Op, what: str, advice: str) -> UserError:
+        return UserError(f"{mistakes.place_of(self.model)}.step {what}, at {show(op)}; {advice}")
+
+    def check_history(self, history: History) -> Result | None:
+        if not mistakes.overrides(self.model, "check_history"):
+            return None
+        ops = list(map(self._plain, history.ops))
+        failed = list(map(self._plain, history.failed))
+        return self.model.check_history(replace(history, ops=ops, failed=failed))
+
+    def prepare(self, ops: list[Op]) -> list[Op]:
+        if not mistakes.overrides(self.model, "prepare"):
+            return ops
+        self._first_steps.clear()  # the model may have stored something for these operations
+        return self.model.prepare(list(map(self._plain, ops)))
+
+    def unreadable(self, op: Op) -> str:
+        return self.model.unreadable(self._plain(op))
+
+    def is_query(self, op: Op) -> bool:
+        if mistakes.overrides(self.model, "is_query"):
+            return self.model.is_query(self._plain(op))
+        return op.f in self.queries
+
+    def describe(self, state: Any) -> str:
+        return self.model.describe(_as_state(state).copy())
+
+    def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
+        if not mistakes.overrides(self.model, "dead_ends"):
+            return None
+        is_dead = self.model.dead_ends(list(map(self._plain, ops)))
+        if is_dead is None:
+            return None
+        return lambda state: is_dead(_as_state(state).value)
+
+
+class _PruningAdapter(Adapter):
+    """The search calls ``hopeless`` only if the class defines it."""
+
+    def hopeless(self, state: Any, op: Op) -> bool:
+        return self.model.hopeless(_as_state(state).value, self._plain(op))
+
+
+def _kept(value: Any) -> Any:
+    """The engines must recognize an unknown state."""
+    return value if value is UNKNOWN else State(value)
+
+
+def _as_state(kept: Any) -> State:
+    return State(kept) if kept is UNKNOWN else kept
+
+
+def _differ(one: Any, other: Any) -> bool:
+    """Whether two outcomes of a step differ."""
+    if isinstance(one, Illegal) or isinstance(other, Illegal):
+        return isinstance(one, Illegal) != isinstance(other, Illegal)
+    if one is other or (one == other) is True:
+        return False
+    return State(one).content() != State(other).content()

@@ -1,0 +1,40 @@
+"""Checks a user's workload and its model before a run starts."""
+
+from harness.checkers.linearizability.choice import make_model
+from harness.checkers.linearizability.own.adapter import is_own
+from harness.checkers.linearizability.own.mistakes import check_definition, why_vacuous
+from harness.checkers.linearizability.own.vocabulary import Vocabulary
+from harness.errors import UserError
+from harness.own_files import file_of
+from harness.workloads.workload import Workload
+
+
+def check_workload(name: str, workload: type[Workload]) -> None:
+    """Raises UserError."""
+    place = f"{file_of(name)}: {workload.__name__}"
+    if workload.next is Workload.next:
+        raise UserError(f"{place} sends no requests; add a method next(self, client) that returns a Request")
+    if isinstance(workload.needs, str):
+        raise UserError(f"{place}.needs must be a tuple: needs = ({workload.needs!r},)")
+    bases = [base for base in workload.__mro__ if base not in Workload.__mro__]
+    has_model = any("model" in vars(base) or base.__module__.startswith("harness.") for base in bases)
+    if not has_model and Vocabulary(workload).strings.isdisjoint({"read", "write"}):
+        raise UserError(
+            f"{place} has no model, and its operations are not those of a register. Set model to your Model class or "
+            'to a name from `torture list models`, or set model = "" if your checkers check the results'
+        )
+    if workload.model:
+        _check_model(place, workload)
+
+
+def _check_model(place: str, workload: type[Workload]) -> None:
+    try:
+        model = make_model(workload.model, workload.init)
+    except ValueError as error:
+        raise UserError(f"{place}.model: {error}") from error
+    if not is_own(model):
+        return
+    vocabulary = Vocabulary(model)
+    check_definition(model, vocabulary)
+    if why := why_vacuous(model, vocabulary):
+        raise UserError(why)
