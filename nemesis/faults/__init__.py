@@ -42,7 +42,7 @@ TARGETS: dict[str, str] = {
     "minority": "a random minority of the voters",
     "majority": "a random majority of the voters",
     "all": "all nodes",
-    "leader": "the leader at the start of the fault (a random node if there is none)",
+    "leader": "the leader at the start of the fault (if none is known, a random node, and the run says so)",
     "leaders": "all leaders, in a system that has several",
     "others": "all nodes except the leader (with a trigger: except the node that fired it)",
     "others:NAME": "the same, without these nodes: others:n2,n3",
@@ -81,6 +81,12 @@ def beyond_disks(operations: Collection[str]) -> dict[str, str]:
 def fault_params(fault: Fault) -> dict[str, Parameter]:
     """All parameters of the fault; omitted ones have their defaults."""
     return {name: spec.default for name, spec in KINDS[fault.kind].params.items()} | fault.params
+
+
+def aftermath_ns(fault: Fault) -> int:
+    """How long after the fault's end a message or a sync that it has delayed may still be waiting."""
+    params = fault_params(fault)
+    return sum(int(params.get(name, 0)) for name in ("delay_ns", "jitter_ns", "queue_ns", "spread_ns"))
 
 
 def steps_of(fault: Fault) -> Steps:

@@ -8,6 +8,8 @@ from typing import NamedTuple
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
 from harness.runs.record.results import Reruns
 from harness.runs.record.rows import UNPLANNED
+from nemesis.describe import human_ns
+from nemesis.faults import Fault, aftermath_ns
 from nemesis.narrative import noun
 
 CRASHES = frozenset({"wipe", "corrupt", "power", "sync_error", "io_error", "kill", "terminate", "upgrade"})
@@ -15,11 +17,13 @@ CRASHES = frozenset({"wipe", "corrupt", "power", "sync_error", "io_error", "kill
 ISOLATING = ("partition", "pause")
 MAX_DESCRIBED = 5
 """Further faults are only counted, by kind."""
+JUST_ENDED_NS = 1_000_000_000
+"""For this long after a fault's effects, the system is probably still reacting to them."""
 FAULT_NOTE = "fault_note"
 """The key of ``Causes.note`` in a violation's details."""
 _OPENING = re.compile(
     r"(?<=\.) (No fault had been injected yet\.|The violation disappears in a rerun |Not needed[,:] "
-    r"|Faults at that time: |No fault was active\. |Earlier: )"
+    r"|Faults at that time: |No fault was active\. |Earlier: |A fault had ended only |A fault had ended, but )"
 )
 """The ways in which ``Causes.text`` begins, here and in earlier releases."""
 
@@ -44,10 +48,18 @@ def without_faults(sentence: str) -> str:
     return sentence
 
 
-def describe(run: Recording, since_ns: int, until_ns: int, reruns: Reruns | None, verified_ns: int = 0) -> Causes:
+def describe(
+    run: Recording,
+    since_ns: int,
+    until_ns: int,
+    reruns: Reruns | None,
+    verified_ns: int = 0,
+    planned: Sequence[Fault] = (),
+) -> Causes:
     """Describe the faults for a violation whose evidence spans ``since_ns`` to ``until_ns``.
 
     ``verified_ns``: when the system was last verified to work. Faults before that are listed only if none came later.
+    ``planned``: the faults of the run's plan.
     """
     started = [fault for fault in run.faults if fault.start_ns <= until_ns]
     if not started:
@@ -75,14 +87,32 @@ def describe(run: Recording, since_ns: int, until_ns: int, reruns: Reruns | None
     if active:
         sentences.append(f"Faults at that time: {_describe_each(active, MAX_DESCRIBED)}.")
     spare = max(0, MAX_DESCRIBED - len(active))
-    if recent:
-        opening = "Earlier" if active or needed or harmless else "No fault was active. Earlier"
-        sentences.append(f"{opening}: {_describe_each(recent, spare)}.")
     if not (active or needed or harmless):
-        notes.append("No fault was active at that time.")
+        just_ended = _just_ended(earlier, planned, since_ns)
+        sentences.append(just_ended or "No fault was active.")
+        notes.append(just_ended or "No fault was active at that time.")
+    if recent:
+        sentences.append(f"Earlier: {_describe_each(recent, spare)}.")
     if unlisted := active[MAX_DESCRIBED:] + recent[spare:]:
         notes.append(f"Other faults: {_count_by_kind(unlisted)}.")
     return Causes(needed, active[:MAX_DESCRIBED] + recent[:spare], " ".join(sentences), " ".join(notes))
+
+
+def _just_ended(ended: Sequence[InjectedFault], planned: Sequence[Fault], since_ns: int) -> str:
+    """A sentence about the fault whose effects lasted longest; empty if they were over well before ``since_ns``."""
+
+    def over_ns(fault: InjectedFault) -> int:
+        if fault.index in range(len(planned)):
+            return fault.end_ns + aftermath_ns(planned[fault.index])
+        return fault.end_ns
+
+    last = max(ended, key=over_ns)
+    if since_ns - over_ns(last) > JUST_ENDED_NS:
+        return ""
+    if over_ns(last) > last.end_ns:
+        delayed = "a sync" if last.kind == "slow_sync" else "a message"
+        return f"A fault had ended, but {delayed} that it delayed could take until {seconds(over_ns(last))}."
+    return f"A fault had ended only {human_ns(since_ns - last.end_ns)} before."
 
 
 def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:

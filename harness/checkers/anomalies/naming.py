@@ -183,7 +183,8 @@ class Explainer:
         passed = (row.time_ns - zero_ns for row in verifications(self._case) if row.evidence["outcome"] == PASSED)
         verified_ns = max((time_ns for time_ns in passed if time_ns <= since_ns), default=0)
         reruns = self._reruns if self._reruns and self._reruns.rule == violation.rule else None
-        needed, shown, cause, note = causes.describe(self._run, since_ns, until_ns, reruns, verified_ns)
+        planned = self._case.plan.faults
+        needed, shown, cause, note = causes.describe(self._run, since_ns, until_ns, reruns, verified_ns, planned)
         faults = [fault for fault in self._run.faults if fault in needed or fault.index in cited]
         events = events + [event_of(fault) | {"suspect": True, "needed": fault in needed} for fault in faults]
         events += [event_of(fault) for fault in shown if fault not in faults]
