@@ -3,6 +3,8 @@
 import re
 from datetime import UTC, date, datetime
 
+DAY_NS = 24 * 3600 * 10**9
+YEAR_NS = 365 * DAY_NS
 TODAY = "today"
 FIRST_YEAR = 1971
 LAST_YEAR = 2199

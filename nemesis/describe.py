@@ -3,10 +3,19 @@
 from collections.abc import Sequence
 
 from nemesis.children import process_in_words
+from nemesis.dates import DAY_NS, YEAR_NS
 from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
 from nemesis.faults.verify import VERIFY
 
-_UNITS = ((1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "µs"), (1, "ns"))
+_UNITS = (
+    (YEAR_NS, "y"),
+    (DAY_NS, "d"),
+    (DAY_NS // 24, "h"),
+    (1_000_000_000, "s"),
+    (1_000_000, "ms"),
+    (1_000, "µs"),
+    (1, "ns"),
+)
 _TARGETS = {
     "one": "one node",
     "minority": "a minority",

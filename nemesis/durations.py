@@ -3,10 +3,21 @@
 import re
 from decimal import Decimal
 
+from nemesis.dates import DAY_NS, YEAR_NS
 from nemesis.validation import LONGEST_NS
 
-UNITS_NS = {"ns": 1, "us": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
+UNITS_NS = {
+    "ns": 1,
+    "us": 10**3,
+    "ms": 10**6,
+    "s": 10**9,
+    "m": 60 * 10**9,
+    "h": 3600 * 10**9,
+    "d": DAY_NS,
+    "y": YEAR_NS,
+}
 PATTERN = rf"(\d{{1,20}}(?:\.\d{{1,20}})?) *({'|'.join(UNITS_NS)})"
+OFFSET_PATTERN = f"([+-]?){PATTERN}"
 EXAMPLES = "write 500ms, 60s, 2m or 1h"
 
 
@@ -20,6 +31,15 @@ def parse_duration(text: str, bare_unit: str = "") -> int:
     if length_ns > LONGEST_NS:
         raise ValueError(f"{text!r} is more than a week; {EXAMPLES}")
     return length_ns
+
+
+def parse_offset(text: str) -> int:
+    """Parse a clock's offset to nanoseconds. It may have a sign, and any size. Raises ValueError."""
+    match = re.fullmatch(OFFSET_PATTERN, text.strip())
+    if match is None:
+        raise ValueError(f"{text[:40]!r} is not an offset; write 500ms, -5s, 20m, 2h, -30d or 1y")
+    sign, number, unit = match.groups()
+    return int(Decimal(sign + number) * UNITS_NS[unit])
 
 
 def positive_duration(value: str | float) -> int:

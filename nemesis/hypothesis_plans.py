@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from hypothesis.errors import InvalidArgument
 
 from nemesis.faults import KINDS, TARGETS, Fault, Parameter, ParameterSpec
+from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, members
 from nemesis.strategies.frame import cluster_of
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
@@ -126,6 +127,8 @@ def _parameter(spec: ParameterSpec) -> st.SearchStrategy[Parameter]:
     if isinstance(spec.default, str):
         return st.just(spec.default)
     assert spec.lowest is not None and spec.highest is not None
+    if spec is KINDS["clock_jump"].params["offset_ns"]:
+        return st.integers(-LONGEST_NS, LONGEST_NS)  # jumps of centuries could add up to more than a clock holds
     if isinstance(spec.default, int):
         return st.integers(int(spec.lowest), int(spec.highest))
     return st.floats(spec.lowest, spec.highest, allow_nan=False)

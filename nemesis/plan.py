@@ -12,6 +12,7 @@ from typing import Any, TypeVar, get_args, get_type_hints
 
 import msgspec
 
+from nemesis.clock_range import clock_problems
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.nesting import MAX_DEPTH, Nesting
 from nemesis.plan_data import *  # noqa: F403
@@ -52,6 +53,7 @@ def validate(plan: Plan, where: str = "the plan") -> None:
     if plan.version != PLAN_VERSION:
         raise PlanError(where, [_version_problem(plan.version)])
     mistakes = list(islice(problems(plan, members(plan.cluster), FUNCTIONS), MAX_PROBLEMS + 1))
+    mistakes = mistakes or list(clock_problems(plan))
     if mistakes:
         raise PlanError(where, mistakes)
 

@@ -2,6 +2,7 @@
 
 * A field ``NAME_ns`` may be written as ``NAME`` with a unit: ``"at": "3s"``. (``"at_ns": "3s"`` works too.)
 * A fault's duration may be ``"forever"``: until the final heal.
+* A clock's offset may have a sign: ``"offset": "-2d"``.
 * A bare list is a list of faults.
 * ``$schema``, which editors use, is ignored.
 """
@@ -9,7 +10,7 @@
 from collections.abc import Collection
 from typing import Any
 
-from nemesis.durations import parse_duration
+from nemesis.durations import parse_duration, parse_offset
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.fault import UNTIL_THE_END
 
@@ -69,7 +70,8 @@ def _nanoseconds(value: Any, where: str) -> int:
         return UNTIL_THE_END
     if not isinstance(value, str):
         raise ShorthandError(f'{where}: a duration needs a unit and quotes, for example "3s" or "500ms"')
+    is_offset = where.endswith((".offset", ".offset_ns"))
     try:
-        return parse_duration(value)
+        return parse_offset(value) if is_offset else parse_duration(value)
     except ValueError as error:
         raise ShorthandError(f"{where}: {error}") from None

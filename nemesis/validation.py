@@ -10,6 +10,7 @@ from harness.plugins.registry import plugin_for
 from nemesis.aliases import aliases_in_order, bind_aliases
 from nemesis.children import is_child, selector_problem
 from nemesis.dates import date_ns
+from nemesis.describe import human_ns
 from nemesis.faults import (
     ALL_CLIENTS,
     KINDS,
@@ -349,10 +350,15 @@ def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[st
         wanted = "a whole number" if isinstance(spec.default, int) else "a number"
         yield f"{where}: expected {wanted}, got {value!r}"
         return
+    is_time = where.endswith("_ns")
     if spec.lowest is not None and value < spec.lowest:
-        yield f"{where}: must be at least {spec.lowest:.15g}, not {value}"
+        yield f"{where}: must be at least {_bound(spec.lowest, is_time)}, not {value}"
     if spec.highest is not None and value > spec.highest:
-        yield f"{where}: must be at most {spec.highest:.15g}, not {value}"
+        yield f"{where}: must be at most {_bound(spec.highest, is_time)}, not {value}"
+
+
+def _bound(bound: float, is_time: bool) -> str:
+    return f"{bound} ({human_ns(int(bound))})" if is_time and bound else f"{bound:.15g}"
 
 
 def _target(where: str, fault: Fault, members: Members, has_own_roles: bool) -> Iterator[str]:

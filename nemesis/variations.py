@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 from nemesis.triggers import ordinal, parse_trigger, split_site
@@ -106,7 +107,9 @@ class _Details:
 
     def _parameter(self, fault: Fault, name: str) -> int:
         allowed = KINDS[fault.kind].params[name]
-        value = float(fault.params[name]) * self.factor()
+        planned = float(fault.params[name])
+        farthest = max(abs(planned), LONGEST_NS)  # a large jump must not grow, or it could leave the clock's range
+        value = max(-farthest, min(planned * self.factor(), farthest))
         if allowed.lowest is not None:
             value = max(value, allowed.lowest)
         if allowed.highest is not None:

@@ -8,7 +8,7 @@ from nemesis.port import Parameter
 
 Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
 LONGEST_NS = 10_000_000_000
-"""The upper limit of every time parameter."""
+"""The upper limit of every time parameter. Only a clock jump that a user asks for may be larger."""
 UNTIL_THE_END = -1
 """The ``duration_ns`` of a fault that lasts until the final heal."""
 

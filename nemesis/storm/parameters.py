@@ -23,6 +23,7 @@ def _disorder(dice: Dice) -> Parameters:
 
 def _clock_jump(dice: Dice) -> Parameters:
     offset_ns = dice.time_between(dice.failover_ns, tuning.LONGEST_CLOCK_JUMP_NS)
+    offset_ns = min(offset_ns, tuning.LONGEST_CLOCK_JUMP_NS)  # a failover may take longer than that
     return {"offset_ns": dice.pick((-offset_ns, offset_ns))}
 
 

@@ -6,13 +6,14 @@ from typing import Any
 import msgspec
 
 from harness.devtools.documents.docstrings import field_descriptions
-from nemesis.durations import PATTERN
+from nemesis.durations import OFFSET_PATTERN, PATTERN
 from nemesis.faults import KINDS, TARGETS, Fault, ParameterSpec
 from nemesis.plan import Plan
 from nemesis.shorthand import FOREVER
 
 Schema = dict[str, Any]
 DURATION: Schema = {"type": "string", "pattern": f"^{PATTERN}$", "examples": ["3s", "500ms"]}
+OFFSET: Schema = {"type": "string", "pattern": f"^{OFFSET_PATTERN}$", "examples": ["20m", "-2d"]}
 
 
 def document() -> str:
@@ -46,8 +47,9 @@ def _add_short_forms(properties: Schema) -> None:
     for name, stored in list(properties.items()):
         if name.endswith("_ns"):
             about = {"description": stored.pop("description")} if "description" in stored else {}
-            properties[name] = {"anyOf": [stored, DURATION], **about}
-            properties[name.removesuffix("_ns")] = {"anyOf": [DURATION], **about}
+            short = OFFSET if name == "offset_ns" else DURATION
+            properties[name] = {"anyOf": [stored, short], **about}
+            properties[name.removesuffix("_ns")] = {"anyOf": [short], **about}
 
 
 def _describe_faults(fault: Schema) -> None:
