@@ -35,6 +35,12 @@ def aliases_in_order(names: Sequence[str]) -> dict[str, str]:
     return {LEADER: first, FOLLOWERS: ",".join(rest), **dict(zip(follower_aliases(len(names)), rest, strict=True))}
 
 
+def uses_aliases(fault: Fault) -> bool:
+    """Whether aliases decide which nodes or links the fault hits."""
+    trigger, _ = split_site(fault.trigger or "")
+    return any(_ALIAS.search(text) for text in (fault.target, trigger, str(fault.params.get("peer", ""))))
+
+
 def bind_aliases(fault: Fault, names: Mapping[str, str]) -> Fault:
     """The fault with node names in place of its aliases. A site is left alone, because its text may contain "@"."""
 

@@ -71,6 +71,8 @@ class ChainedScheduler(Scheduler):
         """When to ``BIND``, ``ARM``, ``EXPIRE`` and ``ARM_END``."""
         self._aliases_at: dict[int, dict[str, str]] = {}
         """``from_ns`` -> alias -> node name."""
+        self._aim_at: dict[int, Evidence] = {}
+        """``from_ns`` -> evidence of who led then."""
         self._awaiting_success: dict[int, int | None] = {}
         """For faults with ``until: served``: fault index -> the success count to exceed.
 
@@ -201,6 +203,14 @@ class ChainedScheduler(Scheduler):
         if from_ns not in self._aliases_at:
             draw = stream(f"{self.plan.seed}/aliases/{from_ns}")
             self._aliases_at[from_ns] = aliases.assign(self.backend.agents(), self.backend.leader(), draw)
+            self._aim_at[from_ns] = self._leader_evidence()
+
+    def _aim(self, index: int, trigger_node: int | None) -> Evidence:
+        fault = self.plan.faults[index]
+        evidence = super()._aim(index, trigger_node)
+        if fault.from_ns is not None and aliases.uses_aliases(fault):
+            evidence |= self._aim_at[fault.from_ns]
+        return evidence
 
     def _fault(self, index: int) -> Fault:
         """The fault with node names in place of its aliases."""

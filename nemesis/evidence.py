@@ -8,6 +8,10 @@ from nemesis.faults.steps import Steps
 
 NOT_LANDED = ("unsupported", "error", "nobody", "not_begun")
 """Keys in the evidence of a fault that was not injected."""
+LEADER = "leader"
+"""In the evidence of a fault that is aimed by roles: the name of the node that was known to lead."""
+MISSED = "missed"
+"""In the evidence of a fault that was injected: why it may not have hit the nodes that the plan names."""
 BEGUN_AGAIN = "begun_again"
 """The evidence key that holds the reason for retrying a fault. It appears in the note after an ineffective attempt."""
 

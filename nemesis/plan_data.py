@@ -345,7 +345,7 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Each link, disk and fault has its own random stream, so removing one fault barely affects the others.
     """
     strategy: str = ""
-    """The strategy that generated the plan. For information only."""
+    """The strategy that generated the plan. Without one, a fault that misses its target makes the run inconclusive."""
     duration_ns: int = 4 * SECOND
     """How long the load and the faults last. Afterwards all faults are healed."""
     settle_ns: int = 2 * SECOND
@@ -390,6 +390,11 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     reproducer: Reproducer | None = None
     """In a shrunk plan: how it fails, and how often."""
+    leader_from_logs: bool = False
+    """With a `system` that has no `leader`: the leader is the node that last logged the event `elected`.
+
+    It is set for you, except in plans that an older release has stored.
+    """
 
     @property
     def built_in(self) -> bool:

@@ -21,11 +21,12 @@ from collections.abc import Callable
 from typing import Literal
 
 from nemesis.draws import Draw, stream
+from nemesis.evidence import LEADER, MISSED
 from nemesis.faults import KINDS, Fault, fault_params, ignores_target, steps_of
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
 from nemesis.port import EndsTheRun, Evidence, FaultHost, NotSupported
-from nemesis.targets import VOTING_ROLES, resolve
+from nemesis.targets import LEADING_ROLES, VOTING_ROLES, depends_on_leader, resolve
 from nemesis.timetable import Timetable
 from nemesis.triggers import Triggers
 
@@ -177,6 +178,21 @@ class Scheduler:
         eligible = {view.id for view in candidates}  # the leader or the trigger's node may not be among them
         return [node for node in targets if node in eligible], draw
 
+    def _aim(self, index: int, trigger_node: int | None) -> Evidence:
+        """Evidence of who leads, if the fault's targets depend on that."""
+        if depends_on_leader(self.plan.faults[index].target, trigger_node):
+            return self._leader_evidence()
+        return {}
+
+    def _leader_evidence(self) -> Evidence:
+        candidates = {view.id: view.name for view in self.backend.agents() if view.role in LEADING_ROLES}
+        leader = self.backend.leader()
+        if len(candidates) < 2:
+            return {}
+        if leader is None or leader not in candidates:
+            return {MISSED: "no leader was known, so a random node took its place"}
+        return {LEADER: candidates[leader]}
+
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         """Inject the fault, record it, and schedule its end. ``trigger_node`` is the node that fired its trigger."""
         fault = self._fault(index)
@@ -199,7 +215,9 @@ class Scheduler:
         evidence: Evidence = {} if fault.trigger is None else {"trigger": fault.trigger}
         if trigger_node is not None:
             evidence["triggered_by"] = name_of[trigger_node]
-        if not targets and not ignores_target(fault):
+        if targets:
+            evidence |= self._aim(index, trigger_node)
+        elif not ignores_target(fault):
             evidence["nobody"] = f"no node matches the target {fault.target!r}"
         try:
             evidence |= steps_of(fault).inject(active, self.nodes)

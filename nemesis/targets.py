@@ -7,6 +7,7 @@ Rules
 * A replica plays every role, so ``role:acceptor`` finds replicas if the roles are co-located.
 * Random targets are chosen among the agents that are up, if there are any.
   Named agents are targeted even if they are down.
+* If no leader is known, a random node takes its place. The scheduler records that (``evidence.MISSED``).
 * Each fault draws from its own random stream, in the order of agent ids: the same plan in the same state hits the same
   agents.
 """
@@ -36,6 +37,11 @@ def majority_size(voting: int) -> int:
 def plays(agent: AgentView, role: str) -> bool:
     """Whether the agent plays that role; a replica plays all of them."""
     return role in (agent.system_role, agent.role) or (agent.role == "replica" and not agent.system_role)
+
+
+def depends_on_leader(target: str, it: int | None) -> bool:
+    kind = target.partition(":")[0]
+    return kind in ("leader", "leaders") or (kind == "others" and it is None)
 
 
 def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it: int | None, draw: Draw) -> list[int]:

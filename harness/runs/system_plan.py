@@ -19,7 +19,7 @@ from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, default_workload, node_roles
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
-from harness.systems.system import System, offers, set_planned_load
+from harness.systems.system import System, defines_leader, offers, set_planned_load
 from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, with_options
 from nemesis import storage
 from nemesis.dates import fixed_date
@@ -102,6 +102,7 @@ def base_plan(asked: PlanOptions) -> Plan:
         final_power_cut="power" not in system.excluded_faults,
         system=used,
         durable_first_boot=not system.test_first_boot,
+        leader_from_logs=not defines_leader(system),
         virtual=Virtual(
             start_date=_start_date(system, used),
             memory_mb=_size(system, used, "memory_mb"),

@@ -140,6 +140,8 @@ class OnLinks(Steps):
             clients=nodes.client_links,
         )
         evidence = backend.add_links([LinkRule(active.index, kind, *link, active.params, active.key) for link in links])
+        if not links and active.targets:
+            evidence["untouched"] = _why_no_link(active)
         if groups:
             evidence["groups"] = [nodes.names(group) for group in groups]
         return evidence | self.describe_links(active, nodes, links)
@@ -161,6 +163,13 @@ class OnLinks(Steps):
         if "probability" in params:
             kept["probability"] = max(float(params["probability"]), 0.5)
         return replace(fault, target="all", params=kept)
+
+
+def _why_no_link(active: Active) -> str:
+    peer = active.params.get("peer")
+    if peer in active.names:
+        return f"it matched no link, because its peer {peer} is also its target"
+    return f"it matched no link, because {', '.join(active.names)} has no other node to talk to"
 
 
 def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, peer: str, clients: bool) -> list[Link]:

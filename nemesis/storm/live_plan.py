@@ -60,7 +60,7 @@ class LivePlan(ChainedScheduler):
     def next_start_ns(self) -> int:
         """A round time in the near future.
 
-        If the system does not name its leader, ``@leader`` is a random node, and the time seeds that choice. This picks
+        If the backend knows no leader, ``@leader`` is a random node, and the time seeds that choice. This picks
         a time at which it is the ``presumed_leader``, so a replay needs no such guess.
         """
         start_ns = (self.backend.now_ns() // MILLISECOND + 2) * MILLISECOND

@@ -46,6 +46,7 @@ from harness.backends.isolation.leftovers import sanitize
 from harness.backends.isolation.network import NODES_MAX, node_address
 from harness.backends.isolation.written_files import written_files
 from harness.backends.link_proxy import ProxyConnection
+from harness.backends.logged_leader import LoggedLeader
 from harness.backends.open_files import listening
 from harness.backends.probe.abilities import abilities, require_boxes, why_no_virtual_time
 from harness.backends.probe.advice import on_one_line
@@ -71,6 +72,7 @@ from nemesis.plan import Plan, encode_plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.processes import Victim
 from nemesis.sites import LOG, Sighting
+from nemesis.triggers import SAID
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
@@ -110,6 +112,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         ]
         super().__init__(directory.resolve(), nodes, note)
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
+        self._logged_leader = LoggedLeader(plan, system, self._incarnation_of)
         self.disks = Disks()
         self._host: BoxHost | None = None
         self.starved_ns = StarvationMeter(self._thread_times).total_ns
@@ -280,13 +283,25 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return self.clients.report
 
     def leader(self) -> int | None:
-        return next((number for number in self.clients.leaders if self._nodes[number].up), None)
+        named = (number for number in self.clients.leaders if self._nodes[number].up)
+        return next(named, self._logged_leader.current())
+
+    def _incarnation_of(self, number: int) -> int | None:
+        node = self._nodes[number]
+        return node.incarnation if node.up else None
 
     def agents(self) -> list[AgentView]:
         without_jobs = super().agents()[: len(self.cluster.nodes)]
         return self.clients.describe(without_jobs)
 
     # -- triggers -----------------------------------------------------------------------------------------------------
+
+    def _on_event(self, agent: int, kind: str, number: int = 0) -> None:
+        super()._on_event(agent, kind, number)
+        if kind.startswith(SAID):
+            event = kind.removeprefix(SAID)
+            if self._logged_leader.observe(agent, self._nodes[agent].incarnation, event):
+                super()._on_event(agent, "leader")
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Report these kinds of event. A disk blocks a watched file operation until ``release_hold`` is called."""

@@ -26,6 +26,7 @@ from harness.backends.isolation.leftovers import sanitize
 from harness.backends.isolation.network import node_address
 from harness.backends.isolation.written_files import written_files
 from harness.backends.lines.own_code import OwnCode
+from harness.backends.logged_leader import LoggedLeader
 from harness.backends.probe.abilities import require_virtual_time
 from harness.backends.virtual.code_sites import CodeSites, forget_line_tables
 from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
@@ -85,6 +86,9 @@ class VirtualBackend:
             MachineControl(machine, self.system, self.cluster, self.directory, simulation) for machine in self.machines
         ]
         """Indexed by the machine's number."""
+        self._logged_leader = LoggedLeader(plan, self.system, self._incarnation_of)
+        self._has_new_logged_leader = False
+        """It is reported at the next poll, whose time does not depend on the size of the steps."""
         self._facts: dict[str, Any] = {}
         self._usage: list[dict[str, int]] = []
         """For the gate's costs: that at the start and at the end of the load, in a run without faults."""
@@ -220,6 +224,9 @@ class VirtualBackend:
         for node, kind in reply.events:
             if kind != PROCESS_ENDED:
                 self._add_event(node, kind)
+        for node, event in reply.logged:
+            if self._logged_leader.observe(node, self._controls[node].incarnations, event):
+                self._has_new_logged_leader = True
         for ended in reply.ended:
             if ended.node == CLIENTS:
                 self._traced_clients.on_process_end(ended)
@@ -401,6 +408,9 @@ class VirtualBackend:
             if self._controls[leader].up:
                 self.note("leader", (self._controls[leader].name,), {"asked_ns": self._tracer_ns})
                 self._report(leader, "leader")
+        if self._has_new_logged_leader and (elected := self._logged_leader.current()) is not None:
+            self._report(elected, "leader")
+        self._has_new_logged_leader = False
         if self.clients.probe is not None and not self.clients.probe.alive():
             raise BackendError(f"the process that calls ready() and leader() has died; see {self.directory / 'logs'}")
         self.clients.poll_load()
@@ -416,7 +426,12 @@ class VirtualBackend:
         )
 
     def leader(self) -> int | None:
-        return next((number for number in self.clients.leaders if self._controls[number].up), None)
+        named = (number for number in self.clients.leaders if self._controls[number].up)
+        return next(named, self._logged_leader.current())
+
+    def _incarnation_of(self, number: int) -> int | None:
+        node = self._controls[number]
+        return node.incarnations if node.up else None
 
     def processes(self, name: str) -> list[int]:
         """No ids are offered, because only the tracer may touch the processes."""

@@ -123,6 +123,8 @@ class Reply(NamedTuple):
     events: list[tuple[int, str]]
     """The node and kind of each event that a trigger waits for."""
     ended: list[Ended]
+    logged: tuple[tuple[int, str], ...] = ()
+    """The node and name of each of the system's ``log_events``, even if no trigger waits for it."""
 
 
 class Binary(NamedTuple):

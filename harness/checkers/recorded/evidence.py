@@ -7,6 +7,9 @@ message; any other fault, if its target was running.
 A fault without effect is excused in three cases: other faults had already taken down all its targets or dropped all its
 messages; it belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire
 only if there is a bug (``triggers.SIMULATOR_ONLY``).
+
+A fault that missed its target (``missed_targets.py``) makes a handwritten plan INCONCLUSIVE. A generated plan is meant
+for any system and any moment, so its misses are only counted.
 """
 
 from collections import Counter
@@ -14,13 +17,15 @@ from collections.abc import Iterator
 from typing import Any
 
 from harness.checkers.case import Case
-from harness.checkers.recorded.fault_results import facts_of
+from harness.checkers.recorded.fault_results import Facts, facts_of
+from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
 from harness.checkers.recording import Recording
 from harness.plugins.registry import plugin_for
 from harness.runs.record.excuses import Excuse, in_one_run
 from harness.runs.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.runs.record.rows import UNPLANNED
-from nemesis.faults import KINDS, Fault
+from nemesis.aliases import uses_aliases
+from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 
 NAME = "evidence"
@@ -38,6 +43,17 @@ def _why_no_effect(fault: FaultResult) -> str:
     return facts.not_injected or "touched nothing"
 
 
+def _client_links_hint(case: Case, fault: FaultResult) -> str:
+    """Advice for a link fault that saw no message between nodes."""
+    planned = case.plan.faults[fault.index]
+    facts = facts_of(fault)
+    saw_nothing = KINDS[fault.kind].device == "link" and not facts.not_injected and not facts.messages
+    could_hit_clients = not ignores_target(planned) and not planned.params.get("peer")
+    if saw_nothing and could_hit_clients and not case.plan.client_links_faulty:
+        return '; to affect the links to clients too, set "client_links_faulty": true in the plan'
+    return ""
+
+
 def _needs_a_bug(fault: Fault) -> bool:
     return fault.trigger is not None and parse_trigger(fault.trigger).kind in SIMULATOR_ONLY
 
@@ -48,15 +64,20 @@ def _may_have_no_effect(fault: Fault, result: FaultResult) -> bool:
     return bool(fault.scenario) and facts.unsupported is None and facts.error is None
 
 
-def _by_role(run: Recording) -> dict[str, int]:
+def _by_role(case: Case, results: tuple[FaultResult, ...]) -> dict[str, int]:
     """Number of effective faults, keyed by "<fault kind> <role of the target when the fault began>"."""
+    run = Recording(case)
     counts: Counter[str] = Counter()
+    facts_by_index = {result.index: facts_of(result) for result in results}
     for fault in run.faults:
+        facts = facts_by_index.get(fault.index, Facts())
         leader = run.leader_at(fault.start_ns)
+        if facts.leader and not uses_aliases(case.plan.faults[fault.index]):  # aliases name an earlier leader
+            leader = facts.leader
         hit = [node for node in run.nodes if fault.hit(node)]
         if len(hit) == len(run.nodes):
             role = "all"
-        elif leader is None:
+        elif leader is None or facts.missed:
             role = "node"
         else:
             role = "leader" if leader in hit else "follower"
@@ -72,7 +93,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         "ok_inside": sum(fault.operations_ok_inside for fault in faults),
     }
     if not plugin_for(case.plan).traces_protocol:
-        stats["by_role"] = _by_role(Recording(case))
+        stats["by_role"] = _by_role(case, faults)
     never_triggered = [one for one in faults if one.begin_ns is None and _needs_a_bug(case.plan.faults[one.index])]
     faults = tuple(fault for fault in faults if fault not in never_triggered)
     if not faults:
@@ -92,13 +113,15 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
 def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
     """Empty if the faults have tested something."""
     planned = case.plan.faults
+    if why := _why_missed(case, faults):
+        return why
     missing = [fault for fault in faults if not fault.landed and facts_of(fault).overshadowed_by is None]
     if any(fault.landed for fault in faults):
         missing = [fault for fault in missing if not _may_have_no_effect(planned[fault.index], fault)]
     if missing:
         first = missing[0]
         total = f"{len(missing)} of {len(faults)} planned faults had no effect"
-        return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}"
+        return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}{_client_links_hint(case, first)}"
     for fault in faults:
         weakened = facts_of(fault).weakened
         if weakened is not None and not planned[fault.index].scenario:
@@ -106,6 +129,17 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
     is_cluster = len(case.roster.names) > 1  # a single node cannot serve while it is down
     if is_cluster and not any(fault.operations_ok_inside for fault in faults):
         return "no operation succeeded while a fault was active"
+    return ""
+
+
+def _why_missed(case: Case, faults: tuple[FaultResult, ...]) -> str:
+    """Describe the first handwritten fault that could not be aimed; empty if there is none."""
+    for fault in faults:
+        planned = case.plan.faults[fault.index]
+        facts = facts_of(fault)
+        if facts.missed and not facts.not_injected and not is_generated(case.plan, planned):
+            advice = MissedTargets(case).advice(planned)
+            return f"fault {fault.index} ({fault.kind}) could not be aimed as planned: {facts.missed}; {advice}"
     return ""
 
 
@@ -133,4 +167,6 @@ def _describe_effects(faults: tuple[FaultResult, ...]) -> str:
         actions = "1 action" if len(raised) == 1 else f"{len(raised)} actions"
         first_error = next(iter(raised[0].values()))
         text += f" ({actions} with an unknown outcome: {first_error})"
+    if missed := sum(facts_of(fault).missed is not None for fault in effective):
+        text += f"; {missed} could not be aimed by role, because the current leader was not known"
     return text

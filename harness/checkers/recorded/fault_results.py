@@ -6,10 +6,11 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
+from harness.checkers.recorded.missed_targets import MissedTargets
 from harness.runs.record.results import FaultResult
 from harness.runs.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
-from nemesis.evidence import NOT_LANDED, took_effect
+from nemesis.evidence import MISSED, NOT_LANDED, took_effect
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.verify import VERIFY
 
@@ -46,6 +47,10 @@ class Facts(msgspec.Struct, frozen=True):
     """A membership change that was not made -> why."""
     raised: dict[str, str] = {}
     """A node -> the exception that an action raised there."""
+    leader: str | None = None
+    """The node that was known to lead, if the targets depended on that."""
+    missed: str | None = None
+    """Why it may not have hit the nodes that the plan names. ``fault_results`` adds this key too."""
 
     @property
     def not_injected(self) -> str:
@@ -69,7 +74,13 @@ def fault_results(case: Case) -> tuple[FaultResult, ...]:
         _result(case, index, fault, events.get(index, []), successes_ns, unknown_ns)
         for index, fault in enumerate(case.plan.faults)
     ]
+    missed = MissedTargets(case)
+    results = [_mark_missed(result, missed.why(result)) for result in results]
     return tuple(_mark_overshadowed(result, results) if not result.landed else result for result in results)
+
+
+def _mark_missed(result: FaultResult, why: str) -> FaultResult:
+    return replace(result, evidence=result.evidence | {MISSED: why}) if why else result
 
 
 def _mark_overshadowed(result: FaultResult, results: list[FaultResult]) -> FaultResult:

@@ -196,9 +196,11 @@ def _answer_requests(connection: Connection, channel: socket.socket, simulation:
         arguments = [receive_descriptor(channel) if type(value) is Descriptor else value for value in request.arguments]
         result = request.method(request.locate(simulation), *arguments, **request.keywords)
         sys.stdout.flush()
-        connection.send_bytes(pickle.dumps(Reply(result, scheduler.now, scheduler.events, simulation.ended)))
+        reply = Reply(result, scheduler.now, scheduler.events, simulation.ended, tuple(simulation.logged))
+        connection.send_bytes(pickle.dumps(reply))
         scheduler.events.clear()
         simulation.ended.clear()
+        simulation.logged.clear()
 
 
 def _ask_harness(connection: Connection, question: Binary | JavaClass | LoopingThread | Stop) -> Any:

@@ -105,6 +105,8 @@ class Simulation:
         self.network.configure(setup.virtual)
         self.ended: list[Ended] = []
         """Processes whose end the harness has not seen yet."""
+        self.logged: list[tuple[int, str]] = []
+        """Log events that the harness has not seen yet, each after its node."""
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
         self.clients.interfaces = sandbox.set_up_clients_network()
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
@@ -278,6 +280,7 @@ class Simulation:
             except OSError as error:  # it must not become the result of the program's call
                 raise Disturbed(f"logs/{log_name} could not be written: {error.strerror}") from error
             for event in events:
+                self.logged.append((machine.number, event))
                 self.scheduler.sites.count(machine.number, f"said:{event}")
                 self.scheduler.report(machine.number, f"said:{event}")
 

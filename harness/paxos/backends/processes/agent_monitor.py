@@ -82,6 +82,8 @@ class AgentMonitor(Monitor):
                 words[Word.MEMBERS_SINCE] = slot
         elif kind in LOG_LINES:
             super().trace(kind, ballot, slot, value, extra)
+        if kind == "step_down":
+            words[Word.LED_NS] = 0
         if words[Word.WATCHED]:
             self._hold(kind, slot)
 

@@ -72,7 +72,7 @@ class Word:
 
     REPORTS = 16
     LED_NS = 17
-    """When the agent last became leader (real time); 0: never in this incarnation."""
+    """When the agent last became leader (real time); 0: it does not lead."""
     APPLIED = 18
     """The slot applied last in this incarnation."""
     CHOSEN = 19

@@ -194,3 +194,37 @@ def test_run_passes_if_a_trigger_that_requires_a_bug_never_fires(builder: Any) -
     assert "needs a bug" in alone.summary
     builder.with_faults(Fault("power", target="it", trigger="first leader"))
     assert weigh(builder.case()).verdict is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize(("scenario", "verdict"), [("", Verdict.INCONCLUSIVE), ("episode 1", Verdict.PASS)])
+def test_missed_target_is_reported_and_voids_a_handwritten_plan(builder, scenario, verdict):
+    builder.with_faults(Fault("kill", "leader", at_ns=0, scenario=scenario))
+    begin_and_end(builder, "kill", {"killed": 1, "missed": "no leader was known"}, {})
+    result = weigh(builder.case())
+    assert result.verdict is verdict
+    assert "could not be aimed" in result.summary
+
+
+@pytest.mark.parametrize(("target", "verdict"), [("leader", Verdict.INCONCLUSIVE), ("one", Verdict.PASS)])
+def test_random_partition_cannot_be_aimed(builder, target, verdict):
+    builder.with_faults(Fault("partition", target, at_ns=0, duration_ns=1, params={"shape": "halves"}))
+    begin_and_end(builder, "partition", {"links": 4}, {"dropped": 3})
+    assert weigh(builder.case()).verdict is verdict
+
+
+@pytest.mark.parametrize(("next_leader", "is_missed"), [("r2", True), ("r1", False)])
+def test_leader_that_was_just_restarted_is_stale_unless_it_leads_on(builder, next_leader, is_missed):
+    builder.with_faults(Fault("kill", "leader", at_ns=1), KILL)
+    builder.faults.append(FaultEvent(builder.tick(), "note", -1, "leader", ("r1",), {}))
+    for edge in ("begin", "end"):
+        builder.faults.append(FaultEvent(builder.tick(), edge, 1, "kill", ("r1",), {}))
+    begin_and_end(builder, "kill", {"killed": 1, "leader": "r1"}, {})
+    builder.faults.append(FaultEvent(builder.tick(), "note", -1, "leader", (next_leader,), {}))
+    assert ("missed" in fault_results(builder.case())[0].evidence) is is_missed
+
+
+@pytest.mark.parametrize(("messages", "has_hint"), [(0, True), (7, False)])
+def test_link_fault_without_traffic_points_to_the_links_of_clients(builder, messages, has_hint):
+    builder.with_faults(DROP)
+    begin_and_end(builder, "drop", {}, {"messages": messages, "dropped": 0})
+    assert ("client_links_faulty" in weigh(builder.case()).summary) is has_hint
