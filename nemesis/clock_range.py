@@ -3,6 +3,7 @@
 import math
 from collections.abc import Iterator, Mapping
 
+from harness.plugins.registry import plugin_for
 from nemesis.dates import date_ns
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.clock_jump import FARTHEST_NS
@@ -30,7 +31,7 @@ def clock_problems(plan: Plan) -> Iterator[str]:
 
 def _limits(plan: Plan) -> list[tuple[int, int, str]]:
     """Each direction, how far a clock can move in it, and the end of the error message."""
-    if plan.system is None:
+    if plugin_for(plan).traces_protocol:  # its nodes read a clock that has no date
         return [
             (direction, FARTHEST_NS, "wrong by over 200 years; use a smaller offset") for direction in (BACK, AHEAD)
         ]

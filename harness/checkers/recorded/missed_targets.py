@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from harness.checkers.blackbox.facts import declared, notes
 from harness.checkers.case import Case
+from harness.plugins.registry import plugin_for
 from harness.runs.record.results import FaultResult
 from nemesis.aliases import uses_aliases
 from nemesis.elections import winner_events
@@ -84,7 +85,7 @@ class MissedTargets:
             return "use the shape isolate or one_way, or leave out the target"
         if plan.cluster.deployment == "maelstrom":
             return "Maelstrom nodes do not report a leader, so use the target one or agent:NAME"
-        if plan.system is None or self._polled or (self._logged and plan.leader_from_logs):
+        if plugin_for(plan).traces_protocol or self._polled or (self._logged and plan.leader_from_logs):
             return 'start it later, or give it "trigger": "leader" and "target": "it"'
         if self._logged:
             return 'check leader(); if the system has none, set "leader_from_logs": true in the plan'
