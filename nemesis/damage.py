@@ -1,6 +1,20 @@
 """How many nodes may have damaged files. A correct node may refuse such files, and stay down for good."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+_REPLACED = "replaced"
+
+
+def replacement_evidence(failure: str) -> dict[str, Any]:
+    """For the start of a wiped node, after the system's ``replace`` has ended with this error message or ""."""
+    return {"not_replaced": failure} if failure else {_REPLACED: True}
+
+
+def was_replaced(evidence: Mapping[str, Any], name: str) -> bool:
+    """Whether a fault's evidence shows that the node has started as a new member, whose empty disk is no damage."""
+    start = evidence.get(name)
+    return isinstance(start, Mapping) and _REPLACED in start
 
 
 def minority_of(nodes: int) -> int:

@@ -198,7 +198,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     From 2 on, every node is probed when the load begins, clients reconnect less often to a node that keeps failing, and
     `txn-register` also uses keys that are written only once. From 3 on, each node has a watch that stays open, lease
     holders also act after expiry, a bank is audited after the last fault, and written values have at least four digits.
-    From 4 on, verifications also probe a node that a slow operator action has brought back.
+    From 4 on, verifications also probe a node that a slow operator action has brought back. From 5 on, those
+    between faults also probe a replaced node, and one that refuses what its peers serve; the final ones always do.
     """
 
 

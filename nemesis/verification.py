@@ -9,10 +9,12 @@ from typing import Literal, cast
 
 import msgspec
 
-from nemesis.damage import minority_of
+from nemesis.damage import minority_of, was_replaced
 from nemesis.deadline import Deadline
 from nemesis.evidence import took_effect
+from nemesis.faults import KINDS
 from nemesis.faults.clients import ClientHost
+from nemesis.faults.disks import DiskDamage
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import SECOND
 from nemesis.port import Evidence
@@ -46,6 +48,10 @@ class Order(msgspec.Struct, frozen=True):
     first_fault_ns: int | None
     cut_ns: dict[int, int] = {}
     """Node -> the end of the latest fault that may have broken the connections of its clients."""
+    ended_ns: dict[str, int] = {}
+    """Fault kind -> when the latest such fault ended."""
+    excuses_end: bool = False
+    """See ``Verification.excuses_end``."""
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -70,6 +76,11 @@ class Verification:
         self.removed = RemovedNodes()
         self.is_strict = False
         """Whether late undos count, and faults without effect do not. Older plans replay without that."""
+        self.excuses_end = False
+        """Whether a node must serve once it was replaced, if its peers do, and if it has left its read-only mode.
+
+        The further probes would change the replay of an older plan, which therefore gets them only after its faults.
+        """
         self.running = False
         self.failed = False
         """Whether a verification has timed out.
@@ -83,6 +94,8 @@ class Verification:
         self._hit: dict[str, list[int]] = {}
         self._first_fault_ns: int | None = None
         self._cut_ns: dict[int, int] = {}
+        self._ended_ns: dict[str, int] = {}
+        self._replaced: set[int] = set()
         self._stage = ("", 0)
         """The stage of the latest report, and its progress."""
         self._began_ns = self._limit_ns = self._backoff_ns = 0
@@ -104,9 +117,30 @@ class Verification:
             now_ns = self._nodes.backend.now_ns()
             backoff_ns = min(now_ns - active.begun_ns, MAX_TCP_BACKOFF_NS)
             self._retransmitted_by_ns = max(self._retransmitted_by_ns, now_ns + backoff_ns)
+        self._ended_ns[kind] = self._nodes.backend.now_ns()
+        self._note_restarts(active)
         if "outcomes" in active.evidence:
             self.removed.note_action(active)
         self._cut_ns |= dict.fromkeys(self._disconnected_by(active), self._nodes.backend.now_ns())
+
+    def _note_restarts(self, active: Active) -> None:
+        kind = KINDS[active.fault.kind]
+        if kind.leaves != "down":
+            return
+        for node, name in zip(active.targets, active.names, strict=True):
+            if was_replaced(active.evidence, name):
+                self._replaced.add(node)
+            elif isinstance(kind.steps, DiskDamage):
+                self._replaced.discard(node)
+        if "process" not in active.evidence and len(active.targets) == len(self._nodes.backend.agents()):
+            self.note_full_restart()
+
+    def note_full_restart(self) -> None:
+        """No connection is left that could wait for a retransmission."""
+        self._retransmitted_by_ns = 0
+
+    def _damaged(self) -> set[int]:
+        return self._nodes.damaged - self._replaced if self.excuses_end else self._nodes.damaged
 
     def _disconnected_by(self, active: Active) -> list[int]:
         """The nodes whose clients may have lost their connections."""
@@ -119,7 +153,7 @@ class Verification:
     def exited(self) -> list[int]:
         """The nodes that should be serving and whose disks are intact, but that are down."""
         self._note_outcomes()
-        return [node for node in self._in_service(up=False) if node not in self._nodes.damaged]
+        return [node for node in self._in_service(up=False) if node not in self._damaged()]
 
     def _note_outcomes(self) -> None:
         self.removed.note_outcomes(self._host.client_report().get("actions", {}), late_undos=self.is_strict)
@@ -144,8 +178,16 @@ class Verification:
 
     def _send(self, targets: Collection[int]) -> None:
         nodes = [node for node in self._in_service(up=True) if node in targets]
-        damaged = sorted(self._nodes.damaged)
-        self._order = Order(self._order.number + 1, nodes, damaged, self._hit, self._first_fault_ns, self._cut_ns)
+        self._order = Order(
+            number=self._order.number + 1,
+            nodes=nodes,
+            damaged=sorted(self._damaged()),
+            hit=self._hit,
+            first_fault_ns=self._first_fault_ns,
+            cut_ns=self._cut_ns,
+            ended_ns=self._ended_ns,
+            excuses_end=self.excuses_end,
+        )
         self._host.send_to_clients(f"verify {msgspec.json.encode(self._order).decode()}")
 
     def poll(self) -> Evidence | None:
@@ -187,7 +229,7 @@ class Verification:
         if not down:
             return False
         members = len(down) + len(self._in_service(up=True))
-        damaged = self._nodes.damaged
+        damaged = self._damaged()
         return not damaged.issuperset(down) or len(damaged) > minority_of(members)
 
     def cancel(self, why: str) -> Evidence:

@@ -1,9 +1,9 @@
 """What qualifies a verdict: refused calls, excuses and untried faults. Terminal, summary and page share this text."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple, Protocol
 
-from harness.runs.record.excuses import RULES, Excuse
+from harness.runs.record.excuses import MAX_INCIDENTS, RULES, Excuse, Incident
 from reports.wording import count
 
 VARIANT_WORDS = {
@@ -36,6 +36,8 @@ class ExcuseRow(NamedTuple):
     rule: str
     example: str
     only_if: str
+    directory: str = ""
+    """The run that a campaign has kept."""
 
 
 class Caveats(NamedTuple):
@@ -43,24 +45,43 @@ class Caveats(NamedTuple):
     excused: list[ExcuseRow]
     not_tried: str
     """Empty unless the verdict is PASS."""
+    warnings: list[ExcuseRow]
+    """They belong directly below the verdict, and are not among ``excused``."""
+    routine: list[ExcuseRow]
+    """Nor are these."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
-    return Caveats(
-        refused=", ".join(outcome.refused_calls),
-        excused=[_row(excuse) for excuse in outcome.excused],
-        not_tried=_untried_faults(outcome.not_tried) if outcome.verdict == "PASS" else "",
-    )
+    not_tried = _untried_faults(outcome.not_tried) if outcome.verdict == "PASS" else ""
+    caveats = Caveats(", ".join(outcome.refused_calls), excused=[], not_tried=not_tried, warnings=[], routine=[])
+    for excuse in outcome.excused:
+        rule = RULES.get(excuse.rule)  # a later release may have written the results
+        if rule and rule.is_warning:
+            caveats.warnings.extend(_rows(excuse))
+        elif rule and rule.is_routine:
+            caveats.routine.extend(_rows(excuse))
+        else:
+            caveats.excused.extend(_rows(excuse))
+    return caveats
 
 
-def _row(excuse: Excuse) -> ExcuseRow:
-    frequency = f"{excuse.count:,} ×"
-    example = excuse.example
-    if excuse.seed is not None:
-        frequency += f" in {count(excuse.runs, 'run')}"
-        example = f"seed {excuse.seed}: {example}"
-    rule = RULES.get(excuse.rule)  # a later release may have written the results
-    return ExcuseRow(frequency, excuse.rule, example, f"{rule.what}, if {rule.only_if}" if rule else "")
+def _rows(excuse: Excuse) -> Iterator[ExcuseRow]:
+    """One row for each distinct incident, the rarest first; or else one for the whole rule."""
+    rule = RULES.get(excuse.rule)
+    only_if = f"{rule.what}, if {rule.only_if}" if rule else ""
+    if not excuse.incidents:
+        runs = "" if excuse.seed is None else f" in {count(excuse.runs, 'run')}"
+        yield ExcuseRow(f"{excuse.count:,} ×{runs}", excuse.rule, _example(excuse), only_if)
+        return
+    for incident in sorted(excuse.incidents, key=lambda incident: incident.count):
+        yield ExcuseRow(f"{incident.count:,} ×", excuse.rule, _example(incident), only_if, incident.directory)
+        only_if = ""
+    if unlisted := excuse.count - sum(incident.count for incident in excuse.incidents):
+        yield ExcuseRow(f"{unlisted:,} ×", excuse.rule, f"others; only {MAX_INCIDENTS} kinds are listed", only_if)
+
+
+def _example(excused: Excuse | Incident) -> str:
+    return excused.example if excused.seed is None else f"seed {excused.seed}: {excused.example}"
 
 
 def _untried_faults(names: Sequence[str]) -> str:

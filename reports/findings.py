@@ -18,6 +18,7 @@ from reports.junit_document import Case, CaseOutcome, Tag, junit_document
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.summary import (
     MAX_ANNOTATIONS,
+    caveat_annotations,
     caveat_blocks,
     code,
     explanation_blocks,
@@ -163,6 +164,7 @@ def _annotations(campaign: Outcome) -> str:
     for finding in campaign.earlier_findings[:MAX_ANNOTATIONS]:
         title = f"{finding.label} {finding.title}"
         lines.append(workflow_command("notice", title, shown(description(finding), 330)))
+    lines += caveat_annotations(caveats.caveats_of(campaign))[:MAX_ANNOTATIONS]
     lines += [workflow_command("notice", "known, but not seen", name) for name in campaign.absent[:MAX_ANNOTATIONS]]
     return "".join(lines)
 

@@ -12,7 +12,7 @@ from harness.runs.record.explanation import Explanation
 from harness.runs.record.log_warnings import LogWarnings
 from harness.runs.record.results import CheckResult, FaultResult, Results, Verdict, Violation
 from reports import failure
-from reports.caveats import Caveats, caveats_of
+from reports.caveats import Caveats, ExcuseRow, caveats_of
 from reports.evidence import evidence_text
 from reports.explanation import event_lines, lead_sentences, left_out
 from reports.log_warnings import frequency
@@ -50,7 +50,7 @@ def within_limit(blocks: Iterator[str]) -> str:
 
 
 def github_annotations(model: RunModel) -> str:
-    """GitHub workflow commands: an error for each violation, a warning for missing evidence; empty for a pass."""
+    """GitHub workflow commands: an error for each violation, a warning for missing evidence or a doubtful pass."""
     results = model.results
     if results is None:
         return workflow_command("error", "not checked", "results.json is missing or damaged: the run was not checked")
@@ -64,6 +64,7 @@ def github_annotations(model: RunModel) -> str:
             lines.append(workflow_command(level, check.name, check.summary))
     if not lines and results.verdict is not Verdict.PASS:
         lines.append(workflow_command("warning", str(results.verdict), results.sentence))
+    lines += caveat_annotations(caveats_of(results))
     if len(lines) > MAX_ANNOTATIONS:
         more = len(lines) - MAX_ANNOTATIONS + 1
         lines = [*lines[: MAX_ANNOTATIONS - 1], workflow_command("notice", "more", f"{more} more, in results.json")]
@@ -107,13 +108,23 @@ def _blocks(model: RunModel) -> Iterator[str]:
 
 
 def caveat_blocks(caveats: Caveats) -> Iterator[str]:
+    for row in caveats.warnings:
+        yield f"**Warning:** {_excuse(row)}"
     if caveats.refused:
         yield f"**Refused or ignored by the harness:** {text(caveats.refused, 600)}"
     if caveats.not_tried:
         yield f"**Faults not tried:** {text(caveats.not_tried, 1200)}"
-    if caveats.excused:
-        rows = (f"- {code(row.rule, 60)} {row.frequency}: {prose(row.example, 300)}" for row in caveats.excused)
-        yield "**Excused:**\n\n" + "\n".join(rows)
+    if rows := caveats.excused + caveats.routine:
+        yield "**Excused:**\n\n" + "\n".join(f"- {_excuse(row)}" for row in rows)
+
+
+def _excuse(row: ExcuseRow) -> str:
+    kept = f" ({code(row.directory, 600)})" if row.directory else ""
+    return f"{code(row.rule, 60)} {row.frequency}: {prose(row.example, 300)}{kept}"
+
+
+def caveat_annotations(caveats: Caveats) -> list[str]:
+    return [workflow_command("warning", row.rule, row.example) for row in caveats.warnings]
 
 
 def _outcome(model: RunModel, results: Results) -> Iterator[str]:

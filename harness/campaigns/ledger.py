@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.campaigns.build import BUILD, Build
 from harness.campaigns.history import History
@@ -21,6 +22,7 @@ from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.runner import Runner
 from harness.runs.record.campaign_database import RESULT
 from harness.runs.record.campaign_verdict import FINISHED, RUNNING
+from harness.runs.record.excuses import Excuse
 from harness.runs.record.search_files import EPISODES
 
 MAX_MISMATCHES = 20
@@ -51,7 +53,10 @@ class Ledger:
     def add(self, task: Task, row: RunRow) -> bool:
         """Add a finished run. Returns whether it is the first of a new finding."""
         with deferred_interrupts():
+            known_incidents = self._count_incidents()
             self.state.add(task, row)
+            if self._count_incidents() > known_incidents:
+                self.store.keep_excused(task, row)
             self.store.add(task, row)
             if row.programs or not row.undecided:
                 self._has_new_files |= self.build.add(row.programs)
@@ -60,6 +65,14 @@ class Ledger:
                 self.store.append(EPISODES, self.memory.take_episodes())
             self.skip_seed(task)
             return bool(row.rule) and self.triage.add(task, row)
+
+    def _count_incidents(self) -> int:
+        return sum(len(excuse.incidents) for excuse in self.state.excused)
+
+    def _with_kept_runs(self, excuse: Excuse) -> Excuse:
+        kept = self.store.excused
+        incidents = (replace(one, directory=str(kept[one.seed])) for one in excuse.incidents if one.seed is not None)
+        return replace(excuse, incidents=tuple(incidents))
 
     def name_build(self) -> None:
         """Give the build a label before a run has named its files, because a retest's outcome refers to it."""
@@ -144,7 +157,7 @@ class Ledger:
             abandoned=self.abandoned,
             changed_files=state.changed_files,
             more_mismatches=self._more_mismatches,
-            excused=state.excused,
+            excused=tuple(map(self._with_kept_runs, state.excused)),
             not_tried=state.not_tried or (),
             refused_calls=tuple(sorted(state.refused_calls)),
             by_strategy=list(state.strategy_totals.values()),

@@ -1,4 +1,4 @@
-"""A campaign's directory: its database, and the run directories of a few runs that did not pass.
+"""A campaign's directory: its database, and the run directories of a few runs that are worth a look.
 
 A run is kept and synced before the commit that refers to it, and deleted only after the synced commit that drops it.
 So whenever the campaign is killed or loses power, its database describes files that exist. What cannot be written is
@@ -52,6 +52,8 @@ class CampaignStore:
         """The directory in which local workers record their runs."""
         self.first: dict[str, Path] = {}
         """The directory of the first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
+        self.excused: dict[int, Path] = {}
+        """By seed, the runs that were the first with an excused crash or outage."""
         self._runner = runner
         self._problems: dict[str, str] = {}
         self._counts: Counter[str] = Counter()
@@ -151,16 +153,27 @@ class CampaignStore:
         self.append(ROWS, msgspec.json.encode(row.stored()) + b"\n")
         group = row.rule or row.undecided
         if not group:
+            self._discard_unless_kept(row)
             return
         self._counts[group] += 1
         if self._counts[group] <= (KEPT_IN_REAL_TIME if row.rule and not self._runner.deterministic else 1):
             self.first.setdefault(group, self.keep(task, row))
         elif not row.rule:
+            self._discard_unless_kept(row)
+
+    def keep_excused(self, task: Task, row: RunRow) -> None:
+        """Keep the first run with some excused crash or outage. Call this before ``add``."""
+        self.excused[row.seed] = self.keep(task, row)
+
+    def _discard_unless_kept(self, row: RunRow) -> None:
+        if row.seed not in self.excused:
             discard_record(row.directory)
 
     def keep(self, task: Task, row: RunRow, symptom: Symptom | None = None) -> Path:
         """Keep the run, if that has not been done yet, and return its directory. ``symptom``: what it is kept for."""
-        label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120] if row.rule else row.undecided.lower()
+        label = row.undecided.lower() or "excused"
+        if row.rule:
+            label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120]
         kept = self.directory / f"{label}-{row.seed}"
         while kept in self._inherited:
             kept = kept.with_name(f"{kept.name}.again")
@@ -200,9 +213,9 @@ class CampaignStore:
         return moved_to(finding, self.directory)
 
     def release(self, directory: str) -> None:
-        """Delete a run that no finding needs, unless it is the first of its rule or was inherited."""
+        """Delete a run that no finding needs, unless it is the first of its kind or was inherited."""
         run = Path(directory)
-        if not directory or run in self.first.values() or run in self._inherited:
+        if not directory or run in (*self.first.values(), *self.excused.values()) or run in self._inherited:
             return
         for path in [path for path in self._unwritten if path.is_relative_to(run)]:
             del self._unwritten[path]

@@ -30,7 +30,7 @@ from harness.checkers.not_tried import not_tried
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.runner import HANG_S, Attempt, Runner, runner_for
-from harness.runs.record.excuses import Excuse
+from harness.runs.record.excuses import Excuse, from_seed
 from harness.runs.record.log_warnings import LogWarnings
 from harness.runs.record.results import Verdict
 from harness.temporary import TemporaryDirectory
@@ -87,7 +87,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     plan: Plan | None = None
     """The plan as it was run, if that may differ from the task's."""
     directory: str = ""
-    """The directory with the run's record, if it did not pass."""
+    """The directory with the run's record, if it did not pass or has an excused crash or outage."""
     archive: bytes = b""
     """That record as a tar archive without the nodes' disks, if the worker is on another machine."""
     learned: bytes = b""
@@ -148,7 +148,8 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
     if attempt.not_tried is None:  # without a record, every planned fault counts
         attempt = replace(attempt, not_tried=not_tried(plan, plan.faults))
     learned = learned_in(Path(attempt.directory)) if task.memory and attempt.directory else b""
-    if attempt.directory and attempt.verdict is Verdict.PASS:
+    has_incidents = any(excuse.incidents for excuse in attempt.excused)
+    if attempt.directory and attempt.verdict is Verdict.PASS and not has_incidents:
         shutil.rmtree(attempt.directory, ignore_errors=True)
         attempt = replace(attempt, directory="")
     used_s = _processor_s() - began_s + attempt.backend_processor_s
@@ -188,7 +189,7 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         warnings=attempt.warnings,
         runtime_notes=attempt.runtime_notes,
         programs=attempt.programs,
-        excused=tuple(replace(excuse, seed=plan.seed) for excuse in attempt.excused),
+        excused=tuple(from_seed(excuse, plan.seed) for excuse in attempt.excused),
         not_tried=attempt.not_tried,
         refused_calls=attempt.refused_calls,
     )

@@ -12,7 +12,7 @@ from harness.runs.record.explanation import Explanation
 from harness.runs.record.log_warnings import LogWarnings
 from harness.runs.record.results import CheckResult, Results, Verdict
 from reports import failure
-from reports.caveats import Caveats, caveats_of
+from reports.caveats import Caveats, ExcuseRow, caveats_of
 from reports.explanation import MORE, NOTE, explanation_lines
 from reports.line_coverage import summary_line
 from reports.log_warnings import terminal_lines
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from harness.failures.reproducing.replay import Try
 
 PIPED_NAME_COLUMNS = 24
-MAX_EXAMPLE = 220
+MAX_EXAMPLE = 320
 
 
 def summary(results: Results, directory: Path) -> dict[str, Any]:
@@ -120,7 +120,11 @@ def print_note(text: str) -> None:
 
 
 def print_limits(caveats: Caveats) -> None:
-    """What the harness did not do. It belongs directly below the verdict."""
+    """The warnings, and what the harness did not do. They belong directly below the verdict."""
+    for row in caveats.warnings:
+        text = printed(f"{row.example} ({row.frequency} {row.rule})", MAX_SENTENCE)
+        print_styled(wrapped("  WARNING  ", text), fg="yellow", bold=True)
+        _print_kept_run(row)
     if caveats.refused:
         print_note(f"refused or ignored by the harness: {caveats.refused}")
     if caveats.not_tried:
@@ -132,6 +136,14 @@ def print_excuses(caveats: Caveats) -> None:
         print_note("excused:")
     for row in caveats.excused:
         click.echo(wrapped("    ", printed(f"{row.frequency}  {row.rule}: {row.example}", MAX_EXAMPLE), hang=2))
+        _print_kept_run(row)
+    if caveats.routine:
+        print_note("routinely excused: " + "; ".join(f"{row.rule} {row.frequency}" for row in caveats.routine))
+
+
+def _print_kept_run(row: ExcuseRow) -> None:
+    if row.directory:
+        click.echo(f"      {shown(row.directory, MAX_SENTENCE)}")
 
 
 def print_log_warnings(warnings: LogWarnings) -> None:

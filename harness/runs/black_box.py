@@ -88,6 +88,7 @@ class BlackBoxProcedure:
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
         run.scheduler.verification.removed.undoes = undoing_actions(self._system)
         run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
+        run.scheduler.verification.excuses_end = run.plan.workload.generation >= 5
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -246,6 +247,7 @@ class BlackBoxProcedure:
         """
         run, verification = self._run, self._run.scheduler.verification
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
+            verification.excuses_end = True
             verification.start(range(len(run.names)))
             while (evidence := verification.poll()) is None:
                 run.sleep(GRID_NS)
@@ -315,6 +317,7 @@ class BlackBoxProcedure:
         """End the final fault, read what has survived it, and verify that the system works again."""
         run = self._run
         evidence = self._backend.restart(list(range(len(run.names))))
+        run.scheduler.verification.note_full_restart()
         evidence |= self._final_reads.read(self._convergence_s)
         run.record("end", UNPLANNED, self._final_fault, run.names, evidence)
         is_back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)  # a damaged node need not answer

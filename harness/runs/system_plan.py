@@ -33,7 +33,7 @@ from nemesis.validation import SIZES_MB, SIZES_MB_TEXT, is_name
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
-LOAD_GENERATION = 4
+LOAD_GENERATION = 5
 """The ``Workload.generation`` of new plans."""
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""

@@ -110,9 +110,7 @@ class Etcd(System):
         url = f"http://{node.address}:{PEERS}"
         with closing(Gateway(random.choice(others), timeout_s=3.0)) as connection:
             for member in connection.request("cluster/member/list", {})["members"]:
-                if url in member["peerURLs"]:
-                    if not member.get("name"):
-                        return  # the replacement was already added and has not started yet
+                if url in member["peerURLs"] or LEARNER in member["peerURLs"]:  # --initial-cluster lists no learner
                     connection.request("cluster/member/remove", {"ID": member["ID"]})
             connection.request("cluster/member/add", {"peerURLs": [url]})
 

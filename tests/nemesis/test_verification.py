@@ -30,7 +30,9 @@ def test_tcp_backoff_is_not_charged_to_the_system(kind, fault_s, pause_s, given_
         client_report=lambda: {"verification": {"number": 1, "missing": [("write", 0)]}},
     )
     verification = Verification(SimpleNamespace(backend=backend, damaged=set(), client_links=False), 20 * SECOND)
-    fault = SimpleNamespace(fault=SimpleNamespace(kind=kind), params={}, targets=[0], begun_ns=0, evidence={})
+    fault = SimpleNamespace(
+        fault=SimpleNamespace(kind=kind), params={}, targets=[0], names=["n1"], begun_ns=0, evidence={}
+    )
     verification.note_fault(fault)
     now_ns += pause_s * SECOND
     verification.start([0], given_s * SECOND)
@@ -124,3 +126,29 @@ def test_only_a_fault_that_took_effect_lets_a_node_stay_read_only(failed_calls, 
     cluster.fault("disk_full", {"met": {"n3": failed_calls}})
     cluster.verify()
     assert cluster.order.hit == hit
+
+
+@pytest.mark.parametrize(
+    ("start", "later", "damaged"),
+    [({"replaced": True}, "kill", []), ({"not_replaced": "no"}, "kill", [2]), ({"replaced": True}, "corrupt", [2])],
+)
+def test_replaced_node_must_serve_until_it_is_damaged_again(start, later, damaged):
+    cluster = Cluster(damaged=[2])
+    cluster.verification.excuses_end = True
+    cluster.fault("wipe", {"n3": start})
+    cluster.fault(later, {"n3": {}})
+    cluster.verification.start(range(3))
+    assert cluster.order.damaged == damaged
+
+
+@pytest.mark.parametrize(("restarts", "has_backoff"), [(False, True), (True, False)])
+def test_tcp_backoff_ends_with_the_connections(restarts, has_backoff):
+    cluster = Cluster()
+    cluster.time_ns = 60 * SECOND
+    partition = SimpleNamespace(kind="partition")
+    cluster.verification.is_strict = False
+    cluster.verification.note_fault(SimpleNamespace(fault=partition, targets=[2], begun_ns=0, evidence={}))
+    if restarts:
+        cluster.verification.note_full_restart()
+    cluster.verification.start(range(3))
+    assert ("backoff_ns" in cluster.verification.poll()) == has_backoff

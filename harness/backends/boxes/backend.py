@@ -65,6 +65,7 @@ from harness.systems.placement import first_to_start, machines_of
 from harness.systems.resolve import system_of
 from harness.systems.secret_values import secrets_of
 from harness.systems.system import Cluster, Node, System, replaces_nodes
+from nemesis.damage import replacement_evidence
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
@@ -152,7 +153,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         far_ends: list[SeqQueue | socket.socket] = [far]
         if abilities().has_disks:
             far_ends += [self.disks.connect(node.id) for node in self._nodes]
-        self._host = host = BoxHost(self._nodes, logs, self.system.bug_line, self.note, self._on_event)
+        self._host = host = BoxHost(self._nodes, self.disks, logs, self.system.bug_line, self.note, self._on_event)
         host.supervisor.tell(self._setup(), tuple(end.fileno() for end in far_ends))
         for end in far_ends:
             end.close()
@@ -349,7 +350,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def _start_nodes(self, down: list[BoxedNode]) -> Evidence:
         evidence: Evidence = {}
         began = time.monotonic()
-        failures = self._replace_wiped(down)
+        replacements = self._replace_wiped(down)
         with self._unblocked(node for node in down if node.wiped):  # the system's files are written again
             for node in down:
                 self.disks.program_starts(node.id)
@@ -357,7 +358,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             self._await_start(down)
         for node in down:
             self._check_started(node)
-            evidence[node.name] = node.start_evidence(began) | failures.get(node.name, {})
+            evidence[node.name] = node.start_evidence(began) | replacements.get(node.name, {})
             node.stop_if_empty()
         return evidence
 
@@ -378,7 +379,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             return {}
         with self._unblocked(self._nodes):  # the other nodes must be able to write meanwhile
             failures = {node.name: self._replace(node.spec) for node in wiped}
-        return {name: {"not_replaced": failure} for name, failure in failures.items() if failure}
+        return {name: replacement_evidence(failure) for name, failure in failures.items()}
 
     def _replace(self, spec: Node) -> str:
         """Call the system's ``replace`` hook. Returns an error message, or ""."""
@@ -392,6 +393,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         started = [node.processes[request.program.name] for request in requests]
         with self._unblocked([node] if requests else []):
             for request in requests:
+                self.disks.process_starts(node.id, request.program.name)
                 self._send(request)
             self._await_start(started)
         self._check_started(node)

@@ -8,10 +8,10 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl
+from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
 from harness.backends.contract import WatchedEvent
 from nemesis.faults import DISK_COUNTERS, Parameter
-from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
+from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps, injected_errors
 from nemesis.port import Evidence
 from nemesis.sites import FILE, Sighting
 
@@ -22,6 +22,8 @@ class Disks:
     def __init__(self) -> None:
         self.controls: dict[int, DiskControl] = {}
         self._conditions: dict[int, Conditions] = {}
+        self._earlier_errors: dict[int, dict[str, int]] = {}
+        """The injected errors before the start of the node (""), and of each named process that has restarted since."""
         self._watched: frozenset[str] = frozenset()
 
     def connect(self, node: int) -> socket.socket:
@@ -29,6 +31,7 @@ class Disks:
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.controls[node] = DiskControl(near)
         self._conditions[node] = Conditions()
+        self._earlier_errors[node] = {"": 0}
         return far
 
     def close(self) -> list[int]:
@@ -53,6 +56,23 @@ class Disks:
     def program_starts(self, node: int) -> None:
         if node in self.controls:
             self.controls[node].ask("program_starts")
+            self._earlier_errors[node] = {}
+            self.process_starts(node, "")
+
+    def process_starts(self, node: int, process: str) -> None:
+        if node in self.controls:
+            self._earlier_errors[node][process] = injected_errors(self.controls[node].counts())
+
+    def errors_of(self, node: int, process: str) -> Evidence:
+        """For an exit: the injected errors since the process started. Empty if the node has no disk any more."""
+        if node not in self.controls:
+            return {}
+        try:
+            errors = injected_errors(self.controls[node].counts())
+        except DiskGone:  # the supervisor reports why
+            return {}
+        earlier = self._earlier_errors[node]
+        return {DISK_ERRORS: errors - earlier.get(process, earlier[""])}
 
     # -- triggers -----------------------------------------------------------------------------------------------------
 

@@ -11,6 +11,7 @@ from typing import Protocol
 import psutil
 
 from harness.backends.boxes import messages
+from harness.backends.boxes.disks import Disks
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.client_processes import Helper
@@ -29,9 +30,12 @@ class OnEvent(Protocol):
 
 
 class BoxHost:
-    def __init__(self, nodes: list[BoxedNode], logs: Path, bug_line: str, note: Note, on_event: OnEvent) -> None:
+    def __init__(
+        self, nodes: list[BoxedNode], disks: Disks, logs: Path, bug_line: str, note: Note, on_event: OnEvent
+    ) -> None:
         """Start the supervisor."""
         self._nodes = nodes
+        self._disks = disks
         self._logs = logs
         self._bug_line = bug_line
         self._note = note
@@ -134,7 +138,8 @@ class BoxHost:
         if target.exit_code is None:
             target.exit_code = notice.code
         if not target.expected_to_die and not node.expected_to_die and not node.failure:
-            self._note("exit", (source_name(node.name, notice.process),), self._exit_evidence(node, notice.process))
+            evidence = self._exit_evidence(node, notice.process) | self._disks.errors_of(node.id, notice.process)
+            self._note("exit", (source_name(node.name, notice.process),), evidence)
         node.stop_if_empty()
 
     def _exit_evidence(self, node: BoxedNode, process: str) -> Evidence:

@@ -28,7 +28,7 @@ from harness.systems.containers.images.signals import signal_name
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import DISK_COUNTERS, Parameter, steps_as
-from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
+from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps, injected_errors
 from nemesis.port import Evidence
 
 if TYPE_CHECKING:
@@ -74,6 +74,8 @@ class ProgramState:
     kept_down: bool = False
     """An active fault has stopped the program."""
     exit_code: int | None = None
+    earlier_disk_errors: int = 0
+    """The injected errors that the node's disk had returned before this start."""
 
     def mark_started(self) -> None:
         self.starts += 1
@@ -173,6 +175,7 @@ class MachineControl:
     def _start_program(self, process: Process, user: int, group: int) -> None:
         state = self.programs[process.name]
         state.mark_started()
+        state.earlier_disk_errors = self._disk_errors()
         source = source_name(self.name, process.name)
         # The node sees its file of assertions at a path that does not depend on the run directory.
         on_host = Path(assertions.environment(self._directory, source, state.starts)[assertions.VARIABLE])
@@ -184,6 +187,9 @@ class MachineControl:
         log = f"{source}.{state.starts}.log"
         program = Program(process.name, process.command, environment, log, user, group, process.terminal)
         self._simulation.start(self.number, program)
+
+    def _disk_errors(self) -> int:
+        return injected_errors(self._simulation.disk_counts(self.number))
 
     def _is_missing(self, executable: str, search_path: str) -> bool:
         is_relative = "/" in executable and not executable.startswith("/")
@@ -272,4 +278,5 @@ class MachineControl:
         elif ended.processes_left:
             note("background", (self.name,), evidence | {"processes_left": ended.processes_left})
         else:
+            evidence[DISK_ERRORS] = self._disk_errors() - program.earlier_disk_errors
             note("exit", (source,), evidence)

@@ -86,9 +86,9 @@ class ProcessFaults:
             if node.up and (revived := node.revive()):
                 evidence[node.name] = revived
         down = [node for node in nodes if not node.up and not node.has_looped]
-        failures = {node.name: self._replace(node) for node in down if node.wiped}
+        replacements = {node.name: self._replace(node) for node in down if node.wiped}
         for node in down:
-            evidence[node.name] = node.start() | failures.get(node.name, {})
+            evidence[node.name] = node.start() | replacements.get(node.name, {})
             self._report(node.number, "started")
         return self._clients.processes.after_restart(evidence)
 
@@ -96,8 +96,7 @@ class ProcessFaults:
         """Add a wiped node to the cluster as a new member, unless all nodes were wiped."""
         cluster_survives = not all(node.wiped for node in self._nodes if not node.is_job)
         lost.node = replace(lost.node, replaces=cluster_survives)
-        failure = self._clients.replace_node(lost.node) if cluster_survives else ""
-        return {"not_replaced": failure} if failure else {}
+        return self._clients.replace_node(lost.node) if cluster_survives else {}
 
     def restart_process(self, agents: list[int], process: str) -> Evidence:
         evidence: Evidence = {}

@@ -19,7 +19,9 @@ from harness.backends.virtual.tracer.client_starter import RUN_DIRECTORY
 from harness.runs.clients.context import call_in_context
 from harness.runs.clients.processes import replace_node, run_load, run_probe
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
+from nemesis.damage import replacement_evidence
 from nemesis.plan import SECOND, Plan, Virtual, encode_plan
+from nemesis.port import Evidence
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 if TYPE_CHECKING:
@@ -71,10 +73,14 @@ class TracedClients:
             with suppress(queue.Full, EOFError):  # leader() may hang; the death of its process is noticed elsewhere
                 probe.queue.put(msgspec.msgpack.encode(lazily), block=False)
 
-    def replace_node(self, node: Node) -> str:
-        """Call the system's ``replace`` hook, if it has one. Returns an error message, or ""."""
+    def replace_node(self, node: Node) -> Evidence:
+        """Call the system's ``replace`` hook, if it has one."""
         if not replaces_nodes(self._system):
-            return ""
+            return {}
+        return replacement_evidence(self._call_replace(node))
+
+    def _call_replace(self, node: Node) -> str:
+        """Returns an error message, or ""."""
         helper = self.start_helper(replace_node, self._plan, self._cluster, node, REPLACE_S)
         self._wait(lambda: not helper.alive(), 2 * REPLACE_S)
         try:

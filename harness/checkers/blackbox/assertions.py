@@ -17,11 +17,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.blackbox.disk_faults import DISK_ERROR, io_errors
+from harness.checkers.blackbox.disk_faults import DISK_ERROR, fatal_io_error, io_errors
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, listed, shortened
 from harness.runs.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
-from harness.runs.record.excuses import Excuse
+from harness.runs.record.excuses import Excuse, notable
 from harness.runs.record.log_lines import LogLine
 from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
 
@@ -57,7 +57,7 @@ def check(case: Case) -> CheckResult | None:
         if _has_failed(assertion):
             if _reports_injected_error(case, event):
                 text = f"{event.source} reached `{shortened(assertion.name)}`"
-                excused.append(Excuse("error/unreachable-disk-error", text))
+                excused.append(notable("error/unreachable-disk-error", text, symptom=shortened(assertion.name)))
             elif assertion.name not in violations:
                 violations[assertion.name] = _violation(case, event)
         elif kind == "sometimes" or assertion.must_hit:
@@ -101,7 +101,12 @@ def _reports_injected_error(case: Case, event: _Event) -> bool:
     """Programs mark their handlers of disk errors as unreachable if their own tests inject no such errors."""
     if _kind(event.assertion) != "unreachable":
         return False
-    return bool(DISK_ERROR.search(str(event.assertion.details)) and io_errors(case, event.source, case.ended_ns))
+    details = str(event.assertion.details)
+    if not DISK_ERROR.search(details):
+        return False
+    if event.line is None:  # the SDK's files have no times
+        return bool(io_errors(case, event.source, case.ended_ns))
+    return fatal_io_error(case, event.source, case.started_ns + event.line.time_ns, details) is not None
 
 
 class _Reader:

@@ -11,16 +11,14 @@ Rules
 * crash/assertion: no node prints a failed assertion.
 * crash/sanitizer: no node prints a report of a sanitizer or race detector.
 * crash/unprovoked: no node exits without an excuse, or dies of a signal that the harness did not send.
-* crash/cannot-restart: a node that was killed or lost power starts again.
+* crash/cannot-restart: a node that was killed or lost power starts again, on the files that it then has.
 * crash/endless-loop: in virtual time, no node computes for 5 s without a system call, spins for good,
   or makes 250,000 system calls while time stands still.
 """
 
 import signal
-from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from itertools import takewhile
-from operator import attrgetter
 
 from msgspec.structs import replace
 
@@ -33,14 +31,18 @@ from harness.checkers.blackbox.excused_exits import (
     rule_for_exit,
     rule_for_stop,
     unfinished_restart,
+    was_cured_by_fault,
 )
 from harness.checkers.blackbox.facts import node_of, notes, restarts, shutdown_ns
+from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording, seconds
 from harness.failures.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
+from harness.failures.findings.masking import masked
 from harness.failures.findings.symptoms import LAST_ERROR
-from harness.runs.record.excuses import Excuse
+from harness.runs.record.excuses import Excuse, notable
+from harness.runs.record.log_lines import LogLine
 from harness.runs.record.results import CheckResult, Violation
 
 NAME = "crashes"
@@ -51,10 +53,6 @@ LOOP_NOTE = "endless_loop"
 SAME_CRASH_NS = 3_000_000_000
 """An exit this soon after a logged panic, assertion or sanitizer report counts as the same crash."""
 _LAST_LINES = 5
-_REASON_NS = 1_000_000_000
-"""How far before an exit the log is searched for its reason."""
-_ROUNDING_NS = 1_000_000
-"""Log stamps may be rounded to milliseconds, so a line can seem this much later than the exit."""
 
 
 def _on_record_clock(case: Case, since_load_ns: int) -> int:
@@ -81,7 +79,7 @@ def check(case: Case) -> CheckResult:
             violations.append(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"))
         elif ended.code not in CLEAN_CODES:
             what = "had to be killed" if ended.code is None else _describe_exit(ended)
-            excused.append(Excuse("exit/on-request", f"{ended.node} {what} by {seconds(ended.time_ns)}"))
+            excused.append(notable("exit/on-request", f"{ended.node} {what} by {seconds(ended.time_ns)}", symptom=what))
     excused += [excuse for stop, excuse in excused_reports if not _ends_in_exit(case, run, stop)]
     violations = sorted([*_earliest_per_rule_and_node(reported), *violations], key=lambda violation: violation.time_ns)
     summary = "no panic, failed assertion or crash"
@@ -112,6 +110,8 @@ def _check_exits(
             text = f"{ended.node} {_describe_exit(ended)} at {seconds(ended.time_ns)}"
             crash = run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
             return _with_reason(crash, case, ended), excuses
+        if rule == "exit/failed-start" and was_cured_by_fault(case, _stop(case, ended)):
+            return _cannot_restart(case, run, [ended]), excuses
         excuses.append(_excuse(rule, case, ended))
     return None, excuses
 
@@ -141,8 +141,14 @@ def _stop(case: Case, ended: Exit) -> Stop:
 
 def _excuse(rule: str, case: Case, ended: Exit) -> Excuse:
     text = f"{ended.node} {_describe_exit(ended)} at {seconds(ended.time_ns)}"
-    quote = _reason(case, ended)
-    return Excuse(rule, f"{text} after printing `{quote}`" if quote else text)
+    symptom = _describe_exit(ended)
+    if quote := _reason(case, ended):
+        output = CrashOutput.find(case.logs, [node_of(ended.node)], quote, ended.time_ns)
+        if output and output.has_last_words(ended.time_ns):  # a routine line would make each exit look distinct
+            symptom = output.message
+            quote = abridged(output.better_quote, QUOTED_CHARACTERS) or quote
+        text += f" after printing `{quote}`"
+    return notable(rule, text, symptom)
 
 
 def _is_left_to_recovery(case: Case, ended: Exit) -> bool:
@@ -167,15 +173,22 @@ def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[St
             line = lines[0]
             text = " ".join(line.text.strip() for line in lines)
             message = f"{line.source} printed `{abridged(text, QUOTED_CHARACTERS)}` at {seconds(line.time_ns)}"
-            stop = Stop(line.source, _on_record_clock(case, line.time_ns), text)
+            stop = Stop(line.source, _printed_ns(case, run, line), text)
             rule = "error/at-shutdown" if stop.time_ns > until_ns else rule_for_stop(case, stop)
             if kind == runtime_errors.SANITIZER and rule not in ("exit/expected", "error/at-shutdown"):
                 rule = ""
             if not rule:
                 violations.append(run.violation(message, *lines, rule=f"crash/{kind}", anomaly=ANOMALIES[kind]))
                 break  # what follows is usually part of the same report
-            excused.append((stop, Excuse(rule, message)))
+            excused.append((stop, notable(rule, message, masked(text))))
     return violations, excused
+
+
+def _printed_ns(case: Case, run: Recording, line: LogLine) -> int:
+    """On the record's clock. A stamp that was rounded up must not put a panic after the exit that it caused."""
+    exits_ns = (ended.time_ns for ended in run.exits if ended.node == line.source)
+    just_before_ns = (exit_ns for exit_ns in exits_ns if 0 < line.time_ns - exit_ns <= ROUNDING_NS)
+    return _on_record_clock(case, next(just_before_ns, line.time_ns))
 
 
 def _endless_loop(case: Case, run: Recording) -> list[Violation]:
@@ -224,6 +237,10 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
     failed_after_heal = _on_record_clock(case, failed[-1].time_ns) > case.healed_ns
     if not failed_after_heal and _was_restarted_after(case, failed[-1]):
         return None
+    return _cannot_restart(case, run, failed)
+
+
+def _cannot_restart(case: Case, run: Recording, failed: list[Exit]) -> Violation:
     first = failed[0]
     node = node_of(first.node)
     crashes = (fault for fault in run.faults if fault.kind in ("kill", "power") and fault.hit(node))
@@ -250,11 +267,8 @@ def _describe_exit(ended: Exit) -> str:
 
 def _reason(case: Case, ended: Exit) -> str:
     """The line that says why the process stopped, or ""."""
-    lines = case.logs.lines
-    first = bisect_left(lines, ended.time_ns - _REASON_NS, key=attrgetter("time_ns"))
-    end = bisect_right(lines, ended.time_ns + _ROUNDING_NS, key=attrgetter("time_ns"))
-    recent = [line.text for line in lines[first:end] if line.source == ended.node]
-    return abridged(runtime_errors.reason(recent or ended.output.strip().splitlines()), QUOTED_CHARACTERS)
+    lines = last_words(case, ended.node, ended.time_ns, ended.output)
+    return abridged(runtime_errors.reason(lines), QUOTED_CHARACTERS)
 
 
 def _with_reason(violation: Violation, case: Case, ended: Exit) -> Violation:

@@ -3,13 +3,15 @@
 A process is named NODE or NODE.PROCESS. All times are on the record's clock.
 """
 
+import math
 import re
 import signal
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.checkers.blackbox import disk_faults, refused_disks, runtime_errors
+from harness.checkers.blackbox import damaged_disks, disk_faults, refused_disks, runtime_errors
 from harness.checkers.blackbox.facts import (
+    IO_ERRORS,
     Downtime,
     declared,
     hits,
@@ -19,9 +21,13 @@ from harness.checkers.blackbox.facts import (
     restarts,
     verifications,
 )
+from harness.checkers.blackbox.last_words import last_words
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.runs.record.periods import merged
+from harness.runs.record.rows import FaultEvent
 from harness.systems.declared import NOTE
+from nemesis.faults import KINDS
 from nemesis.verification import PASSED
 
 START_NS = 10_000_000_000
@@ -37,6 +43,10 @@ CRASH_CODES = tuple(code for number in _CRASH_SIGNALS for code in (-number, 128 
 _SHUTDOWN_NS = 3_000_000_000
 """A node that announces its exit may go on serving for this long."""
 _NOT_AN_ANSWER = re.compile(r"connect|time.?out|timed out|closed|broken pipe|\bEOF|loading|starting", re.IGNORECASE)
+_BLAMES_SURROUNDINGS = re.compile(
+    r"\bin use\b|\bbind\b|connect|unreachable|unavailable|time.?out|timed out|resolve|\bpeers?\b|cluster|leader|quorum",
+    re.IGNORECASE,
+)
 
 
 class Stop(NamedTuple):
@@ -55,11 +65,12 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
         return "exit/expected"
     if _is_accident(stop):
         return ""
-    if disk_faults.lasting_damage(case, stop.process, stop.time_ns):
+    reason = _reason(case, stop)
+    if damaged_disks.may_stop(case, stop.process, stop.time_ns, reason):
         return "exit/damaged-disk"
     if refused_disks.may_stay_down(case, stop.process, stop.time_ns):
         return "exit/reordered-writes"
-    if disk_faults.fatal_io_error(case, stop.process, stop.time_ns, stop.output):
+    if disk_faults.fatal_io_error(case, stop.process, stop.time_ns, reason):
         return "exit/io-error"
     if lacks_child(case, stop.process, stop.time_ns):
         return "exit/child-killed"
@@ -74,6 +85,12 @@ def rule_for_exit(case: Case, stop: Stop) -> str:
     if not was_signalled and not _is_accident(stop) and _gave_up_starting(case, stop):
         return "exit/failed-start"
     return ""
+
+
+def _reason(case: Case, stop: Stop) -> str:
+    """The last lines, and the message that a stack trace may have pushed out of them."""
+    lines = last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output)
+    return f"{runtime_errors.reason(lines)}\n{stop.output}"
 
 
 def _is_accident(stop: Stop) -> bool:
@@ -96,20 +113,23 @@ def _is_expected(case: Case, stop: Stop) -> bool:
 
 def _is_provoked(case: Case, stop: Stop) -> bool:
     """Whether an operator action or a recent fault may have given the node a reason to shut down."""
-    earlier = [row for row in case.faults if row.is_planned and row.time_ns <= stop.time_ns]
-    if any(row.kind == "action" and hits(row, stop.process) for row in earlier):
+    passed = [row for row in verifications(case) if row.evidence["outcome"] == PASSED and row.time_ns < stop.time_ns]
+    if passed and node_of(stop.process) in passed[-1].evidence.get("removed", ()):
         return True
-    passed = (row for row in verifications(case) if row.evidence["outcome"] == PASSED)
-    verified_ns = max((row.time_ns for row in passed if row.time_ns < stop.time_ns), default=0)
-    since_ns = max(verified_ns, stop.time_ns - case.plan.settle_ns)
-    return _has_fault_between(case, since_ns, stop.time_ns)
+    verified_ns = passed[-1].time_ns if passed else 0
+    recently_ns = stop.time_ns - case.plan.settle_ns
+    # An action may take effect slowly, so it counts until both have gone by: a verification and the recovery time.
+    candidates = _faults_between(case, min(verified_ns, recently_ns), stop.time_ns)
+    if any(row.kind == "action" and hits(row, stop.process) for row in candidates):
+        return True
+    return bool(_faults_between(case, max(verified_ns, recently_ns), stop.time_ns))
 
 
-def _has_fault_between(case: Case, since_ns: int, until_ns: int) -> bool:
+def _faults_between(case: Case, since_ns: int, until_ns: int) -> list[FaultEvent]:
+    """The first row of each fault that was active at some time in that period."""
     planned = [row for row in case.faults if row.is_planned]
-    begun = {row.fault for row in planned if row.edge == "begin" and row.time_ns <= until_ns}
     over = {row.fault for row in planned if row.edge == "end" and row.time_ns <= since_ns}
-    return bool(begun - over)
+    return [row for row in planned if row.edge == "begin" and row.time_ns <= until_ns and row.fault not in over]
 
 
 def unfinished_restart(case: Case, stop: Stop) -> Downtime | None:
@@ -129,7 +149,30 @@ def _gave_up_starting(case: Case, stop: Stop) -> bool:
     if downtime is None or _has_refused_a_client(case, stop, downtime):
         return False
     is_quick = stop.time_ns - downtime.up_ns <= max(QUICK_START_NS, 2 * _first_boot_ns(case))
-    return is_quick or _has_fault_between(case, downtime.up_ns, stop.time_ns)
+    return is_quick or bool(_faults_between(case, downtime.up_ns, stop.time_ns))
+
+
+def was_cured_by_fault(case: Case, stop: Stop) -> bool:
+    """Whether the node seems to have rejected its files, and started only after a fault had changed them."""
+    downtime = unfinished_restart(case, stop)
+    if downtime is None:
+        return False
+    later = [one for one in restarts(case, stop.process) if one.up_ns > max(stop.time_ns, downtime.up_ns)]
+    next_start_ns = min((up_ns for _, up_ns in merged(later)), default=math.inf)
+    if not disk_faults.changed_files(case, stop.process, stop.time_ns, next_start_ns + 1):
+        return False
+    faults = _faults_between(case, downtime.up_ns, stop.time_ns)
+    if any(_may_hinder_start(row, stop) for row in faults):
+        return False
+    lines = last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output)
+    return not _BLAMES_SURROUNDINGS.search(runtime_errors.reason(lines))
+
+
+def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:
+    """I/O errors have a rule of their own, and a fault that has taken only this node down is over for the process."""
+    if begin.kind in (*IO_ERRORS, "surge") or begin.time_ns >= stop.time_ns:
+        return False
+    return KINDS[begin.kind].leaves != "down" or not hits(begin, stop.process)
 
 
 def _first_boot_ns(case: Case) -> int:

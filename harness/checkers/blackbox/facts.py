@@ -6,11 +6,13 @@ them. A run ends in this order: the *final heal* of all faults, the *final fault
 All times here are on the record's clock.
 """
 
+import math
 from typing import Any, NamedTuple
 
 import msgspec
 
 from harness.checkers.case import Case
+from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from harness.workloads.answers import is_unreadable
@@ -105,12 +107,33 @@ def node_of(name: str) -> str:
     return name.partition(".")[0]
 
 
+def first_write_ns(case: Case, node: str, since_ns: float) -> float:
+    """When the node got the first write since then that it served; infinite if there is none."""
+    number = case.roster.names.index(node) if node in case.roster.names else None
+    served = (call for call in case.calls if call.node == number and call.type == "ok" and call.call_ns > since_ns)
+    return next((call.call_ns for call in served if kind_of(call.f, call.value) not in READS), math.inf)
+
+
 def lacks_child(case: Case, name: str, time_ns: int) -> bool:
-    """Whether a fault that has killed one of the node's children is active. Its end restarts a node that has exited."""
-    kills = [row for row in case.faults if row.kind == "kill" and row.is_planned]
-    begun = {row.fault for row in kills if node_of(name) in row.evidence.get(HIT, ()) and row.time_ns <= time_ns}
-    over = {row.fault for row in kills if row.edge == "end" and row.time_ns < time_ns}
-    return bool(begun - over)
+    """Whether a fault that has killed a child of this process is active. Its end restarts a node that has exited."""
+    node = node_of(name)
+    active: set[int] = set()
+    for row in case.faults:
+        if row.time_ns > time_ns:
+            break
+        if row.edge == "begin" and row.kind == "kill" and node in row.evidence.get(HIT, ()):
+            active.add(row.fault)
+        elif row.edge == "end" and row.time_ns < time_ns:
+            active.discard(row.fault)
+            if starts(row, node):
+                active.clear()
+    return bool(active)
+
+
+def starts(row: FaultEvent, node: str) -> bool:
+    """Whether the row records a new incarnation of the node."""
+    evidence = row.evidence.get(node)
+    return isinstance(evidence, dict) and "incarnation" in evidence
 
 
 def restarts(case: Case, name: str) -> list[Downtime]:

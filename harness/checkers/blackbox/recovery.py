@@ -21,7 +21,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from harness.checkers.blackbox import disk_faults, excused_outages, stalled_majority
+from harness.checkers.blackbox import damaged_disks, excused_outages, stalled_majority
 from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
 from harness.checkers.blackbox.facts import (
     final_fault,
@@ -31,8 +31,10 @@ from harness.checkers.blackbox.facts import (
     unreadable_answers,
     verifications,
 )
+from harness.checkers.blackbox.lasting_outages import lasting_outages
 from harness.checkers.blackbox.overload import overload
 from harness.checkers.blackbox.refused_disks import may_stay_down
+from harness.checkers.blackbox.refusing_nodes import excuse_for_refusal
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import listed, seconds
@@ -88,6 +90,8 @@ def check(case: Case) -> CheckResult:
     else:
         violations += outages
     excused += [*excused_outages.excuses(case), *doubts]
+    if not outages and not doubts:
+        excused += lasting_outages(case)
     doubt = doubts[0].example if doubts else _slow_consumers(case)
     if doubt and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT, excused=in_one_run(excused))
@@ -98,7 +102,7 @@ def check(case: Case) -> CheckResult:
 
 def _caused_by_harness(case: Case, time_ns: int) -> Excuse | None:
     """The first outage decides, because nothing shows that the system has recovered from it before the later ones."""
-    if damaged := disk_faults.damaged_majority(case, time_ns):
+    if damaged := damaged_disks.damaged_majority(case, time_ns):
         text = (
             f"the system stopped serving after faults had damaged the files of {listed(damaged)}, "
             "which it need not survive; damage fewer nodes, or add nodes with --nodes"
@@ -209,10 +213,10 @@ def _lost_nodes(case: Case, bound_s: float) -> tuple[list[Violation], list[Excus
     excused = []
     for name, state in silent.items():
         why = "no answer" if state == _NO_REPLY else state
-        if state == _REFUSES and len(silent) < len(states):
-            excused.append(Excuse("outage/refusing-node", f"{name} refused the final reads, which others answered"))
-        elif disk_faults.lasting_damage(case, name, case.ended_ns) or may_stay_down(case, name, case.ended_ns):
+        if damaged_disks.lasting_damage(case, name, case.ended_ns) or may_stay_down(case, name, case.ended_ns):
             excused.append(Excuse("outage/damaged-node", f"{name} did not answer the final reads: {why}"))
+        elif state == _REFUSES and len(silent) < len(states):
+            excused.append(excuse_for_refusal(case, name, answering=states.keys() - silent.keys()))
         elif timed_out:
             text = f"{name} did not answer the final reads within {bound_s:g} s of {after}: {why}"
             violations.append(Violation("recovery/node-lost", text, case.ended_ns, agents=(name,)))

@@ -5,6 +5,7 @@ If more of them refuse, or the only one does, a mere power cut has destroyed the
 times are on the record's clock.
 """
 
+import math
 from typing import NamedTuple
 
 from harness.checkers.blackbox.disk_faults import damages
@@ -44,11 +45,18 @@ def refusals(case: Case) -> list[Refusal]:
 def may_stay_down(case: Case, name: str, time_ns: int) -> bool:
     """Whether the node or process has refused its disk by then, and belongs to a minority of damaged nodes."""
     refused = refusals(case)
-    if not any(one.node == node_of(name) and one.exit_ns - _REPORT_NS <= time_ns for one in refused):
+    own = next((one for one in refused if one.node == node_of(name)), None)
+    if own is None or time_ns < own.exit_ns - _REPORT_NS or time_ns > _next_wipe_ns(case, own.node, own.exit_ns):
         return False
     names = case.roster.names
     lost = {one.node for one in refused} | {node for node in names if damages(case, node, case.ended_ns)}
     return len(lost) <= minority_of(len(names))
+
+
+def _next_wipe_ns(case: Case, node: str, since_ns: int) -> float:
+    """When the node got another disk; infinite if it did not."""
+    wipes_ns = (fault.begin_ns for fault in damages(case, node, math.inf) if fault.kind == "wipe")
+    return min((wipe_ns for wipe_ns in wipes_ns if wipe_ns >= since_ns), default=math.inf)
 
 
 def _refusal(case: Case, cut: FaultEvent, node: str) -> Refusal | None:
@@ -56,11 +64,13 @@ def _refusal(case: Case, cut: FaultEvent, node: str) -> Refusal | None:
     files = cut.evidence.get(node, {}).get(OUT_OF_ORDER)
     if not files:
         return None
-    exits = [row for row in notes(case, "exit") if node_of(row.targets[0]) == node and row.time_ns > cut.time_ns]
+    wiped_ns = _next_wipe_ns(case, node, cut.time_ns)
+    on_this_disk = (row for row in notes(case, "exit") if cut.time_ns < row.time_ns <= wiped_ns)
+    exits = [row for row in on_this_disk if node_of(row.targets[0]) == node]
     if not exits:
         return None
     exit_ns = exits[0].time_ns
-    downtimes = sorted(downtime for downtime in restarts(case, node) if downtime.down_ns >= cut.time_ns)
+    downtimes = sorted(downtime for downtime in restarts(case, node) if cut.time_ns <= downtime.down_ns < wiped_ns)
     if any(downtime.down_ns > exits[-1].time_ns for downtime in downtimes):
         return None
     started_ns = cut.time_ns

@@ -8,14 +8,17 @@ Each time it polls until the digests agree or its time is up, and records one ro
 * ``waited_s``: how long the harness polled.
 """
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.checkers.blackbox.damaged_disks import lasting_damage
 from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import listed, shortened
-from harness.runs.record.excuses import Excuse
+from harness.failures.findings.masking import masked
+from harness.runs.record.excuses import Excuse, notable
 from harness.runs.record.results import Violation
 from harness.runs.record.rows import FaultEvent
 
@@ -53,10 +56,20 @@ def compare_digests(case: Case) -> DigestComparison:
     if compared < needed:
         node, error = next(iter(rows[-1].evidence["errors"].items()), ("", ""))
         gap = f"digest() failed on {node}: {error}" if node else "digest() returned a value for fewer than two nodes"
-    errors = (f"{node}: {error}" for row in rows for node, error in row.evidence["errors"].items())
-    excused = tuple(Excuse("state/no-digest", f"digest() failed on {error}") for error in errors)
+    excused = tuple(_missing_digests(case, rows))
     summary = f"state digests equal on {compared} of {len(case.roster.names)} nodes"
     return DigestComparison(gap=gap, summary=summary, excused=excused)
+
+
+def _missing_digests(case: Case, rows: list[FaultEvent]) -> Iterator[Excuse]:
+    """A later digest makes up for a missing one. Without the last one, nothing shows that the node has caught up."""
+    for row in rows:
+        for node, error in row.evidence["errors"].items():
+            text = f"digest() failed on {node}: {error}"
+            if row is rows[-1] and not lasting_damage(case, node, row.time_ns):
+                yield notable("state/not-compared", f"the final state was not compared, because {text}", masked(error))
+            else:
+                yield Excuse("state/no-digest", text)
 
 
 def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Violation:

@@ -86,6 +86,6 @@ def _commonest_error(attempts: list[Call]) -> tuple[str | None, int]:
 
 def _what_is_missing(case: Case, kind: str, names: list[str], last_success: Call | None) -> str:
     where = f" at {listed(names)}" if names else ""
-    if last_success is None:  # such a node may be a follower, so a refusal would have been enough
-        return f"no {kind} has succeeded{where} or been declined"
+    if last_success is None:
+        return f"no {kind} has ever succeeded{where}"
     return f"no {kind} has succeeded{where} since {seconds((last_success.ret_ns or 0) - case.started_ns)}"

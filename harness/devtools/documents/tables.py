@@ -19,7 +19,7 @@ from harness.devtools.documents.commands import EXIT_CODES
 from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
 from harness.paxos.checkers.registry import CHECKERS
-from harness.runs.record.excuses import RULES
+from harness.runs.record.excuses import RULES, Rule
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
@@ -55,11 +55,14 @@ def fault_parameters() -> str:
 
 
 def excuses() -> str:
-    rows = (
-        (f"`{name}`", rule.what, rule.only_if, "INCONCLUSIVE" if rule.is_inconclusive else "PASS")
-        for name, rule in RULES.items()
-    )
+    rows = ((f"`{name}`", rule.what, rule.only_if, _best_verdict(rule)) for name, rule in RULES.items())
     return markdown_table(("excuse", "for", "only if", "at best"), rows)
+
+
+def _best_verdict(rule: Rule) -> str:
+    if rule.is_inconclusive:
+        return "INCONCLUSIVE"
+    return "PASS with a warning" if rule.is_warning else "PASS"
 
 
 def targets() -> str:

@@ -12,6 +12,14 @@ _NOT_THE_LEADER = re.compile(
     r"not.{0,14}(leader|primary|master)|\bmoved\b|redirect|follower|secondary|standby|read.?only(?! file)",
     re.IGNORECASE,
 )
+_STARTING = re.compile(
+    r"join|starting|loading|initiali[sz]|bootstrap|catching.up|syncing|recovering|not.(yet.)?ready", re.IGNORECASE
+)
+
+
+def is_starting(error: str) -> bool:
+    """Whether the message gives a reason that must pass, unlike a role."""
+    return bool(_STARTING.search(error)) and not _NOT_THE_LEADER.search(error)
 
 
 def declines(error: BaseException) -> bool:

@@ -83,7 +83,8 @@ class Ledger:
         if client.role != "stream":  # an old subscription does not show that the node would accept a new one
             node = self.node_number(client)
             declined = client.declined and outcome.error != TIMED_OUT
-            self.service.observe(kind_of(request.function, request.value), node, succeeded, declined, began_ns, now_ns)
+            kind = kind_of(request.function, request.value)
+            self.service.observe(kind, node, succeeded, declined, began_ns, now_ns, outcome.error)
             self.shards.observe(request.key, node, succeeded, declined, now_ns)
 
         row = self._row(client, request, outcome.type, now_ns, error=outcome.error)

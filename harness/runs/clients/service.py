@@ -1,6 +1,7 @@
 """Learns which node serves which kind of operation, and from that what the system must serve to count as recovered.
 
 * If all nodes have served a kind of operation concurrently, every node must serve that kind again.
+* So must they if several did so before the first fault, and the others were only slow to start.
 * Otherwise the kind may be tied to a role such as leader, which faults can move. Some node must serve it, and the
   others must serve or decline it. If followers have never declined it, they may also leave it unanswered.
 * Every node that has ever answered must answer at least one operation again.
@@ -13,6 +14,7 @@ from collections.abc import Collection, Iterator
 
 import msgspec
 
+from harness.runs.clients.follower_errors import is_starting
 from harness.runs.record.availability import READS
 
 ANYWHERE = -1
@@ -37,6 +39,11 @@ class Service:
         self._node_count = nodes
         self._first_served_ns: dict[Pair, int] = {}
         self._first_declined_ns: dict[Pair, int] = {}
+        self._first_in_role_ns: dict[Pair, int] = {}
+        """The first refusal whose message does not say that the node is still starting."""
+        self._first_unready_ns: dict[Pair, int] = {}
+        """The first failure of any other kind."""
+        self._last_write_ns: dict[int, int] = {}
         self._last_served_ns: dict[Pair, int] = {}
         """When the latest successful operation started."""
         self._last_declined_ns: dict[Pair, int] = {}
@@ -45,15 +52,23 @@ class Service:
         self._max_concurrent: dict[str, int] = {}
         """For each kind of operation, the largest number of nodes that have served it concurrently."""
 
-    def observe(self, kind: str, node: int, ok: bool, declined: bool, start_ns: int, end_ns: int) -> None:
+    def observe(
+        self, kind: str, node: int, ok: bool, declined: bool, start_ns: int, end_ns: int, error: str = ""
+    ) -> None:
         streaks = self._streaks.setdefault(kind, {})
         pair = (kind, node)
         if not ok:
             streaks.pop(node, None)
+            if declined and not is_starting(error):
+                self._first_in_role_ns.setdefault(pair, end_ns)
+            else:
+                self._first_unready_ns.setdefault(pair, start_ns)
             if declined:
                 self._first_declined_ns.setdefault(pair, end_ns)
                 self._last_declined_ns[pair] = max(start_ns, self._last_declined_ns.get(pair, 0))
             return
+        if kind not in READS:
+            self._last_write_ns[node] = max(start_ns, self.last_write_ns(node))
         self._first_served_ns.setdefault(pair, end_ns)
         self._last_served_ns[pair] = max(start_ns, self._last_served_ns.get(pair, 0))
         if node in streaks:
@@ -68,6 +83,9 @@ class Service:
         """Return the kinds of operation that have succeeded, reads first."""
         return sorted(self._max_concurrent, key=lambda kind: (kind not in READS, kind))
 
+    def last_write_ns(self, node: int) -> int:
+        return self._last_write_ns.get(node, _NEVER)
+
     def served_since(self, kind: str, since_ns: int) -> bool:
         return any(
             served_kind == kind and time_ns >= since_ns for (served_kind, _), time_ns in self._last_served_ns.items()
@@ -80,12 +98,13 @@ class Service:
         since_ns: int,
         healthy_until_ns: int,
         may_decline: Collection[int] = (),
+        like_peers: bool = False,
     ) -> Iterator[Pair]:
         """Yield each required (kind, node) without a success since ``since_ns``, by the rules at the top.
 
         ``served_again_ns`` maps each kind to when any node first served it again, or to None. Refusals before that time
         do not count as answers, because there may have been no leader. ``may_decline``: nodes that have handed their
-        keys over to others (``shards.py``).
+        keys over to others (``shards.py``). ``like_peers``: whether the second rule applies.
         """
         accounted_for: set[int] = set()  # the nodes to which the last rule adds nothing
         for kind, again_ns in served_again_ns.items():
@@ -94,17 +113,18 @@ class Service:
                 accounted_for.update(nodes)  # no single node is to blame while the whole system is down
                 continue
             followers_decline = self._depends_on_role(kind, healthy_until_ns)
-            all_have_served = not followers_decline and self._max_concurrent[kind] == self._node_count
+            all_must_serve = not followers_decline and self._max_concurrent[kind] == self._node_count
+            all_must_serve |= like_peers and self._was_served_by_all_ready(kind, healthy_until_ns)
             # If one node served at a time and none declined, a deposed leader's silence is normal.
             silence_is_normal = not followers_decline and self._max_concurrent[kind] == 1
             for node in nodes:
                 pair = kind, node
                 served = self._last_served_ns.get(pair, _NEVER) >= since_ns
                 declined = self._last_declined_ns.get(pair, _NEVER) >= again_ns
-                declining_suffices = not all_have_served or node in may_decline
+                declining_suffices = not all_must_serve or node in may_decline
                 if served or (declined and declining_suffices):
                     accounted_for.add(node)
-                elif pair in self._last_served_ns and not silence_is_normal:
+                elif not silence_is_normal and (pair in self._last_served_ns or not declining_suffices):
                     accounted_for.add(node)
                     yield pair
         # The last rule. An answer of any kind will do, so all kinds are missing until one comes.
@@ -130,16 +150,25 @@ class Service:
             yield from (pair for pair in pairs if self._last_served_ns[pair] < since_ns)
 
     def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
-        """Whether some node only ever declined such operations before the first fault.
+        """Whether some node only ever declined such operations before the first fault."""
+        declined = _nodes_before(self._first_declined_ns, kind, healthy_until_ns)
+        return bool(declined - _nodes_before(self._first_served_ns, kind, healthy_until_ns))
 
-        All operations of this kind's class (reads or updates) count.
-        """
+    def _was_served_by_all_ready(self, kind: str, healthy_until_ns: int) -> bool:
+        """Whether several nodes served such operations before the first fault, and all others were not ready yet."""
+        served = _nodes_before(self._first_served_ns, kind, healthy_until_ns)
+        if len(served) < 2 or self._max_concurrent[kind] < 2:
+            return False
+        if _nodes_before(self._first_in_role_ns, kind, healthy_until_ns):
+            return False
+        unready = _nodes_before(self._first_unready_ns, kind, healthy_until_ns)
+        return len(served | unready) == self._node_count
 
-        def nodes(times_ns: dict[Pair, int]) -> set[int]:
-            early = (pair for pair, time_ns in times_ns.items() if time_ns < healthy_until_ns)
-            return {node for other_kind, node in early if (other_kind in READS) == (kind in READS)}
 
-        return bool(nodes(self._first_declined_ns) - nodes(self._first_served_ns))
+def _nodes_before(times_ns: dict[Pair, int], kind: str, until_ns: int) -> set[int]:
+    """The nodes with an earlier time for any operation of this kind's class: reads, or updates."""
+    early = (pair for pair, time_ns in times_ns.items() if time_ns < until_ns)
+    return {node for other_kind, node in early if (other_kind in READS) == (kind in READS)}
 
 
 def _most_at_once(streaks: Collection[_Streak]) -> int:

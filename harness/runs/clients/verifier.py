@@ -31,6 +31,8 @@ from nemesis.verification import STREAM, Order, Report
 RETRY_S = 0.05
 BACKOFF = 0.2
 """A failed probe is retried after this fraction of the verification's elapsed time, clamped to ``RETRY_S`` .. 1 s."""
+READ_ONLY_WITHIN_NS = 5 * SECOND
+"""A node may accept writes for this long after the fault that makes it read-only."""
 OBSOLETE_AFTER = 500
 """A kind of operation is no longer required once the workload has generated this many requests of other kinds."""
 
@@ -97,8 +99,15 @@ class Verifier:
         nodes: set[int] = set()
         for kind in self._clients.system.read_only_after:
             if kind in hit:
-                nodes.update(hit[kind] or self._order.nodes)
+                targets = hit[kind] or self._order.nodes
+                nodes.update(node for node in targets if not self._has_written_after(kind, node))
         return nodes
+
+    def _has_written_after(self, fault_kind: str, node: int) -> bool:
+        if not self._order.excuses_end:
+            return False
+        ended_ns = self._clients.started_ns + self._order.ended_ns[fault_kind]
+        return self._clients.ledger.service.last_write_ns(node) >= ended_ns + READ_ONLY_WITHIN_NS
 
     def poll(self) -> None:
         """Advance the verification. Call it every ``CHECK_S``."""
@@ -157,12 +166,13 @@ class Verifier:
         intact = [node for node in clients.numbers if node in self._order.nodes and node not in self._order.damaged]
         # Without probes, it is enough that any node serves each kind.
         nodes = intact if clients.workload.can_probe() else []
+        like_peers = self._order.excuses_end and len({node.role for node in clients.nodes}) == 1
         with clients.lock:
             self._update_served_again()
             may_decline = clients.ledger.shards.handed_over(healthy_until_ns)
             missing = list(
                 clients.ledger.service.missing(
-                    self._served_again_ns, nodes, self._began_ns, healthy_until_ns, may_decline
+                    self._served_again_ns, nodes, self._began_ns, healthy_until_ns, may_decline, like_peers=like_peers
                 )
             )
             if clients.workload.contended and clients.running and not missing and not self._read_only_nodes():

@@ -18,6 +18,10 @@ class Rule(NamedTuple):
     """The evidence that the excuse needs."""
     is_inconclusive: bool = False
     """Whether the run is then INCONCLUSIVE. Otherwise it can pass."""
+    is_warning: bool = False
+    """Whether it is so likely to hide a bug that it is shown directly below the verdict."""
+    is_routine: bool = False
+    """Whether most runs need it, so that the terminal only counts it."""
 
 
 RULES = {
@@ -31,26 +35,27 @@ RULES = {
     ),
     "exit/damaged-disk": Rule(
         "an exit, a panic or a failed start",
-        "a fault damaged the node's files. After `wipe`, this ends 5 s after the node has served a write again",
+        "a fault [damaged its present disk](#damaged-disks), and the process has not worked for 5 s since, or names "
+        "the damage. A node that `replace` has accepted is not damaged",
     ),
     "exit/reordered-writes": Rule(
         "a failed start, and every later one",
         "it directly follows a power cut that [left writes out of order](disk.md#reordered-writes) on that node, and "
-        "only a minority of the nodes is damaged",
+        "only a minority of the nodes is damaged. This ends with a `wipe`",
     ),
     "exit/child-killed": Rule(
         "an exit or a panic",
-        "a fault that has [killed one of the node's children](your-system.md#forked-processes) is still active",
+        "a fault that has [killed a child of this process](your-system.md#forked-processes) is still active",
     ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
-        "an operator action has targeted the node, or a fault is active or ended within `recovery_s`, "
-        "and no verification has passed since",
+        "a fault is active or ended within `recovery_s`, and no verification has passed since. For an operator action "
+        "on that node either condition is enough, and a removal counts until it is undone",
     ),
     "exit/failed-start": Rule(
         "an exit with an error code after a restart",
-        "the node has not answered any client yet, not even with a refusal, and a later start works. It exits within "
-        "2 s or twice the time of the first boot, or within 10 s if a fault was active meanwhile",
+        "the node has not answered any client yet, not even with a refusal, and [a later start](#failed-starts) works. "
+        "It exits within 2 s or twice the time of the first boot, or within 10 s if a fault was active meanwhile",
     ),
     "exit/on-request": Rule(
         "an exit with an error code, or none within the grace period",
@@ -67,7 +72,22 @@ RULES = {
     ),
     "state/no-digest": Rule(
         "a node whose `digest` raises an exception or does not answer",
+        "the digests that were returned agree, and this is not the last comparison, or the node is damaged",
+    ),
+    "state/not-compared": Rule(
+        "an undamaged node that gives no digest in the last comparison",
         "some verification has compared two nodes, and the digests that were returned agree",
+        is_warning=True,
+    ),
+    "outage/lasting": Rule(
+        "10 s without a write beside a healthy majority, or without any success at one healthy node beside two that serve",
+        "no [verification](#recovery) fails",
+        is_warning=True,
+    ),
+    "outage/unusual-refusal": Rule(
+        "a node that refuses the final reads with an error that its peers never gave",
+        "another node answers them, and the run does not show that [every node must serve](#recovery)",
+        is_warning=True,
     ),
     "outage/damaged-node": Rule(
         "a node that does not answer the final reads",
@@ -75,7 +95,8 @@ RULES = {
     ),
     "outage/refusing-node": Rule(
         "a node that refuses the final reads, as a follower does",
-        "another node answers them",
+        "another node answers them, and a peer gave the same error, or the node itself did before the faults",
+        is_routine=True,
     ),
     "outage/removed-node": Rule(
         "a node that serves nothing in a verification",
@@ -83,11 +104,12 @@ RULES = {
     ),
     "outage/read-only": Rule(
         "no successful write after the final heal",
-        "a kind of fault in `read_only_after` took effect",
+        "a kind of fault in `read_only_after` took effect, and its target has served no write 5 s or more after it",
     ),
     "outage/tcp-backoff": Rule(
         "a recovery that takes longer than `recovery_s`",
-        "it follows a `partition` or `drop`, and is late by at most that fault's length or 120 s",
+        "it follows a `partition` or `drop`, and is late by at most that fault's length or 120 s. "
+        "This ends when all nodes restart together",
     ),
     "outage/unverified": Rule(
         "a verification that times out",
@@ -96,7 +118,7 @@ RULES = {
     ),
     "outage/damaged-majority": Rule(
         "an outage",
-        "the nodes with undamaged files are no majority, or fewer than `quorum_sizes` asks for. "
+        "at some time the nodes with undamaged files were no majority, or fewer than `quorum_sizes` asks for. "
         "If `failover_s` is 0, any damaged node counts",
         is_inconclusive=True,
     ),
@@ -118,11 +140,13 @@ RULES = {
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",
         "it timed out, or the client raised anything but `Refused`",
+        is_routine=True,
     ),
     "unknown/action": Rule("an operator action that may or may not have taken effect", "it raised an exception"),
     "fault/no-effect": Rule(
         "a fault without effect",
         "other faults masked it, or the search generated it and another fault took effect",
+        is_routine=True,
     ),
     "paxos/damaged-disk": Rule(
         "the exit of a node of the built-in Paxos",
@@ -133,6 +157,23 @@ RULES = {
         "it is exactly the entry that a `rot` fault changed in that node's memory",
     ),
 }
+
+
+MAX_INCIDENTS = 50
+"""For each rule. Further ones are only counted."""
+
+
+class Incident(msgspec.Struct, frozen=True):
+    """One distinct crash or outage that was excused."""
+
+    symptom: str
+    """What tells it from others, without numbers and names."""
+    example: str
+    count: int = 1
+    seed: int | None = None
+    """In a campaign: the run that the example is from."""
+    directory: str = ""
+    """In a campaign: where that run is kept."""
 
 
 class Excuse(msgspec.Struct, frozen=True):
@@ -147,6 +188,18 @@ class Excuse(msgspec.Struct, frozen=True):
     """In how many runs of a campaign."""
     seed: int | None = None
     """In a campaign: the run that the example is from."""
+    incidents: tuple[Incident, ...] = ()
+    """The distinct crashes or outages among them. Empty if they are not worth telling apart."""
+
+
+def notable(rule: str, example: str, symptom: str) -> Excuse:
+    """An excuse that a person should look at. Each symptom is listed, and a campaign keeps a run of it."""
+    return Excuse(rule, example, incidents=(Incident(symptom, example),))
+
+
+def from_seed(excuse: Excuse, seed: int) -> Excuse:
+    incidents = tuple(replace(incident, seed=seed) for incident in excuse.incidents)
+    return replace(excuse, seed=seed, incidents=incidents)
 
 
 def voiding(excuses: Iterable[Excuse]) -> Excuse | None:
@@ -167,6 +220,21 @@ def added_up(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:
         if total is None:
             totals[excuse.rule] = excuse
         else:
-            totals[excuse.rule] = replace(total, count=total.count + excuse.count, runs=total.runs + excuse.runs)
+            totals[excuse.rule] = replace(
+                total,
+                count=total.count + excuse.count,
+                runs=total.runs + excuse.runs,
+                incidents=_by_symptom([*total.incidents, *excuse.incidents]),
+            )
     order = list(RULES)
     return tuple(sorted(totals.values(), key=lambda excuse: order.index(excuse.rule)))
+
+
+def _by_symptom(incidents: Iterable[Incident]) -> tuple[Incident, ...]:
+    totals: dict[str, Incident] = {}
+    for incident in incidents:
+        if total := totals.get(incident.symptom):
+            totals[incident.symptom] = replace(total, count=total.count + incident.count)
+        elif len(totals) < MAX_INCIDENTS:
+            totals[incident.symptom] = incident
+    return tuple(totals.values())

@@ -123,3 +123,70 @@ def test_campaign_shows_what_it_excused_and_did_not_try(tmp_path):
         page = (tmp_path / summary["run_directory"] / name).read_text()
         assert "unknown/operation" in page
         assert "reordered" in page
+
+
+STOPS_AFTER_FAILED_SYNC = """
+if os.path.exists("failed") and {restart_fails}:
+    os.remove("failed")
+    sys.exit("panic: the log has a hole")
+_thread.start_new_thread(serve, ())
+log = os.open("log", os.O_CREAT | os.O_WRONLY)
+try:
+    while True:
+        os.write(log, b"entry")
+        os.fsync(log)
+        time.sleep(0.02)
+except OSError:
+    open("failed", "w").close()
+    sys.exit("fatal: cannot sync")
+"""
+
+
+@pytest.mark.parametrize("backend", BACKENDS)
+def test_io_error_excuses_only_the_process_that_got_it(tmp_path, backend):
+    server = STOPS_AFTER_FAILED_SYNC.format(restart_fails=True)
+    plan = plan_with(tmp_path, server, IN_FOLDER, STRICT_CLIENT, duration_ns=3 * SECOND)
+    sync_error = Fault("sync_error", "all", at_ns=100 * MILLISECOND, duration_ns=2800 * MILLISECOND)
+    kill = Fault("kill", "all", at_ns=1500 * MILLISECOND, duration_ns=50 * MILLISECOND)
+    plan = replace(plan, faults=(sync_error, kill))
+    results = execute(plan, tmp_path / "store", backend=backend, report=False).results
+    assert "the log has a hole" in violations(results)["crash/panic"]
+    assert [excuse.count for excuse in results.excused if excuse.rule == "exit/io-error"] == [1]
+
+
+def test_campaign_keeps_one_run_of_an_excused_crash(tmp_path):
+    echo = "def echo(self, value):\n        return self.ask(value, value) and value\n    " + STRICT_CLIENT
+    plan_with(tmp_path, STOPS_AFTER_FAILED_SYNC.format(restart_fails=False), IN_FOLDER, echo)
+    options = "--system habits.py --workload echo --runs 2 --jobs 1 --faults sync_error --duration 2s --rate 10 --json"
+    command = [sys.executable, "-m", "harness", "simulate", *options.split()]
+    summary = json.loads(subprocess.run(command, cwd=tmp_path, capture_output=True, check=True).stdout)
+    (excuse,) = [excuse for excuse in summary["excused"] if excuse["rule"] == "exit/io-error"]
+    (incident,) = excuse["incidents"]
+    (kept,) = (tmp_path / summary["run_directory"]).glob("*/plan.json")
+    assert excuse["runs"] == 2
+    assert kept.parent == tmp_path / incident["directory"]
+    assert "cannot sync" in (kept.parent / "logs" / "n1.1.log").read_text()
+
+
+STOPS_WRITING = """
+log = os.open("log", os.O_CREAT | os.O_WRONLY)
+began = time.monotonic()
+def answer(connection):
+    for line in connection.makefile():
+        key, *value = line.split()
+        if value and time.monotonic() - began > {after_s}:
+            return connection.shutdown(socket.SHUT_RDWR)
+        held.update({{key: value[0]}} if value else {{}})
+        connection.sendall(held.get(key, "").encode() + b"\\n")
+        os.fstatvfs(log)
+serve()
+"""
+
+
+@pytest.mark.parametrize(("after_s", "is_stuck"), [(2, False), (8, True)])
+def test_node_that_wrote_long_after_the_fault_may_not_become_read_only(tmp_path, after_s, is_stuck):
+    system = IN_FOLDER + "\n    read_only_after = ('disk_full',)"
+    plan = plan_with(tmp_path, STOPS_WRITING.format(after_s=after_s), system, STRICT_CLIENT, duration_ns=9 * SECOND)
+    full = Fault("disk_full", "all", at_ns=500 * MILLISECOND, duration_ns=500 * MILLISECOND)
+    results = execute(replace(plan, faults=(full,)), tmp_path / "store", backend="virtual", report=False).results
+    assert ("recovery/operation-stuck" in violations(results)) == is_stuck

@@ -94,7 +94,7 @@ def test_crash_report_quotes_the_cause_and_not_trailing_advice(
 ) -> None:
     run = Run(tmp_path)
     run.log(4.2, "n1", f"{before}\n{cause}\n\n{after}")
-    run.note(4.3, "exit", "n1", code=1)
+    run.note(4.3, "exit", "n1", code=1, said=after)
     assert f"`{' '.join(cause.splitlines())}`" in run.violation("crashes").sentence
 
 
@@ -151,3 +151,16 @@ def test_fatal_signal_during_a_restart_is_a_crash_also_behind_a_shell(tmp_path, 
     run.fault("power", 5, 6, "n2")
     run.note(6.2, "exit", "n2", code=code)
     assert run.rules("crashes") == (["crash/unprovoked"] if crashed else [])
+
+
+@pytest.mark.parametrize("printed", ["bad file format", ""])
+def test_failed_start_does_not_quote_the_previous_process(tmp_path, printed):
+    run = Run(tmp_path)
+    run.log(4.2, "n1", "FATAL something else")
+    run.fault("kill", 4.2, 4.3, "n1")
+    for incarnation, at in ((2, 4.31), (3, 20.1)):
+        run.log(at, "n1", printed, incarnation)
+        run.note(at, "exit", "n1", code=1, said=printed)
+    sentence = run.violation("crashes").sentence
+    assert printed in sentence
+    assert "something else" not in sentence

@@ -7,8 +7,10 @@ from msgspec.structs import replace
 
 from harness.runs.record.excuses import RULES, Excuse, added_up
 from harness.runs.record.results import Verdict
+from nemesis.damage import replacement_evidence
 from nemesis.deadline import STARVED
 from nemesis.plan import Timing
+from reports.caveats import caveats_of
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 EDGES = []
@@ -24,9 +26,14 @@ def edge(excuse, broken, within, beyond, system=""):
     return register
 
 
-def exits(run, at, text="giving up", code=1, node="n2"):
+def exits(run, at, text="giving up", code=1, node="n2", **evidence):
     run.log(at, node, text)
-    run.note(at, "exit", node, code=code, said=text)
+    run.note(at, "exit", node, code=code, said=text, **evidence)
+
+
+def wipe(run, at, node="n2", *, replaced=True):
+    run.fault("wipe", at, at + 0.5, node)
+    run.rows[-1].evidence[node] = {"incarnation": 2} | replacement_evidence("" if replaced else "no quorum")
 
 
 def fails(run, at, error, outcome="fail", node="n2"):
@@ -141,8 +148,90 @@ def clean_exit_is_unprovoked_after_a_passed_verification(run, at):
 @edge("exit/clean", "crash/unprovoked", "n2", "n1")
 def clean_exit_may_follow_an_action_on_that_node(run, target):
     run.fault("action", 2, 3, target)
-    verification(run, 4)
     exits(run, 9, "removed", 0)
+
+
+@edge("exit/clean", "crash/unprovoked", {"n2": "remove"}, {})
+def old_action_explains_a_clean_exit_only_if_it_removed_the_node(run, removed):
+    run.fault("action", 2, 3, "n2")
+    verification(run, 4, removed=removed)
+    exits(run, 15, "bye", 0)
+
+
+@edge("exit/io-error", "crash/panic", 1, 0)
+def io_error_covers_only_a_process_that_got_it(run, errors):
+    run.fault("disk_full", 2, 9, "n2")
+    run.fault("kill", 3, 4, "n2")
+    exits(run, 4.0996, "panic: bad record", 2, disk_errors=errors)  # the log rounds this time up
+
+
+@edge("exit/child-killed", "crash/unprovoked", "n3", "n2")
+def killed_child_does_not_cover_the_next_process(run, restarted):
+    kill_child(run, "n2")
+    run.fault("kill", 2.1, 2.2, restarted)
+    run.rows[-1].evidence[restarted] = {"incarnation": 2}
+    run.op(2.3, "n2", "read")
+    exits(run, 2.5)
+
+
+@edge("exit/damaged-disk", "crash/panic", False, True)
+def replaced_node_is_not_damaged(run, replaced):
+    run.fault("corrupt", 1, 1.5, "n2")
+    wipe(run, 2, replaced=replaced)
+    exits(run, 2.6, "panic: bad commit index", 2)
+
+
+@edge("exit/damaged-disk", "crash/panic", 3, 1)
+def damage_belongs_to_one_disk(run, corrupted_at):
+    wipe(run, 2)
+    run.fault("corrupt", corrupted_at, corrupted_at + 0.5, "n2")
+    exits(run, 3.6, "panic: bad checksum", 2)
+
+
+@edge("exit/damaged-disk", "crash/panic", "panic: checksum mismatch", "panic: two leaders")
+def process_that_has_worked_must_name_the_damage(run, text):
+    run.fault("corrupt", 2, 3, "n2")
+    run.op(4, "n2", "write", "v1")
+    exits(run, 15, text, 2)
+
+
+@edge("exit/damaged-disk", "crash/unprovoked", "n3", "n2")
+def follower_shows_with_its_digest_that_it_works_again(run, compared):
+    run.fault("wipe", 2, 3, "n2")
+    verification(run, 4, digests={"digests": {"n1": "a", compared: "a"}, "errors": {}})
+    exits(run, 15)
+
+
+@edge("outage/damaged-node", "recovery/node-lost", False, True)
+def replaced_node_must_answer(run, replaced):
+    wipe(run, 2, replaced=replaced)
+    final_reads(run, n2="asked")
+
+
+@edge("outage/damaged-majority", "recovery/no-progress", 3, 15)
+def nodes_that_were_replaced_in_turn_are_no_damaged_majority(run, second_at):
+    wipe(run, 2, "n2")
+    wipe(run, second_at, "n3")
+    run.note(20.9, "settled", every_client_progressed=False)
+
+
+@edge("exit/failed-start", "crash/cannot-restart", 0, 100)
+def later_start_must_work_on_the_same_files(run, lost_bytes, text="bad record"):
+    run.fault("kill", 1, 2, "n2")
+    exits(run, 2.1, text)
+    run.fault("power", 3, 4, "n2")
+    run.rows[-1].evidence["n2"] = {"lost_bytes": lost_bytes}
+
+
+@edge("exit/failed-start", "crash/cannot-restart", "address already in use", "bad record")
+def changed_files_do_not_matter_if_the_start_failed_for_another_reason(run, text):
+    later_start_must_work_on_the_same_files(run, 100, text)
+
+
+@edge("exit/failed-start", "crash/cannot-restart", "partition", "surge")
+def changed_files_do_not_matter_if_a_fault_hindered_the_start(run, kind):
+    run.fault(kind, 0.5, 2.5, "n2")
+    later_start_must_work_on_the_same_files(run, 100)
 
 
 @edge("exit/failed-start", "crash/unprovoked", "no connection: ConnectionRefusedError", "Refused: not the leader")
@@ -190,10 +279,17 @@ def node_that_is_asked_to_stop_may_hang_but_not_abort(run, outcome):
     node_that_is_asked_to_stop_may_fail_but_not_crash(run, outcome)
 
 
-@edge("state/no-digest", "agreement/states-differ", "a", "b", "def digest(self, node, cluster): ...")
+@edge("state/not-compared", "agreement/states-differ", "a", "b", "def digest(self, node, cluster): ...")
 def missing_digest_does_not_hide_a_difference_between_the_others(run, second):
     digests = {"digests": {"n1": "a", "n2": second}, "errors": {"n3": "TimeoutError"}, "stable": True, "waited_s": 5}
     verification(run, 20.5, digests=digests)
+
+
+@edge("state/no-digest", "agreement/states-differ", "a", "b", "def digest(self, node, cluster): ...")
+def later_digest_makes_up_for_a_missing_one(run, later):
+    missing_digest_does_not_hide_a_difference_between_the_others(run, "a")
+    digests = {"digests": {"n1": "a", "n2": "a", "n3": later}, "errors": {}, "stable": True, "waited_s": 5}
+    verification(run, 23.5, digests=digests)
 
 
 @edge("error/at-shutdown", "crash/panic", 24.1, 23.9)
@@ -383,6 +479,7 @@ def test_every_excuse_is_tested():
     tested = {case.values[0] for case in EDGES} | {excuse for excuse, *_ in LISTED}
     tested |= {"outage/read-only", "unknown/action", "fault/no-effect"}
     tested.add("exit/reordered-writes")  # in test_refused_disks.py
+    tested |= {"outage/lasting", "outage/unusual-refusal"}  # in test_outage_warnings.py
     assert tested == {rule for rule in RULES if not rule.startswith("paxos/")}
 
 
@@ -410,6 +507,17 @@ def test_panic_and_its_exit_count_once(tmp_path):
     (excuse,) = run.check("crashes").excused
     assert excuse.count == 2
     assert excuse.example == "n2 exited with code 2 at 3.100 s after printing `panic: bad checksum`"
+
+
+def test_distinct_crashes_under_one_rule_are_listed_apart(tmp_path):
+    run = Run(tmp_path)
+    run.fault("disk_full", 2, 9, *NODES)
+    exits(run, 3, "fatal: cannot append entry 17", node="n1")
+    exits(run, 4, "fatal: cannot append entry 204", node="n2")
+    exits(run, 5, "fatal: the term went back", node="n3")
+    rare, common = caveats_of(run.results()).excused
+    assert (rare.frequency, common.frequency) == ("1 ×", "2 ×")
+    assert "the term went back" in rare.example
 
 
 def test_totals_keep_the_first_example():

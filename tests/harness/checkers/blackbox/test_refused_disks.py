@@ -97,3 +97,13 @@ def test_other_exits_are_reported(scenario, tmp_path):
     run = Run(tmp_path)
     scenario(run)
     assert any("n2" in violation.agents for violation in run.check("crashes").violations)
+
+
+@pytest.mark.parametrize(("later_exits", "rules"), [((), []), ((6.1, 20.1), ["crash/cannot-restart"])])
+def test_refusal_ends_when_the_node_is_replaced(tmp_path, later_exits, rules):
+    run = Run(tmp_path)
+    cut(run, 2, "n2")
+    exits(run, "n2", 2.6, *later_exits)
+    run.fault("wipe", 5, 6, "n2")
+    run.rows[-1].evidence["n2"] = {"incarnation": 3, "replaced": True}
+    assert run.rules("crashes") == rules

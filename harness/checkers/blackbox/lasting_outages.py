@@ -1,0 +1,165 @@
+"""Finds long outages that the active faults do not explain: of the whole cluster, or of one node beside its peers.
+
+Few systems promise to serve under every fault, so these are warnings. All times are on the record's clock.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from harness.checkers.blackbox.damaged_disks import can_spare, lasting_damage
+from harness.checkers.blackbox.facts import declared, node_of, note, notes, restarts, verifications
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
+from harness.checkers.recording import InjectedFault, Recording, listed, seconds
+from harness.failures.findings.masking import masked
+from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.excuses import Excuse, notable
+from harness.runs.record.majority import without_majority
+from harness.runs.record.periods import Period, merged, split
+from nemesis.faults import KINDS, fault_params
+from nemesis.plan import SECOND
+
+RULE = "outage/lasting"
+LASTING_NS = 10 * SECOND
+LEAST_SERVING_PEERS = 2
+"""If only one node serves, the others may be followers."""
+
+
+class _Trouble(NamedTuple):
+    """A period in which these nodes are not healthy."""
+
+    period: Period
+    nodes: frozenset[str]
+    kind: str
+
+
+def lasting_outages(case: Case) -> Iterator[Excuse]:
+    if note(case, "workload").get("contended"):
+        return  # a lock that is taken looks like an outage
+    writes = [call for call in case.calls if kind_of(call.f, call.value) not in READS]
+    of_cluster = list(_of_cluster(case, writes))
+    for period in of_cluster:
+        yield _warning(case, "no write succeeded", period, "a majority was healthy and connected", writes)
+    for number, node in enumerate(case.roster.names):
+        at_node = [call for call in case.calls if call.node == number]
+        for period in _of_node(case, node, at_node, of_cluster):
+            peers = _serving(case, period)
+            if len(peers) >= LEAST_SERVING_PEERS:
+                although = f"it could connect to {listed(peers)}, which served"
+                yield _warning(case, f"{node} served nothing", period, although, at_node)
+
+
+def _of_cluster(case: Case, writes: Sequence[Call]) -> Iterator[Period]:
+    gaps = _gaps(case, writes)
+    if not gaps:
+        return
+    explained = without_majority(case.plan, case.faults, (), 0, case.ended_ns)
+    troubles = list(_troubles(case))
+    edges_ns = sorted({edge_ns for trouble in troubles for edge_ns in trouble.period})
+    for begin_ns, end_ns in pairwise(edges_ns):
+        active = (trouble for trouble in troubles if trouble.period[0] <= begin_ns < trouble.period[1])
+        away = {node for trouble in active for node in trouble.nodes}
+        if not can_spare(case, away):
+            explained.append((begin_ns, end_ns))
+    read_only_after = declared(case).read_only_after
+    explained += [(trouble.period[0], case.ended_ns) for trouble in troubles if trouble.kind in read_only_after]
+    yield from _unexplained(gaps, explained, writes)
+
+
+def _of_node(case: Case, node: str, calls: Sequence[Call], of_cluster: list[Period]) -> Iterator[Period]:
+    gaps = _gaps(case, calls)
+    if not gaps or not any(call.type == "ok" for call in calls):
+        return
+    troubles = (trouble for trouble in _troubles(case) if node in trouble.nodes or _affects_all_links(trouble.kind))
+    yield from _unexplained(gaps, [*of_cluster, *(trouble.period for trouble in troubles)], calls)
+
+
+def _affects_all_links(kind: str) -> bool:
+    return kind in KINDS and KINDS[kind].device == "link"
+
+
+def _gaps(case: Case, calls: Sequence[Call]) -> list[Period]:
+    """The long periods without a success."""
+    successes_ns = sorted(call.ret_ns for call in calls if call.type == "ok" and call.ret_ns)
+    gaps = pairwise([case.started_ns, *successes_ns, case.ended_ns])
+    return [(begin_ns, end_ns) for begin_ns, end_ns in gaps if end_ns - begin_ns >= LASTING_NS]
+
+
+def _unexplained(gaps: list[Period], explained: list[Period], calls: Sequence[Call]) -> Iterator[Period]:
+    """The long stretches of failed attempts within the gaps. Nothing is known of a time in which nobody tried."""
+    _, unexplained = split(gaps, merged(explained))
+    for gap in unexplained:
+        attempts_ns = [call.call_ns for call in _failed_within(gap, calls)]
+        close_pairs = (pair for pair in pairwise(attempts_ns) if pair[1] - pair[0] < LASTING_NS)
+        yield from ((begin_ns, end_ns) for begin_ns, end_ns in merged(close_pairs) if end_ns - begin_ns >= LASTING_NS)
+
+
+def _failed_within(period: Period, calls: Iterable[Call]) -> list[Call]:
+    begin_ns, end_ns = period
+    return [call for call in calls if call.type != "ok" and begin_ns <= call.call_ns <= end_ns]
+
+
+def _troubles(case: Case) -> Iterator[_Trouble]:
+    for fault in Recording(case).faults:
+        if fault.kind != "surge":
+            yield _Trouble(_period_of(case, fault), _victims(case, fault), fault.kind)
+    for row in notes(case, "exit"):
+        process = row.targets[0]
+        starts_ns = (downtime.up_ns for downtime in restarts(case, process) if downtime.up_ns > row.time_ns)
+        yield _Trouble((row.time_ns, min(starts_ns, default=case.ended_ns)), frozenset({node_of(process)}), row.kind)
+    for node in case.roster.names:
+        if damage := lasting_damage(case, node, case.ended_ns):
+            yield _Trouble((damage.begin_ns, case.ended_ns), frozenset({node}), damage.kind)
+    yield from _removals(case)
+
+
+def _removals(case: Case) -> Iterator[_Trouble]:
+    """A node that one verification lists as removed may have been so from the previous one until the next."""
+    rows = [row for row in verifications(case) if "took_ns" in row.evidence]
+    times_ns = [case.started_ns, *(row.time_ns for row in rows), case.ended_ns]
+    for row, previous_ns, next_ns in zip(rows, times_ns, times_ns[2:], strict=False):
+        if removed := row.evidence.get("removed"):
+            yield _Trouble((previous_ns, next_ns), frozenset(removed), row.kind)
+
+
+def _period_of(case: Case, fault: InjectedFault) -> Period:
+    end_ns = fault.end_ns
+    if fault.kind == "withhold":  # after its window, new connections work
+        window_ns = int(fault_params(case.plan.faults[fault.index])["window_ns"])
+        end_ns = min(end_ns, fault.start_ns + window_ns)
+    return case.started_ns + fault.start_ns, case.started_ns + end_ns
+
+
+def _victims(case: Case, fault: InjectedFault) -> frozenset[str]:
+    """Of a partition, all nodes outside its largest side."""
+    everyone = frozenset(case.roster.names)
+    if fault.kind != "partition":
+        return frozenset(map(node_of, fault.nodes)) or everyone
+    sides = [frozenset(group) for group in fault.groups or [fault.nodes]]
+    sides.append(everyone.difference(*sides))
+    return everyone - max(sides, key=len)
+
+
+def _serving(case: Case, period: Period) -> list[str]:
+    """The nodes that served in both halves of the period. Two leaders in turn do not."""
+    begin_ns, end_ns = period
+    middle_ns = (begin_ns + end_ns) // 2
+    served = [call for call in case.calls if call.type == "ok"]
+    early = {call.node for call in served if begin_ns <= call.call_ns < middle_ns}
+    late = {call.node for call in served if middle_ns <= call.call_ns < end_ns}
+    return [node for number, node in enumerate(case.roster.names) if number in early & late]
+
+
+def _warning(case: Case, what: str, period: Period, although: str, calls: Sequence[Call]) -> Excuse:
+    begin_ns, end_ns = (time_ns - case.started_ns for time_ns in period)
+    active = (fault for fault in Recording(case).faults if fault.start_ns < end_ns and fault.end_ns > begin_ns)
+    longest = max(active, key=lambda fault: min(fault.end_ns, end_ns) - max(fault.start_ns, begin_ns), default=None)
+    during = f"during {longest.label}" if longest else "without a fault"
+    [(error, _)] = Counter(call.error or "no answer" for call in _failed_within(period, calls)).most_common(1)
+    text = (
+        f"{what} for {(end_ns - begin_ns) / SECOND:.0f} s from {seconds(begin_ns)}, {during}, although {although}; "
+        f"most attempts ended in `{error}`"
+    )
+    return notable(RULE, text, symptom=f"{masked(what)} {during}")
