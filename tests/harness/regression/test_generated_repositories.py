@@ -1,5 +1,6 @@
 """In any clone, the gate sees a whole branch or finds no base, checks out the right files, and changes no byte."""
 
+import os
 from random import Random
 
 import pytest
@@ -49,7 +50,7 @@ class Generated:
 
     def _server(self):
         server = new_repository(self.home / "server")
-        commit(server, {"src/code": "ancient\n", "manual/page": "text\n", "README": ""})
+        commit(server, {"src/code": "ancient\n", "src/constant": "1", "manual/page": "text\n", "README": ""})
         git(server, "branch", "--move", self.main)
         has_stale_master = self.main != "master" and self.chance()
         if has_stale_master:
@@ -87,7 +88,7 @@ class Generated:
         for name in ("README", "notes", "src/untracked", "src/code"):
             if self.chance():
                 (clone.top / name).write_text("edited\n")
-        (clone.top / "src/code").touch()  # `git diff` would now update the index
+        os.utime(clone.top / "src/constant", (1, 1))  # `git diff` would now update the index
         return clone
 
     def environment(self):
