@@ -19,7 +19,7 @@ def public_members(owner: type) -> set[str]:
     """Methods, properties, fields, and the attributes that methods assign. Those of other projects' classes are left out."""
     names = set()
     for base in owner.__mro__:
-        if not base.__module__.startswith(("harness", "nemesis")):
+        if not base.__module__.startswith(("harness", "nemesis", "paxos_impl")):
             continue
         names.update(vars(base), inspect.get_annotations(base))
         for node in ast.walk(ast.parse(inspect.getsource(base))):
