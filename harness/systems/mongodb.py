@@ -19,7 +19,8 @@ class MongoDB(System):
     log_events = {"elected": "Transition to primary complete"}  # noqa: RUF012
 
     def command(self, node, cluster):
-        return ["mongod", "--replSet=rs", "--bind_ip_all", "--dbpath=.", "--wiredTigerCacheSizeGB=0.25", "--quiet"]
+        address = f"--bind_ip={node.address}"  # without /dev/net/tun, the nodes share their ports
+        return ["mongod", "--replSet=rs", address, "--dbpath=.", "--wiredTigerCacheSizeGB=0.25", "--quiet"]
 
     def setup(self, cluster):
         members = [{"_id": node.number, "host": node.address} for node in cluster.nodes]

@@ -44,8 +44,10 @@ def serve(own: str, journal: str, *others: str) -> None:
     partners = [f"{peer}:{PEERS}" for peer in others if peer != own and peer not in flags]
     # The library truncates its journal after each snapshot, so that must be stored too.
     files = {} if "--memory" in flags else {"journalFile": journal, "fullDumpFile": f"{journal}.snapshot"}
+    address = f"{own}:{PEERS}"
+    conf = SyncObjConf(bindAddress=address, appendEntriesUseBatch=False, **files)
     store = Store()
-    SyncObj(f"{own}:{PEERS}", partners, SyncObjConf(appendEntriesUseBatch=False, **files), consumers=[store])
+    SyncObj(address, partners, conf, consumers=[store])
 
     class Handler(socketserver.StreamRequestHandler):
         def handle(self) -> None:

@@ -63,6 +63,7 @@ class RabbitMQ(System):
             "RABBITMQ_NODENAME": f"rabbit@{node.name}",
             "RABBITMQ_MNESIA_BASE": str(node.folder / "mnesia"),
             "RABBITMQ_LOGS": "-",
+            "RABBITMQ_LOG_BASE": "/tmp",  # for the upgrade log; an ordinary user cannot write to /var/log
             "RABBITMQ_CONFIG_FILE": str(node.folder / "rabbitmq.conf"),
             "RABBITMQ_ENABLED_PLUGINS_FILE": str(node.folder / "enabled_plugins"),
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-setcookie torture +S 1:1 +sbwt none -kernel net_ticktime 5",
