@@ -22,6 +22,7 @@ TORTURE_ROLES := --duration 25s
 TORTURE_SIMULATE := --for 25s $(if $(filter Linux,$(shell uname -s)),--lockstep 5)
 TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk=17 openjdk
 SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
+STARTS := tests/harness/systems/test_bundled_starts.py
 # Rates depend on the machine, so `make nightly` measures the search beside that of version 0.2.
 EARLIER_SEARCH := 4b189b24
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
@@ -118,11 +119,12 @@ test-toolchains: set-up ## run the tests that depend on the version of Python, G
 
 nightly: export CI := true
 nightly: export NIGHTLY := true
-nightly: set-up ## test other packages, toolchains and servers, find every planted bug, survive 200 accidents, and simulate 116,000 runs (hours)
+nightly: set-up ## start every bundled system, test other packages and toolchains, find every planted bug, survive 200 accidents, and simulate 116,000 runs (hours)
 	@.ci/install-programs --nightly
-	@$(BIN)/pip install --quiet --disable-pip-version-check kazoo
+	@$(BIN)/python .ci/install-clients
+	@$(BIN)/pytest -q -m nightly $(STARTS)
 	@$(MAKE) --no-print-directory test-oldest test-newest test-toolchains
-	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly
+	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly --ignore $(STARTS)
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)
 	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 2
 	@$(BIN)/python -m benchmarks.search findings etcd-paused-leader etcd-compaction-crash --trials 3 --limit 600

@@ -18,6 +18,7 @@ ALWAYS_ALLOWED = [
     ("test_compare.py", "no git repository"),
     ("test_digest.py", "no other interpreter|lacks what the simulator needs"),
     ("test_cpython.py", "CPython's tests are not installed"),
+    ("test_bundled_starts.py.*rabbitmq-boxes", "its own Erlang port mapper"),
     # A case that does not apply
     ("test_crashes_and_output.py", "boxes refuse no call"),
     # Programs that .ci/install-programs does not install
@@ -27,8 +28,6 @@ ALWAYS_ALLOWED = [
     ("test_tables.py", "needs rustc"),
     ("test_stacks.py", "rustc is not installed"),
     ("test_unpacking.py", "skopeo is not installed"),
-    ("test_bundled_deployments.py", "and the packages"),
-    (r"replays_exactly\[(?!(etcd|zookeeper|nats|redis|beanstalkd|gearmand|raft_kv)\])", "install"),
 ]
 ALLOWED_EXCEPT_NIGHTLY = [
     ("test_databases.py", "etcd is not installed"),

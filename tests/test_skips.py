@@ -44,4 +44,5 @@ def test_nightly_must_run_the_servers_that_it_installs(monkeypatch):
     monkeypatch.setenv("NIGHTLY", "true")
     assert not is_allowed("test_databases.py::test", "etcd is not installed")
     assert not is_allowed(f"{replay}[etcd]", "apt install etcd-server")
-    assert is_allowed(f"{replay}[antietcd]", "npm install --global antietcd")
+    starts = "test_bundled_starts.py::test_bundled_system_starts_and_serves"
+    assert not is_allowed(f"{starts}[root-newcomer-boxes]", "install it: apt install newcomer")
