@@ -99,7 +99,13 @@ def read_plans(path: Path, asked: PlanOptions | None = None) -> list[Plan]:
         ) from error
     if not lines:
         raise UserError(f"{path} holds no plan; generate plans with `torture gate --draw-plans`")
-    return [complete_plan(line, f"{path}, line {number}", asked) for number, line in enumerate(lines, 1)]
+    return [_read_plan(line, f"{path}, line {number}", asked) for number, line in enumerate(lines, 1)]
+
+
+def _read_plan(line: bytes, where: str, asked: PlanOptions | None) -> Plan:
+    """A plan of an earlier release must hit the same nodes as when its baseline was measured."""
+    plan = complete_plan(line, where, asked)
+    return plan if b'"leader_from_logs"' in line else replace(plan, leader_from_logs=False)
 
 
 def hash_of_plans(path: Path) -> str:

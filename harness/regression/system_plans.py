@@ -45,6 +45,7 @@ def system_plan(seed: int, nodes: int, duration_ns: int) -> dict[str, Any]:
         "seed": seed,
         "duration": f"{duration_ms}ms",
         "final_power_cut": False,
+        "leader_from_logs": True,
         "workload": {"rate": RATE, "pinned": True},  # unpinned, recovery would measure how long clients block
         "faults": [fault],
     }

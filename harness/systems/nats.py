@@ -39,7 +39,7 @@ class Nats(System):
     missing = "apt install nats-server"
     version_command = ("nats-server", "--version")
     start_timeout_s = 60.0
-    log_events: ClassVar[dict[str, str]] = {"elected": r"JetStream cluster new .*leader"}
+    log_events: ClassVar[dict[str, str]] = {"elected": r"JetStream cluster new stream leader for"}
     actions = ("large_writes", "step_down")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"sync": ("usual", "always"), "reads": ("leader", "confirmed")}
     """``sync=always`` syncs each write, instead of every two minutes.

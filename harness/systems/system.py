@@ -357,8 +357,8 @@ class System:
         return None
 
     def leader(self, cluster: Cluster) -> str | Collection[str] | None:
-        """Return the leader's name, or a list of names if each shard has its own leader. Without this method, faults
-        that target the leader hit a random node.
+        """Return the leader's name, or a list of names if each shard has its own leader. Without this method, the node
+        that last logged the event ``elected`` counts as the leader.
         """
         return None
 

@@ -5,7 +5,6 @@ names. A failover is a note with a new node. Without such notes, it is another n
 ``elected``. Without that too, ``write_stalls.py`` infers failovers from the history.
 """
 
-import re
 import statistics
 from bisect import bisect_left
 from collections.abc import Sequence
@@ -17,17 +16,13 @@ from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.runs.record.results import CheckResult, Coverage, Verdict
 from harness.runs.record.rows import NO_NODE, UNPLANNED, FaultEvent
+from nemesis.elections import winner_events
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 
 NAME = "failover"
 ABOUT = "The faults made another node take over from the leader."
 NO_FAILOVER = "no failover happened"
-_ELECTED = re.compile(
-    r"(?i)(.*[ _-])?(?<!not.)(?<!lost.)(elected|promoted)"
-    r"|((became|become|new|is|now)[ _-]?)?(leader|primary|master)"
-)
-"""The name of a log event that only a new leader logs, unlike `election started` or `leader lost`."""
 
 
 def check(case: Case) -> CheckResult | None:
@@ -55,7 +50,7 @@ def _changes(case: Case, leaders: Sequence[FaultEvent]) -> list[tuple[FaultEvent
 
 
 def _election_events(case: Case) -> dict[str, str]:
-    return {name: pattern for name, pattern in declared(case).log_events.items() if _ELECTED.fullmatch(name)}
+    return winner_events(declared(case).log_events)
 
 
 def _logged_leaders(case: Case) -> list[FaultEvent]:
