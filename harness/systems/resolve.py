@@ -26,12 +26,16 @@ def system_title(plan: Plan) -> str:
 def system_used(plan: Plan) -> SystemUsed:
     """Return the plan's system. If its workload file is missing, look in the directory where the plan was made."""
     used = named_system(plan)
-    name, _, _ = used.workload.partition("@")
+    name, at, options = used.workload.partition("@")
+    return msgspec.structs.replace(used, workload=located_name(name, plan) + at + options)
+
+
+def located_name(name: str, plan: Plan) -> str:
+    """The name of a workload or a model. A file that is missing here gets its path from where the plan was made."""
     if not is_own_file(name) or file_of(name).exists():
-        return used
+        return name
     _, _, class_name = name.rpartition(".py")  # with its colon, or empty
-    options = used.workload.removeprefix(name)
-    return msgspec.structs.replace(used, workload=f"{located(file_of(name), used)}{class_name}{options}")
+    return f"{located(file_of(name), named_system(plan))}{class_name}"
 
 
 def system_of(plan: Plan) -> System:

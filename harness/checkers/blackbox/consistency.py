@@ -13,6 +13,7 @@ from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.recorded.linearizable import check_history
 from harness.consistency_levels import WEAK
 from harness.runs.record.results import CheckResult, Verdict
+from harness.systems.resolve import located_name
 
 
 def check(case: Case) -> CheckResult | None:
@@ -23,7 +24,8 @@ def check(case: Case) -> CheckResult | None:
         return None
     history = history_of(case.operations)
     history.final_from = final_reads_ns(case)
-    result = check_history(case, history, make_model(workload["model"], workload["init"], workload.get("level")))
+    model = located_name(workload["model"], case.plan)
+    result = check_history(case, history, make_model(model, workload["init"], workload.get("level")))
     if result.verdict is Verdict.FAIL:
         return result
     must_converge = workload.get("must_converge", workload.get("level") in WEAK)

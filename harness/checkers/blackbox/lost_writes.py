@@ -33,6 +33,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
+from harness.own_files import is_own_file
 from harness.runs.record.availability import READS
 from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
 
@@ -56,9 +57,11 @@ def check(case: Case) -> CheckResult | None:
     if since_ns is None or not last_reads(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)
     functions = {call.f for call in case.calls}
+    final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
+    if _has_own_operations(case):
+        return _result(case, [], BY_MODEL, Coverage(0, 0, UNIT, why=BY_MODEL), len(final_ops))
     if "enqueue" in functions:
         return lost_from_queues.check(case, since_ns, NAME, ABOUT)
-    final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
     if "txn" in functions:
         violations, coverage = lost_transactions.find_lost(case.calls, final_ops)
         return _result(case, violations, "the final reads show no lost transaction", coverage, len(final_ops))
@@ -73,6 +76,12 @@ def check(case: Case) -> CheckResult | None:
     if not any(written_value(call) is not None for call in case.calls):
         return _left_to_model(case, final_ops)
     return _check_values(case, final_ops, since_ns)
+
+
+def _has_own_operations(case: Case) -> bool:
+    """With a user's workload and model, a name such as `add` or `transfer` may mean anything."""
+    is_register = all(call.f in ("read", "write", "cas") for call in case.calls)
+    return is_own_file(note(case, "workload").get("model", "")) and not is_register
 
 
 def _final_reads_ns(case: Case) -> int | None:

@@ -54,3 +54,12 @@ def test_counter_is_left_to_its_model_and_not_counted_as_checked(tmp_path, total
     assert durability.coverage.checked == 0
     assert durability.verdict is not Verdict.PASS
     assert run.results().verdict is verdict
+
+
+@pytest.mark.parametrize(("model", "is_lost"), [("set", True), ("cart.py:Cart", False)])
+def test_users_model_decides_what_its_operations_mean(tmp_path, model, is_lost):
+    run = Run(tmp_path, model=model)
+    run.op(1, "n1", "add", "milk")
+    run.op(2, "n1", "add", "tea")  # a cart with room for one item
+    run.op(22, "n1", "read", result=["tea"])
+    assert bool(lost_writes.check(run.case()).violations) == is_lost
