@@ -8,7 +8,7 @@ from harness.paxos.gate.figures import figures_from
 from harness.paxos.gate.revision import Revision
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import Check, Checked, Failed
-from harness.regression.decision import compare_virtual
+from harness.regression.decision import compare_virtual, with_noise_marked
 from harness.regression.gate import BASELINE, PLANS, SALT_SEED_STEP, hash_of_plans, read_baseline
 from harness.regression.result import Comparison, Finding
 from harness.runs.record.figures import Figures, pooled
@@ -57,7 +57,7 @@ class RecoveryStage:
             self._measure(order[tried:plans], until, at_least=plans if is_suspicious else 0)
             tried = len(self._head)
         if self.comparison is not None and len(self._head) < len(self._plans):
-            self.comparison = replace(self.comparison, findings=tuple(map(_within_budget, self.comparison.findings)))
+            self.comparison = replace(self.comparison, findings=tuple(map(with_noise_marked, self.comparison.findings)))
 
     def _measure(self, indexes: Sequence[int], until: float, at_least: int) -> None:
         session = self._session
@@ -106,10 +106,3 @@ def _figures(outcomes: Outcomes, *, with_unstarted: bool = True) -> Figures | No
 
 def _looks_worse(finding: Finding) -> bool:
     return finding.interval is not None and finding.interval.ratio > 1 + finding.interval.floor
-
-
-def _within_budget(finding: Finding) -> Finding:
-    """A wide interval around a harmless value comes from the short budget. Its sentence still says what is not ruled out."""
-    if finding.decision == "unknown" and finding.interval is not None and not _looks_worse(finding):
-        return replace(finding, decision="same")
-    return finding

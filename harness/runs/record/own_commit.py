@@ -34,7 +34,9 @@ def own_commit() -> str:
     with suppress(OSError, subprocess.TimeoutExpired):
         top = _git("rev-parse", "--show-toplevel")
         if top and Path(top).resolve() == PACKAGE_ROOT:
-            return _git("describe", "--always", "--dirty")
+            # `git describe --dirty` would rewrite the index.
+            edits = _git("--no-optional-locks", "status", "--porcelain", "--untracked-files=no")
+            return _git("describe", "--always") + ("-dirty" if edits else "")
     try:
         source = metadata.distribution("paxos-torture").read_text("direct_url.json")
         return str(msgspec.json.decode(source or "{}").get("vcs_info", {}).get("commit_id", ""))[:12]

@@ -70,7 +70,9 @@ def test_unexpected_exit_is_recorded_with_the_last_output(start: Start, notes: l
 
     run = start(system=Failing())
     run.world._wait(lambda: bool(notes), 60)
-    assert notes == [("exit", ("n1",), {"code": 3, "said": "no such option"})]
+    [(kind, nodes, evidence)] = notes
+    assert evidence.pop("disk_errors", 0) == 0  # only simulated disks count them
+    assert (kind, nodes, evidence) == ("exit", ("n1",), {"code": 3, "said": "no such option"})
 
 
 def test_bug_line_is_found_above_a_stack_trace(start: Start, notes: list[Any]) -> None:
