@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from paxos_impl.process.tcp.client_network import connect
     from paxos_impl.process.tcp.server import serve
     from paxos_impl.settings import Settings
-    from paxos_impl.state_machine import StateMachine
+    from paxos_impl.state_machine import StateMachine, read_only
 
 __all__ = [
     "CallError",
@@ -61,6 +61,7 @@ __all__ = [
     "SetupError",
     "StateMachine",
     "connect",
+    "read_only",
     "serve",
 ]
 _MODULES = {
@@ -77,6 +78,7 @@ _MODULES = {
     "SetupError": "errors",
     "StateMachine": "state_machine",
     "connect": "process.tcp.client_network",
+    "read_only": "state_machine",
     "serve": "process.tcp.server",
 }
 

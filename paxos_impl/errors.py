@@ -25,9 +25,14 @@ class OutcomeUnknown(CallError):
 
 
 class CommandFailed(CallError):
-    """The command was executed, but ``apply`` raised an exception or returned a result that cannot be sent."""
+    """The command was executed, but it raised an exception or returned a result that cannot be sent.
+
+    If the client knows the command's annotated method, this is also an instance of the class that was raised.
+    """
 
     may_have_happened = True
+    exception_name: str | None = None
+    """The name of the class that the command raised, such as "KeyError"."""
 
 
 class SetupError(PaxosError):

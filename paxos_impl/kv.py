@@ -89,7 +89,8 @@ class KeyValueStore(MultiOps, StateMachine):
     """A state machine whose keys and values are strings of up to 65,536 bytes.
 
     Its commands are ``("read", key)``, ``("write", key, value)``, ``("cas", key, expected, value)``,
-    ``("append", key, value)``, ``("delete", key)`` and ``("multi", guard, then, otherwise)``.
+    ``("append", key, value)``, ``("delete", key)`` and ``("multi", guard, then, otherwise)``. In a cluster, a key that is
+    missing or deleted reads as None, and an ``append`` to a list of 1,000 values fails.
     """
 
     def __init__(self) -> None:

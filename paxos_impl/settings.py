@@ -7,10 +7,12 @@ from typing import Any
 
 from paxos_impl import defaults
 from paxos_impl.agent import Config
-from paxos_impl.calls import CallApplier, CallRequests, StateMachineError, make_store
 from paxos_impl.comparing import ComparingLearner
 from paxos_impl.errors import SetupError
+from paxos_impl.library.calls import CallApplier, CallReads, CallRequests
+from paxos_impl.library.stores import StateMachineError, make_store
 from paxos_impl.parts import CORRECT, Parts
+from paxos_impl.proposing.reads import BY_INDEX, IN_LOG
 from paxos_impl.state_machine import StateMachine
 
 NODES_MAX = 15
@@ -74,6 +76,7 @@ def make_configs(nodes: int, separate_roles: bool, settings: Settings) -> list[C
             retransmit_ns=settings.retransmit_ns,
             snapshot_every=settings.snapshot_every,
             by_decree=not separate_roles,
+            reads=IN_LOG if separate_roles else BY_INDEX,
             founded=True,
         )
         for agent, role in enumerate(roles)
@@ -91,5 +94,5 @@ def make_parts(machine: Callable[[], StateMachine]) -> Parts:
     except StateMachineError as error:
         raise SetupError(str(error)) from error.__cause__
     return dataclasses.replace(
-        CORRECT, store=store, requests=CallRequests, applier=CallApplier, learner=ComparingLearner
+        CORRECT, store=store, requests=CallRequests, read_only=CallReads, applier=CallApplier, learner=ComparingLearner
     )

@@ -8,9 +8,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Protocol, Self
 
 from paxos_impl import defaults
-from paxos_impl.calls import CALL, UNENCODABLE, decode, encode, problem_with_call
 from paxos_impl.client import ClientConfig, ClientSession, Finished
-from paxos_impl.errors import CallError, CommandFailed, NotExecuted, OutcomeUnknown, SetupError
+from paxos_impl.errors import CallError, NotExecuted, OutcomeUnknown, SetupError
+from paxos_impl.library.call_codec import CallCodec
+from paxos_impl.library.calls import CALL, UNENCODABLE, encode, problem_with_call
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage, Reply
 from paxos_impl.process.network import Network
 
@@ -137,9 +138,7 @@ class Client:
 
     def _result_of(self, finished: Finished) -> Any:
         if finished.type == "ok":
-            if finished.result[0] is None:
-                return CommandFailed(finished.result[1])
-            return decode(finished.result[0])
+            return CallCodec().decode("the command", finished.result)
         reason = finished.error
         if finished.node == NO_NODE and not self._is_closed:
             trouble = self._network.trouble() or "is a majority of the nodes running?"

@@ -62,6 +62,10 @@ class Reads(Component):
         """
         if self.config.reads == IN_LOG or command.f != "read":
             return False
+        return self.follows_nothing(command)
+
+    def follows_nothing(self, command: Command) -> bool:
+        """Its client has no command in progress, except perhaps a read that it has given up."""
         waiting = self.waiting.get(command.client)
         latest = self.requests.in_progress.get(command.client)
         return latest is None or (waiting is not None and waiting.command.seq == latest)

@@ -20,6 +20,8 @@ FORBIDDEN = {
 OUTSIDERS = {"harness", "nemesis", "reports"}
 TOOLING = {"mutants/registry.py": {"pathlib"}}
 """Modules no agent imports, and what they may use to find and load files."""
+PASSIVE = {"library/values.py": {"datetime", "uuid"}, "library/failures.py": {"signal"}}
+"""Imports that serve only to recognise a user's values and signal handlers."""
 
 MODULES = sorted(path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in HOSTED)
 
@@ -43,7 +45,8 @@ def test_protocol_code_imports_no_clock_randomness_or_io(path: Path) -> None:
     text = path.read_text().replace("from io import BytesIO\n", "")  # memory, not a file
     tree = ast.parse(text)
     allowed = TOOLING.get(str(path.relative_to(PACKAGE)), set())
-    assert not imported(tree) & (FORBIDDEN - allowed)
+    passive = PASSIVE.get(str(path.relative_to(PACKAGE)), set())
+    assert not imported(tree) & (FORBIDDEN - allowed - passive)
     assert not imported(tree) & (OUTSIDERS | {"process"})
     if not allowed:
         called = {

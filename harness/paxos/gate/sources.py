@@ -19,7 +19,7 @@ REAL_PROCESSES = (
     "harness/backends/ipc/",
     "harness/paxos/backends/processes/",
 )
-LIBRARY = ("paxos_impl/process/", "paxos_impl/calls.py", "paxos_impl/comparing.py", "paxos_impl/settings.py")
+LIBRARY = ("paxos_impl/process/", "paxos_impl/library/", "paxos_impl/comparing.py", "paxos_impl/settings.py")
 """What the library's TCP server has besides the protocol."""
 
 

@@ -1,0 +1,133 @@
+"""Annotation: converts decoded values to an annotated type, and refuses to lose anything on the way."""
+
+import reprlib
+from collections.abc import Iterable, Iterator
+from typing import Any, get_type_hints
+
+import msgspec
+from msgspec import inspect as types
+
+from paxos_impl.errors import SetupError
+from paxos_impl.library.values import pack, unpack
+
+_RECORDS = (types.DataclassType, types.StructType, types.TypedDictType)
+_EXACT = (str, int, float, bool, bytes, type(None))
+_SUPPORTED = "use dict, list, tuple, set, a dataclass, an enum, Decimal, UUID, a date or a built-in scalar"
+
+
+def hints_of(owner: Any, name: str) -> dict[str, Any]:
+    """The evaluated annotations of a class or a function. Raises SetupError."""
+    try:
+        return get_type_hints(owner, include_extras=True)
+    except Exception as error:
+        raise SetupError(
+            f"cannot evaluate the annotations of {name}: {error}; define or import these types at the top of the module"
+        ) from error
+
+
+class Annotation:
+    def __init__(self, hint: Any, name: str) -> None:
+        """Raises SetupError if values of this type cannot be stored."""
+        self.hint = hint
+        self.name = name
+        try:
+            msgspec.msgpack.Decoder(hint)
+            self._type = types.type_info(hint)
+        except Exception as error:
+            raise SetupError(f"{name} has a type that cannot be stored: {error}") from error
+        parts = _all_parts(self._type)
+        custom = [part.cls for part in parts if isinstance(part, types.CustomType)]
+        for kind in custom:
+            if kind is not object:
+                kind_name = getattr(kind, "__name__", kind)
+                raise SetupError(f"{name} uses the type {kind_name}, which cannot be stored; {_SUPPORTED}")
+        self.is_vague = bool(custom) or any(isinstance(part, types.AnyType) for part in parts)
+        """Some part has no stated type, so only plain values come back from there."""
+        self.records = [part.cls for part in parts if isinstance(part, _RECORDS)]
+        self._exact = hint if hint in _EXACT else None
+
+    def convert(self, decoded: Any) -> Any:
+        """Raises ValueError if the value does not fit."""
+        if type(decoded) is self._exact:
+            return decoded
+        try:
+            value = msgspec.convert(decoded, self.hint, builtin_types=(bytes, bytearray))
+            if self.records:
+                _refuse_unknown_fields(decoded, self._type)
+        except (msgspec.ValidationError, OverflowError) as error:
+            raise ValueError(f"{self.name} does not fit its annotation: {error}") from None
+        return value
+
+    def check_round_trip(self, value: Any) -> Any:
+        """Return the value as it would come back. Raises ValueError if that differs."""
+        packed = pack(value)
+        copy = self.convert(unpack(packed))
+        if copy != value and repr(copy) != repr(value):  # NaN differs from itself
+            raise ValueError(
+                f"{self.name} is {reprlib.repr(value)}, but would arrive as {reprlib.repr(copy)}; annotate its exact type"
+            )
+        return copy
+
+
+def _all_parts(root: types.Type) -> list[types.Type]:
+    """The types inside a type, which may be recursive."""
+    found = [root]
+    for part in found:
+        for inner in _direct_parts(part):
+            if not any(inner is known for known in found):
+                found.append(inner)
+    return found
+
+
+def _direct_parts(kind: types.Type) -> Iterator[types.Type]:
+    for name in ("type", "item_type", "key_type", "value_type"):
+        if hasattr(kind, name):
+            yield getattr(kind, name)
+    yield from getattr(kind, "types", ())
+    yield from getattr(kind, "item_types", ())
+    yield from (field.type for field in getattr(kind, "fields", ()))
+
+
+def _refuse_unknown_fields(decoded: Any, kind: types.Type) -> None:
+    """msgspec ignores a field that the class lacks. That would drop the data of a subclass, or of older code."""
+    for inner, inner_kind in _contents(decoded, kind):
+        if isinstance(inner, (dict, list, tuple)):
+            _refuse_unknown_fields(inner, inner_kind)
+
+
+def _contents(decoded: Any, kind: types.Type) -> Iterable[tuple[Any, types.Type]]:
+    """The values in a decoded container, with their types. A type of another shape has none."""
+    if isinstance(kind, (types.UnionType, types.Metadata)):
+        return [(decoded, part) for part in _direct_parts(kind)]
+    is_array_like = getattr(kind, "array_like", False)
+    if isinstance(decoded, dict):
+        if isinstance(kind, _RECORDS) and not is_array_like:
+            return _fields(decoded, kind)
+        if isinstance(kind, types.DictType):
+            return [(key, kind.key_type) for key in decoded] + [(item, kind.value_type) for item in decoded.values()]
+    elif isinstance(decoded, (list, tuple)):
+        if isinstance(kind, types.CollectionType):
+            return [(item, kind.item_type) for item in decoded]
+        if isinstance(kind, (types.TupleType, types.NamedTupleType)):
+            return zip(decoded, _direct_parts(kind), strict=False)
+        if is_array_like:
+            return _fields(_by_name(decoded, kind), kind)
+    return ()
+
+
+def _by_name(items: Iterable[Any], struct: Any) -> dict[Any, Any]:
+    names = [struct.tag_field] if struct.tag_field else []
+    names += [field.encode_name for field in struct.fields]
+    return {names[place] if place < len(names) else place: item for place, item in enumerate(items)}
+
+
+def _fields(decoded: dict[Any, Any], record: Any) -> list[tuple[Any, types.Type]]:
+    tag_field = getattr(record, "tag_field", None)
+    if tag_field and decoded.get(tag_field, record.tag) != record.tag:
+        return []  # another member of a union
+    found = [(decoded[field.encode_name], field.type) for field in record.fields if field.encode_name in decoded]
+    if len(found) + (tag_field in decoded) < len(decoded):
+        known = {tag_field, *(field.encode_name for field in record.fields)}
+        unknown = next(name for name in decoded if name not in known)
+        raise msgspec.ValidationError(f"{record.cls.__name__} has no field {unknown!r}, so its value would be lost")
+    return found

@@ -1,0 +1,75 @@
+"""CallCodec: a client's side of a call. It encodes the arguments, and decodes the result or the exception."""
+
+import inspect
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from paxos_impl.errors import CommandFailed, NotExecuted
+from paxos_impl.library.calls import encode, problem_with_call
+from paxos_impl.library.failures import error_of
+from paxos_impl.library.methods import Method, commands_of, method_of, no_such_command, pack_arguments
+from paxos_impl.library.stores import class_of
+from paxos_impl.library.values import unpack
+from paxos_impl.state_machine import StateMachine, has_typed_commands
+
+Operation = str | Callable[..., Any]
+"""The name of a command, or its method, such as ``Ledger.deposit``."""
+
+
+class CallCodec:
+    def __init__(self, machine: Callable[[], StateMachine] | None = None) -> None:
+        """Without ``machine``, only calls that name a method are typed. Raises SetupError."""
+        self._class = StateMachine if machine is None else class_of(machine)
+        self._commands = commands_of(self._class) if has_typed_commands(self._class) else {}
+
+    def encode(
+        self, operation: Operation, args: Sequence[Any], kwargs: Mapping[str, Any] | None = None
+    ) -> tuple[str, bytes]:
+        """The name of the command, and its arguments. Raises NotExecuted."""
+        name: Any = operation
+        try:
+            if type(operation) is str and not self._commands and not kwargs:
+                arguments = encode(args)
+            else:
+                name, arguments = self._encode_typed(operation, args, kwargs or {})
+            problem = problem_with_call(name, arguments)
+        except Exception as error:
+            problem = str(error) if type(error) is ValueError else f"its arguments cannot be encoded: {error}"
+        if problem is not None:
+            raise NotExecuted(f"the command was not executed: {problem}")
+        return name, arguments
+
+    def decode(self, operation: Operation, result: list[Any]) -> Any:
+        """What the command returned, or its ``CallError``."""
+        try:
+            method = None if type(operation) is str and not self._commands else self._method(operation)
+            encoded = result[0]
+            if encoded is None:
+                return error_of(result, self._module_of(method))
+            decoded = unpack(encoded)
+            return decoded if method is None else method.result.convert(decoded)
+        except Exception as error:
+            name = getattr(operation, "__name__", operation)
+            return CommandFailed(f"{name!r} was executed, but its result cannot be decoded: {error}")
+
+    def _encode_typed(self, operation: Operation, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[Any, bytes]:
+        name: Any = operation.__name__ if inspect.isfunction(operation) else operation
+        if self._commands and name not in self._commands:
+            raise ValueError(no_such_command(self._class.__name__, name, self._commands))
+        if method := self._method(operation):
+            return name, method.encode_arguments(args, kwargs)
+        if not kwargs:
+            return name, encode(args)
+        if not has_typed_commands(self._class):
+            raise ValueError(f"{self._class.__name__}.apply takes no arguments by name")
+        return name, pack_arguments(args, kwargs)
+
+    def _method(self, operation: Operation) -> Method | None:
+        if isinstance(operation, str):
+            return self._commands.get(operation)
+        if inspect.isfunction(operation) and has_typed_commands(self._class):
+            return self._commands.get(operation.__name__) or method_of(operation)
+        return None
+
+    def _module_of(self, method: Method | None) -> str | None:
+        return None if method is None else method.function.__module__
