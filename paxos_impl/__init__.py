@@ -24,9 +24,10 @@ Three steps still grow with the state: loading a snapshot (about 1 s per million
 (0.2 s at 1.4 million keys), and scanning the votes for a Prepare (0.1 s for 300,000).
 """
 
+import os
+import sys
 from importlib import import_module
-
-from harness._compat import install
+from importlib.util import find_spec
 
 TYPE_CHECKING = False  # importing `typing` would slow down every process that needs only the queues
 if TYPE_CHECKING:
@@ -40,14 +41,16 @@ if TYPE_CHECKING:
         SetupError,
     )
     from paxos_impl.kv import KeyValueStore
-    from paxos_impl.process.client import Client
+    from paxos_impl.process.clients.asynchronous import AsyncClient
+    from paxos_impl.process.clients.blocking import Client
     from paxos_impl.process.cluster import Cluster
-    from paxos_impl.process.tcp.client_network import connect
+    from paxos_impl.process.tcp.connecting import connect, connect_async
     from paxos_impl.process.tcp.server import serve
     from paxos_impl.settings import Settings
     from paxos_impl.state_machine import StateMachine, read_only
 
 __all__ = [
+    "AsyncClient",
     "CallError",
     "Client",
     "Cluster",
@@ -61,12 +64,14 @@ __all__ = [
     "SetupError",
     "StateMachine",
     "connect",
+    "connect_async",
     "read_only",
     "serve",
 ]
 _MODULES = {
+    "AsyncClient": "process.clients.asynchronous",
     "CallError": "errors",
-    "Client": "process.client",
+    "Client": "process.clients.blocking",
     "Cluster": "process.cluster",
     "CommandFailed": "errors",
     "KeyValueStore": "kv",
@@ -77,12 +82,26 @@ _MODULES = {
     "Settings": "settings",
     "SetupError": "errors",
     "StateMachine": "state_machine",
-    "connect": "process.tcp.client_network",
     "read_only": "state_machine",
+    "connect": "process.tcp.connecting",
+    "connect_async": "process.tcp.connecting",
     "serve": "process.tcp.server",
 }
 
-install(__name__)
+
+def _is_harness_ours() -> bool:
+    """A program may have a ``harness`` of its own, which must not even be imported from here."""
+    if "harness" in sys.modules:
+        folders = getattr(sys.modules["harness"], "__path__", None)
+    else:
+        folders = getattr(find_spec("harness"), "submodule_search_locations", None)
+    return any(os.access(f"{folder}/_compat/old_modules.py", os.F_OK) for folder in folders or ())
+
+
+if _is_harness_ours():
+    from harness._compat import install
+
+    install(__name__)
 
 if not TYPE_CHECKING:
 

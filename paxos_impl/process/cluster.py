@@ -1,45 +1,61 @@
 """Cluster: all agents of a cluster as processes of this machine, which talk over queues through a router."""
 
+import atexit
+import multiprocessing.process
 import os
-import queue
+import resource
+import shutil
 import signal
 import socket
 import tempfile
-import threading
+import time
 import weakref
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
+from multiprocessing.connection import wait
 from multiprocessing.context import ForkProcess
 from multiprocessing.process import BaseProcess
+from multiprocessing.util import Finalize
 from pathlib import Path
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 from paxos_impl.agent import Config
 from paxos_impl.errors import NodeFailed, SetupError
-from paxos_impl.ipc.frames import COUNTS, decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.process.agent_process import AgentProcess
-from paxos_impl.process.client import TIMEOUT_S, Client, random_client_address
+from paxos_impl.process.agent_reports import AgentReports, ReportingMonitor
+from paxos_impl.process.clients.blocking import Client
+from paxos_impl.process.clients.pool import TIMEOUT_S
+from paxos_impl.process.descriptors import Descriptor, drop_descriptors, open_descriptors, shared_descriptors
 from paxos_impl.process.identity import DirectoryLock, begin_incarnation, make_directory, open_identity, read_identity
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
-from paxos_impl.process.network import QueueNetwork
+from paxos_impl.process.network import ClientNetwork, QueueClientNetwork, random_client_address
 from paxos_impl.process.router import Router, attach_to_router
 from paxos_impl.settings import Settings, make_configs, make_parts
 from paxos_impl.state_machine import StateMachine
 
+if TYPE_CHECKING:
+    from paxos_impl.process.clients.asynchronous import AsyncClient
+
 _LOCAL_CLUSTER = "local"
+_CLOSED = "the cluster is closed"
 _POLL_S = 0.05
+_STOP_S = 5.0
+"""How long agents get to record their state when the cluster is closed."""
 
-_parents_ends: weakref.WeakSet[SeqQueue | socket.socket] = weakref.WeakSet()
-"""Every child closes these, so that its peers see the end of their queues when the parent dies."""
+_parent_of: weakref.WeakKeyDictionary[BaseProcess, int] = weakref.WeakKeyDictionary()
 
 
-def _enter_child() -> None:
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the parent closes the cluster
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    for end in list(_parents_ends):
-        end.close()
+def _disown_inherited_processes() -> None:
+    """When the child of a plain fork exits, multiprocessing would terminate its parent's agents."""
+    for process, parent in list(_parent_of.items()):
+        if parent != os.getpid():
+            multiprocessing.process._children.discard(process)  # type: ignore[attr-defined]
+
+
+os.register_at_fork(after_in_child=_disown_inherited_processes)
+atexit.register(_disown_inherited_processes)  # for a fork in C
 
 
 class Cluster:
@@ -62,17 +78,18 @@ class Cluster:
         configs = make_configs(nodes, separate_roles, settings or Settings())
         self._parts = make_parts(machine)
         self._configs = {config.names[config.node]: config for config in configs}
-        self._ready: set[tuple[int, int]] = set()
-        """(agent, incarnation) of the agents that have recovered."""
-        self._failures: dict[str, str] = {}
-        self._reports_lock = threading.Lock()
+        self._machine = machine
+        self._owner = os.getpid()
         self.processes: dict[str, BaseProcess] = {}
         """The latest ``multiprocessing.Process`` of each agent, by name."""
         with ExitStack() as cleanup:
             if directory is None:
-                directory = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="paxos-"))
+                directory = tempfile.mkdtemp(prefix="paxos-")
+                # This runs only in this process, and at its exit only after the agents have ended.
+                cleanup.callback(Finalize(self, shutil.rmtree, (directory,), {"ignore_errors": True}, exitpriority=-1))
             self._directory = Path(directory).absolute()
             self._prepare_directories(cleanup)
+            self._shared = shared_descriptors()
             self._start_router(cleanup)
             cleanup.callback(self._kill_all)
             self._start(list(self._configs))
@@ -80,14 +97,20 @@ class Cluster:
 
     def client(self, timeout_s: float = TIMEOUT_S) -> Client:
         """Return a new client. ``timeout_s`` limits each of its commands."""
-        address = random_client_address()
-        proposers = next(iter(self._configs.values())).proposers
-        return Client(
-            _LocalNetwork(Mailbox(self._connect(address, 1), address, 1), proposers, self._trouble), timeout_s
-        )
+        self._check_open()
+        return Client(self._open_network, timeout_s, self._machine)
+
+    def async_client(self, timeout_s: float = TIMEOUT_S) -> "AsyncClient":
+        """Like ``client``, for asyncio."""
+        from paxos_impl.process.clients.asynchronous import AsyncClient  # importing asyncio is slow
+
+        self._check_open()
+        return AsyncClient(self._open_network, timeout_s, self._machine)
 
     def kill(self, name: str) -> None:
         """Kill an agent with SIGKILL."""
+        if os.getpid() != self._owner:
+            raise SetupError("only the process that has created a cluster can kill or restart its agents")
         process = self.processes[self._known(name)]
         process.kill()
         process.join()
@@ -97,24 +120,31 @@ class Cluster:
 
         A replica whose directory was deleted gets the state from the others, and votes again once they have readmitted it.
         """
+        self._check_open()
         self.kill(name)
-        self._read_reports(0)
-        self._failures.pop(name, None)
+        self._reports.forget(name)
         self._start([name])
 
     def close(self) -> None:
-        """Stop all agents. Every command that has returned is already on disk."""
-        self._cleanup.close()
+        """Stop all agents. Every command that has returned is already on disk. In a forked child, do nothing."""
+        if os.getpid() != self._owner:
+            return
+        with self._cleanup:
+            self._reports.read()
+            self._router.kill()  # the agents stop when their queues end
+            until_s = time.monotonic() + _STOP_S
+            for process in self.processes.values():
+                process.join(max(0.0, until_s - time.monotonic()))
+        self._reports.warn()
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
         """Close the cluster. Raises NodeFailed if an agent has stopped on its own, and was not restarted."""
-        self._read_reports(0)
         self.close()
-        if self._failures and error_type is None:
-            raise NodeFailed(self._describe_failures())
+        if self._reports.failures and error_type is None and os.getpid() == self._owner:
+            raise NodeFailed(self._reports.describe_failures())
 
     # -- starting -----------------------------------------------------------------------------------------------------
 
@@ -141,38 +171,66 @@ class Cluster:
         self._control, control_far = SeqQueue.pair()
         self._attach, attach_far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         for end in (self._control, self._attach):
-            _parents_ends.add(end)
             cleanup.callback(end.close)
+        self._reports = AgentReports(self._control, list(self._configs))
+        inherited = open_descriptors()
 
         def route() -> None:
-            _enter_child()
+            self._enter_child(inherited, [control_far.fileno(), attach_far.fileno()])
+            _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+            with suppress(ValueError, OSError):  # it needs a descriptor for each client of any process
+                resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
             Router(control_far, attach_far).run()
 
-        router = ForkProcess(target=route, name="router", daemon=True)
+        router = self._router = ForkProcess(target=route, name="router", daemon=True)
+        _parent_of[router] = self._owner
         with closing(control_far), attach_far:
             router.start()
         cleanup.callback(router.join)
         cleanup.callback(router.kill)
 
+    def _enter_child(self, inherited: set[Descriptor], own: list[int]) -> None:
+        signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the parent closes the cluster
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        self._control.close()
+        self._attach.close()
+        drop_descriptors(inherited, self._shared, own)
+
+    def _open_network(self) -> ClientNetwork:
+        address = random_client_address()
+        proposers = next(iter(self._configs.values())).proposers
+        return QueueClientNetwork(Mailbox(self._connect(address, 1), address, 1), proposers, self._trouble)
+
     def _connect(self, address: int, incarnation: int) -> SeqQueue:
-        """Return a new queue to the router."""
-        if self._attach.fileno() < 0:
-            raise SetupError("the cluster is closed")
-        near, far = SeqQueue.pair()
-        with closing(near):
-            attach_to_router(self._attach, address, incarnation, near)
-        _parents_ends.add(far)
+        """Return a new queue to the router. Raises SetupError."""
+        self._check_open()
+        with ExitStack() as on_failure:
+            try:
+                near, far = SeqQueue.pair()
+                on_failure.callback(far.close)
+                with closing(near):
+                    attach_to_router(self._attach, address, incarnation, near)
+            except ConnectionError as error:
+                raise SetupError(_CLOSED) from error
+            except OSError as error:
+                raise SetupError(f"cannot open a queue to the cluster: {error}") from error
+            on_failure.pop_all()
         return far
+
+    def _check_open(self) -> None:
+        if self._attach.fileno() < 0:
+            raise SetupError(_CLOSED)
 
     def _start(self, names: list[str]) -> None:
         """Start these agents, and wait until they have recovered."""
         starting = {name: self._spawn(self._configs[name]) for name in names}
         for name, process in starting.items():
-            while (process.config.node, process.incarnation) not in self._ready:
+            while (process.config.node, process.incarnation) not in self._reports.ready:
                 has_exited = not process.is_alive()
-                self._read_reports(_POLL_S)
-                if name in self._failures:
-                    raise NodeFailed(self._describe_failures())
+                wait([self._control.fileno()], _POLL_S)
+                self._reports.read()
+                if name in self._reports.failures:
+                    raise NodeFailed(self._reports.describe_failures())
                 if has_exited:
                     raise NodeFailed(f"{name} exited with code {process.exitcode} while starting; see its output above")
 
@@ -185,13 +243,14 @@ class Cluster:
         except OSError as error:
             raise SetupError(f"cannot use the directory {directory}: {error}") from error
         own_end = self._connect(config.node, incarnation)
+        inherited = open_descriptors()
 
         def prepare(mailbox: Mailbox) -> Monitor:
-            _parents_ends.discard(own_end)
-            _enter_child()
-            return _ReportingMonitor(name, mailbox)
+            self._enter_child(inherited, [own_end.fileno()])
+            return ReportingMonitor(name, mailbox)
 
         process = AgentProcess(config, incarnation, directory, own_end, prepare, self._parts)
+        _parent_of[process] = self._owner
         with closing(own_end):
             process.start()
         self.processes[name] = process
@@ -199,32 +258,23 @@ class Cluster:
 
     # -- watching -----------------------------------------------------------------------------------------------------
 
-    def _read_reports(self, timeout_s: float) -> None:
-        """Wait ``timeout_s`` for a report, and handle all that have arrived."""
-        names = list(self._configs)
-        with self._reports_lock, suppress(queue.Empty, EOFError):
-            while self._control.fileno() >= 0:
-                frame = self._control.get(timeout=timeout_s)
-                timeout_s = 0
-                agent, incarnation, *_ = COUNTS.unpack_from(frame)
-                word, *details = decode_control(frame)
-                if word == "ready":
-                    self._ready.add((agent, incarnation))
-                else:
-                    (self._failures[names[agent]],) = details
-
-    def _describe_failures(self) -> str:
-        """The first failure in full, because the others usually repeat it."""
-        (name, reason), *others = self._failures.items()
-        also = f". Also stopped: {', '.join(other for other, _ in others)}" if others else ""
-        return f"{name} has stopped: {reason}{also}"
-
     def _trouble(self) -> str:
-        self._read_reports(0)
-        if self._failures:
-            return self._describe_failures()
-        dead = [name for name, process in self.processes.items() if not process.is_alive()]
-        return f"not running: {', '.join(dead)}" if dead else ""
+        if self._attach.fileno() < 0:
+            return _CLOSED
+        if os.getpid() != self._owner:
+            return ""  # the reports and the processes are the parent's
+        self._reports.read()
+        if failures := self._reports.describe_failures():
+            return failures
+        problems = []
+        if dead := [name for name, process in self.processes.items() if not process.is_alive()]:
+            problems.append(f"not running: {', '.join(dead)}")
+        if without_vote := sorted(self._reports.without_vote):
+            problems.append(
+                f"{', '.join(without_vote)} lost data, and cannot vote until readmitted by a majority; "
+                "without one, recover with backup_directory and restore"
+            )
+        return "; ".join(problems)
 
     def _known(self, name: str) -> str:
         if name not in self._configs:
@@ -234,31 +284,3 @@ class Cluster:
     def _kill_all(self) -> None:
         for name in self.processes:
             self.kill(name)
-
-
-class _ReportingMonitor(Monitor):
-    """Reports to the ``Cluster`` when the agent is ready, and why it stops."""
-
-    def __init__(self, name: str, mailbox: Mailbox) -> None:
-        super().__init__(name)
-        self._mailbox = mailbox
-
-    def on_ready(self) -> None:
-        self._mailbox.report("ready")
-
-    def on_exit(self, code: int, error: Exception | None) -> int:
-        if error is not None:
-            with suppress(EOFError):
-                self._mailbox.report("failed", str(error) or type(error).__name__)
-        return code
-
-
-class _LocalNetwork(QueueNetwork):
-    """Implements ``ClientNetwork``."""
-
-    def __init__(self, mailbox: Mailbox, servers: tuple[int, ...], trouble: Callable[[], str]) -> None:
-        super().__init__(mailbox)
-        self.address = mailbox.address
-        self.servers = servers
-        self.trouble = trouble
-        self.close = weakref.finalize(self, mailbox.queue.close)

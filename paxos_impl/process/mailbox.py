@@ -178,6 +178,9 @@ class Mailbox:
             if events & ~select.POLLOUT:
                 return
 
+    def has_unsent(self) -> bool:
+        return bool(self._waiting)
+
     def report(self, *content: Any) -> None:
         """Send a message to the supervisor, blocking if necessary."""
         while self._waiting:

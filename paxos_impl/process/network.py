@@ -1,5 +1,6 @@
 """What the event loop and the client need from a network, and the network of one machine. ``tcp/`` has the other."""
 
+import secrets
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
@@ -8,6 +9,7 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MALFORMED, AnyMessage, Rep
 from paxos_impl.process.mailbox import UNREADABLE, Mailbox, decode_frame, decode_readable, is_control, is_from_client
 
 FRAMES_AT_ONCE = 512
+_CLIENT_ADDRESSES = (1 << 31) - FIRST_CLIENT_ADDRESS
 
 Delivery = tuple[int, int, Sequence[AnyMessage]]
 """(sender, its incarnation, messages)."""
@@ -29,6 +31,31 @@ class Network(Protocol):
         Agents' messages come before clients', because a busy machine may have a large backlog. Raises EOFError if the
         network is gone, and StopRequested.
         """
+
+
+class ClientNetwork(Network, Protocol):
+    """A client's network. It never duplicates a request."""
+
+    address: int
+    """The client's own address."""
+    servers: tuple[int, ...]
+    """It grows when the network learns of more."""
+
+    def trouble(self) -> str:
+        """What may explain a timeout; empty if nothing is known."""
+
+    def descriptors(self) -> dict[int, bool]:
+        """The descriptors that ``receive`` would wait for, and whether each has unsent data."""
+
+    def send_last(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
+        """Send what can be sent at once, before ``close``. This is safe after another method was interrupted."""
+
+    def close(self) -> None:
+        """Close this process's descriptors, without sending anything."""
+
+
+def random_client_address() -> int:
+    return FIRST_CLIENT_ADDRESS + secrets.randbelow(_CLIENT_ADDRESSES)
 
 
 class QueueNetwork:
@@ -68,3 +95,22 @@ class QueueNetwork:
                 reply = Reply(*asked_for, MALFORMED, f"cannot be read: {problem}", self._mailbox.address)
                 self.send_all([(source, reply)])
         return source, incarnation, messages
+
+
+class QueueClientNetwork(QueueNetwork):
+    """Implements ``ClientNetwork``."""
+
+    def __init__(self, mailbox: Mailbox, servers: tuple[int, ...], trouble: Callable[[], str]) -> None:
+        super().__init__(mailbox)
+        self.address = mailbox.address
+        self.servers = servers
+        self.trouble = trouble
+
+    def descriptors(self) -> dict[int, bool]:
+        return {self._mailbox.queue.fileno(): self._mailbox.has_unsent()}
+
+    def send_last(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
+        self.send_all(outbox)
+
+    def close(self) -> None:
+        self._mailbox.queue.close()

@@ -213,6 +213,8 @@ class Router:
         data, fds, _, _ = socket.recv_fds(self.attach, ADDRESS_BYTES, 1)
         if not data:
             raise EOFError("the supervisor is gone")
+        if not fds:
+            return  # there are too many descriptors, so the kernel has closed this queue, which its process will see
         address = int.from_bytes(data[:4], "little")
         incarnation = int.from_bytes(data[4:], "little")
         endpoint = Endpoint(SeqQueue.from_fd(fds[0]), address, incarnation)

@@ -57,7 +57,7 @@ def test_protocol_code_imports_no_clock_randomness_or_io(path: Path) -> None:
 
 def test_only_the_hook_for_old_names_comes_from_the_harness() -> None:
     for path in PACKAGE.rglob("*.py"):
-        text = path.read_text().replace("from harness._compat import install\n", "")
+        text = path.read_text().replace("from harness._compat import install\n", "pass\n")
         assert not imported(ast.parse(text)) & OUTSIDERS, path
 
 

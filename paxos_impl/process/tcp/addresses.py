@@ -48,6 +48,8 @@ def parse_addresses(texts: str | Iterable[str]) -> list[Address]:
     """Parse a list, or a string with commas or spaces between the addresses. Raises SetupError."""
     if isinstance(texts, str):
         texts = texts.replace(",", " ").split()
+    if not isinstance(texts, Iterable):
+        raise SetupError(f"{texts!r} is not a list of addresses; write HOST:PORT,HOST:PORT")
     addresses = [parse_address(text) for text in texts]
     if not addresses:
         raise SetupError("the list of addresses is empty")

@@ -32,6 +32,7 @@ class Hello(msgspec.Struct, frozen=True, tag="paxos-hello"):
     incarnation: int = 0
     disk: str = ""
     rejoined: bool = False
+    addresses: tuple[str, ...] = ()
 
 
 class Refusal(msgspec.Struct, frozen=True, tag="paxos-refusal"):

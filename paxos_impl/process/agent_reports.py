@@ -1,0 +1,99 @@
+"""What the agents of a ``Cluster`` report to the process that has started them."""
+
+import queue
+import threading
+import warnings
+from contextlib import suppress
+from typing import Any
+
+from paxos_impl.ipc.frames import COUNTS, decode_control
+from paxos_impl.ipc.seq_queue import SeqQueue
+from paxos_impl.messages import Ballot, Value
+from paxos_impl.process.mailbox import Mailbox
+from paxos_impl.process.monitor import Monitor
+
+_REPORTED_EVENTS = frozenset({"memory_lost", "rejoined", "snapshot_unfaithful"})
+
+
+class ReportingMonitor(Monitor):
+    """The agent's side."""
+
+    def __init__(self, name: str, mailbox: Mailbox) -> None:
+        super().__init__(name)
+        self._mailbox = mailbox
+
+    def trace(
+        self, kind: str, ballot: Ballot | None = None, slot: int = 0, value: Value | None = None, extra: Any = None, /
+    ) -> None:
+        if kind in self.log_lines:
+            super().trace(kind, ballot, slot, value, extra)
+        if kind in _REPORTED_EVENTS:
+            self._report(kind, str(extra))
+
+    def on_ready(self) -> None:
+        self._report("ready", "")
+
+    def on_exit(self, code: int, error: Exception | None) -> int:
+        if error is not None:
+            self._report("failed", str(error) or type(error).__name__)
+        return code
+
+    def _report(self, kind: str, text: str) -> None:
+        with suppress(EOFError):
+            self._mailbox.report(kind, text)
+
+
+class AgentReports:
+    """The parent's side. Any of its threads may use it."""
+
+    def __init__(self, control: SeqQueue, names: list[str]) -> None:
+        self.ready: set[tuple[int, int]] = set()
+        """(agent, incarnation) of the agents that have recovered."""
+        self.failures: dict[str, str] = {}
+        self.without_vote: set[str] = set()
+        self._snapshot_fault = ""
+        self._control = control
+        self._names = names
+        self._lock = threading.RLock()
+
+    def read(self) -> None:
+        """Handle the reports that have arrived."""
+        with self._lock, suppress(queue.Empty, EOFError, OSError, ValueError):  # the last three once it is closed
+            while True:
+                self._handle(self._control.get_nowait())
+
+    def forget(self, name: str) -> None:
+        self.read()
+        self.failures.pop(name, None)
+        self.without_vote.discard(name)
+
+    def describe_failures(self) -> str:
+        """The first failure in full, because the others usually repeat it. Empty if there is none."""
+        failures = list(self.failures.items())
+        if not failures:
+            return ""
+        (name, reason), *others = failures
+        also = f". Also stopped: {', '.join(other for other, _ in others)}" if others else ""
+        return f"{name} has stopped: {reason}{also}"
+
+    def warn(self) -> None:
+        """The agents have printed this already, but a test runner shows only warnings."""
+        fault = self._snapshot_fault
+        self._snapshot_fault = ""
+        if fault:
+            warnings.warn(f"the log was kept, because a snapshot would lose data: {fault}", RuntimeWarning, 3)
+
+    def _handle(self, frame: bytes) -> None:
+        agent, incarnation, *_ = COUNTS.unpack_from(frame)
+        name = self._names[agent]
+        kind, text = decode_control(frame)
+        if kind == "ready":
+            self.ready.add((agent, incarnation))
+        elif kind == "failed":
+            self.failures[name] = text
+        elif kind == "memory_lost":
+            self.without_vote.add(name)
+        elif kind == "rejoined":
+            self.without_vote.discard(name)
+        elif kind == "snapshot_unfaithful":
+            self._snapshot_fault = text

@@ -1,0 +1,45 @@
+"""CallSession: the protocol's client session, extended for a client that lives long and shares its cluster."""
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from paxos_impl.client import ClientSession, Finished
+from paxos_impl.messages import EXPIRED, NO_NODE, Command, Reply, Request
+
+CLOSE = "close"
+
+
+class CallSession(ClientSession):
+    ticket: Any = None
+    """What the caller knows the current command by."""
+
+    def shorten_timeout(self, waited_ns: int) -> None:
+        """Count the time that the command has waited before it was invoked."""
+        assert self.deadline_ns is not None
+        self._give_up_ns -= waited_ns
+        self.deadline_ns = min(self.deadline_ns, self._give_up_ns)
+
+    def on_unsuccessful_reply(self, now_ns: int, source: int, reply: Reply) -> Finished | None:
+        """Like ``on_reply``, but repeats the command in a new session if the old one expired before it ran.
+
+        That is certain if all other attempts were refused, because the library's networks never duplicate a request.
+        """
+        command = self._operation
+        assert command is not None
+        has_expired = reply.status == EXPIRED and reply.result is None and reply.seq == command.seq
+        is_only_attempt = self._unanswered - self._refused == 1
+        if not (has_expired and is_only_attempt):
+            return self.on_reply(now_ns, source, reply)
+        self.session = 0
+        self.seq = self.next_seq()  # several learners may report the same expiry
+        self._operation = replace(command, seq=self.seq)
+        self._first_attempt(now_ns)
+        return None
+
+    def abandon(self, reason: str) -> Finished:
+        """Stop retrying the command. The session can take another."""
+        return self._finish("fail" if self.is_definite_failure() else "info", None, NO_NODE, reason)
+
+    def release_request(self) -> Request:
+        return Request(Command(self.client, self.next_seq(), self.session, CLOSE, ""))

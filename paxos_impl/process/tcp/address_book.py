@@ -1,0 +1,66 @@
+"""AddressBook: what a client knows about its cluster. All its connections share it, in any thread."""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from ssl import SSLContext
+
+from paxos_impl.errors import SetupError
+from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
+from paxos_impl.process.tcp.lookup import Lookup
+from paxos_impl.process.tcp.stream import BadInput
+from paxos_impl.process.tcp.wire import Hello
+
+_QUICK_LOOKUP_S = 0.01
+
+
+class AddressBook:
+    """The given addresses come first, because the nodes' own may be unreachable from here, behind a proxy or NAT."""
+
+    def __init__(self, addresses: str | Iterable[str], cluster: str, ssl: SSLContext | None) -> None:
+        if not isinstance(cluster, str) or not cluster.isprintable():
+            raise SetupError(f"cluster is {cluster!r}; it must be the cluster's name")
+        if ssl and not isinstance(ssl, SSLContext):
+            raise SetupError(f"ssl is {ssl!r}; it must be an ssl.SSLContext, or None")
+        given = parse_addresses(addresses)
+        self.cluster = cluster
+        self.ssl = ssl
+        self.lookups = {address: Lookup(address) for address in given}
+        """The addresses to try. New ones are only ever appended."""
+        self.address_of_node: dict[int, Address] = {}
+        self._untried = set(given)
+        self._advertised: dict[int, Address] = {}
+        self._answered: dict[int, Address] = {}
+        self._members = ""
+
+    def wait_briefly_for_names(self) -> None:
+        """Most lookups take less time than the pause after a failed attempt."""
+        next(iter(self.lookups.values())).wait(_QUICK_LOOKUP_S)
+
+    def note_greeting(self, address: Address, hello: Hello) -> None:
+        """Raises BadInput."""
+        self._members = self._members or hello.members
+        if hello.members != self._members:
+            raise BadInput("it belongs to another cluster than the node that answered first")
+        self._answered[hello.sender] = address
+        for node, text in enumerate(hello.addresses):
+            with suppress(SetupError):
+                self._note_advertised(node, parse_address(text))
+        self.note_tried(address)
+
+    def note_tried(self, address: Address) -> None:
+        self._untried.discard(address)
+        known = self._answered.copy() if self._untried else self._advertised | self._answered
+        for other in known.values():
+            if other not in self.lookups:
+                self.lookups[other] = Lookup(other)
+        self.address_of_node = known
+
+    def is_newcomer(self, node: int) -> bool:
+        """Whether this node was added after all greetings so far."""
+        return bool(self._advertised) and node >= 0 and node not in self._advertised
+
+    def _note_advertised(self, node: int, address: Address) -> None:
+        has_moved = self._advertised.get(node, address) != address
+        if has_moved:
+            self._answered.pop(node, None)
+        self._advertised[node] = address
