@@ -86,9 +86,15 @@ class BlackBoxProcedure:
         """How long the workload lets a healthy system refuse all requests."""
         self._has_finale = False
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
-        run.scheduler.verification.removed.undoes = undoing_actions(self._system)
+        run.scheduler.verification.removed.undoes = undoing_actions(self._system, with_cycles=True)
         run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
-        run.scheduler.verification.excuses_end = run.plan.workload.generation >= 5
+        if run.plan.workload.generation >= 5:
+            self._let_excuses_end()
+
+    def _let_excuses_end(self) -> None:
+        verification = self._run.scheduler.verification
+        verification.excuses_end = True
+        verification.removed.undoes = undoing_actions(self._system)
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -247,7 +253,7 @@ class BlackBoxProcedure:
         """
         run, verification = self._run, self._run.scheduler.verification
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
-            verification.excuses_end = True
+            self._let_excuses_end()
             verification.start(range(len(run.names)))
             while (evidence := verification.poll()) is None:
                 run.sleep(GRID_NS)

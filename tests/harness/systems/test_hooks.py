@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from harness.errors import UserError
 from harness.systems.declared import quorums_of
 from harness.systems.find import _named, load
-from harness.systems.hooks import client_nodes, default_nodes, has_hook
+from harness.systems.hooks import client_nodes, default_nodes, has_hook, undoing_actions
 from harness.systems.incarnation import incarnation, make_cluster
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.programs import find_program
@@ -175,3 +175,11 @@ def test_hook_runs_although_something_else_has_its_name(statement, hook):
 )
 def test_hook_that_the_system_calls_itself_is_not_run_again(statement, hook):
     assert not has_hook(system_whose_ready_does(statement, hook), hook)
+
+
+def test_declared_undo_overrules_the_guess_of_its_reverse():
+    class Learners(System):
+        actions = ("add_learner", "remove_learner", "add_member", "remove_member")
+        undoes = {"remove_learner": "add_learner"}  # noqa: RUF012
+
+    assert undoing_actions(Learners()) == {"remove_learner": "add_learner", "add_member": "remove_member"}
