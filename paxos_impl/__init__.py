@@ -41,15 +41,19 @@ if TYPE_CHECKING:
         SetupError,
     )
     from paxos_impl.kv import KeyValueStore
+    from paxos_impl.process.admin.restoring import restore
+    from paxos_impl.process.admin.salvage import backup_directory
     from paxos_impl.process.clients.asynchronous import AsyncClient
     from paxos_impl.process.clients.blocking import Client
     from paxos_impl.process.cluster import Cluster
+    from paxos_impl.process.tcp.admin import Admin
     from paxos_impl.process.tcp.connecting import connect, connect_async
     from paxos_impl.process.tcp.server import serve
     from paxos_impl.settings import Settings
     from paxos_impl.state_machine import StateMachine, read_only
 
 __all__ = [
+    "Admin",
     "AsyncClient",
     "CallError",
     "Client",
@@ -63,12 +67,15 @@ __all__ = [
     "Settings",
     "SetupError",
     "StateMachine",
+    "backup_directory",
     "connect",
     "connect_async",
     "read_only",
+    "restore",
     "serve",
 ]
 _MODULES = {
+    "Admin": "process.tcp.admin",
     "AsyncClient": "process.clients.asynchronous",
     "CallError": "errors",
     "Client": "process.clients.blocking",
@@ -83,8 +90,10 @@ _MODULES = {
     "SetupError": "errors",
     "StateMachine": "state_machine",
     "read_only": "state_machine",
+    "backup_directory": "process.admin.salvage",
     "connect": "process.tcp.connecting",
     "connect_async": "process.tcp.connecting",
+    "restore": "process.admin.restoring",
     "serve": "process.tcp.server",
 }
 

@@ -8,11 +8,13 @@ from typing import Any, ClassVar
 
 from harness.systems.settings import OneOf
 from harness.systems.system import Cluster, Node, Refused, System
-from paxos_impl import KeyValueStore, NotExecuted, StateMachine, connect
+from harness.temporary import TemporaryDirectory
+from paxos_impl import Admin, KeyValueStore, NotExecuted, StateMachine, connect, restore
 
 PORT = 7000
 TIMEOUT_S = 1.5
 """The client gives up before the harness does, so that it can report a command that was certainly not executed."""
+ACTION_TIMEOUT_S = 5.0
 
 
 class PaxosServer(System):
@@ -26,7 +28,8 @@ class PaxosServer(System):
         "snapshot": "took a snapshot",
         "installed": "installed a peer's",
     }
-    bug_line = "ResultsDiffer|ProtocolViolation"
+    bug_line = "ResultsDiffer|ProtocolViolation|HistoryDiffers|DirectoryRefused"
+    actions = ("backup", "remove_member", "add_member")
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         command = [sys.executable, "-m", "paxos_impl", f"--address={node.address}:{PORT}"]
@@ -43,6 +46,28 @@ class PaxosServer(System):
 
     def replace(self, node: Node, cluster: Cluster) -> None:
         """The leader readmits a node that was started with ``--rejoin``, so an operator does nothing else."""
+
+    def leader(self, cluster: Cluster) -> str | None:
+        leader = _admin(cluster, TIMEOUT_S / 3).status().leader
+        return next((node.name for node in cluster.nodes if f"r{node.number}" == leader), None)
+
+    def digest(self, node: Node, cluster: Cluster) -> object:
+        return _admin(cluster, TIMEOUT_S).digest(f"{node.address}:{PORT}")
+
+    def backup(self, node: Node, cluster: Cluster) -> None:
+        with TemporaryDirectory() as folder:
+            _admin(cluster).backup(folder / "backup")
+            restore(folder / "backup", folder / "restored", nodes=1)
+
+    def remove_member(self, node: Node, cluster: Cluster) -> None:
+        _admin(cluster).remove(f"{node.address}:{PORT}")
+
+    def add_member(self, node: Node, cluster: Cluster) -> None:
+        _admin(cluster).add(f"{node.address}:{PORT}")
+
+
+def _admin(cluster: Cluster, timeout_s: float = ACTION_TIMEOUT_S) -> Admin:
+    return Admin([f"{node.address}:{PORT}" for node in cluster.nodes], timeout_s=timeout_s)
 
 
 class MachineClient:

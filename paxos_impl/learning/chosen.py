@@ -82,30 +82,34 @@ class ChosenValues(Component):
         self.learned = self.floor = 0
 
     def recover_chosen(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> tuple[int, dict[int, Value]]:
-        """Read (commit index, value by slot) from the log.
+        return read_chosen(checkpoint, records)
 
-        A slot's value is that of its ChosenRecord, or else the last vote before a commit index first covered the slot.
-        A later vote may be a late Accept for another value.
-        """
-        voted = {slot: value for slot, _, value in checkpoint.votes}
-        chosen = dict(checkpoint.chosen)
 
-        def choose_votes(after: int, up_to: int) -> None:
-            for slot in range(after + 1, up_to + 1):
-                if slot not in chosen and slot in voted:
-                    chosen[slot] = voted[slot]
+def read_chosen(checkpoint: Checkpoint, records: list[AnyRecord]) -> tuple[int, dict[int, Value]]:
+    """Read (commit index, value by slot) from the log.
 
-        choose_votes(after=checkpoint.slot, up_to=checkpoint.commit)
-        commit = max(checkpoint.slot, checkpoint.commit)
-        for record in records:
-            if isinstance(record, (VoteRecord, CommitRecord)) and record.commit > commit:
-                choose_votes(after=commit, up_to=record.commit)
-                commit = record.commit
-            if isinstance(record, VoteRecord):
-                voted[record.slot] = record.value
-            elif isinstance(record, ChosenRecord):
-                chosen[record.slot] = record.value
-        return commit, voted | chosen
+    A slot's value is that of its ChosenRecord, or else the last vote before a commit index first covered the slot.
+    A later vote may be a late Accept for another value.
+    """
+    voted = {slot: value for slot, _, value in checkpoint.votes}
+    chosen = dict(checkpoint.chosen)
+
+    def choose_votes(after: int, up_to: int) -> None:
+        for slot in range(after + 1, up_to + 1):
+            if slot not in chosen and slot in voted:
+                chosen[slot] = voted[slot]
+
+    choose_votes(after=checkpoint.slot, up_to=checkpoint.commit)
+    commit = max(checkpoint.slot, checkpoint.commit)
+    for record in records:
+        if isinstance(record, (VoteRecord, CommitRecord)) and record.commit > commit:
+            choose_votes(after=commit, up_to=record.commit)
+            commit = record.commit
+        if isinstance(record, VoteRecord):
+            voted[record.slot] = record.value
+        elif isinstance(record, ChosenRecord):
+            chosen[record.slot] = record.value
+    return commit, voted | chosen
 
 
 def _brief(value: Value) -> str:

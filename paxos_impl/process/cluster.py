@@ -22,12 +22,23 @@ from typing import TYPE_CHECKING, Self
 from paxos_impl.agent import Config
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.ipc.seq_queue import SeqQueue
+from paxos_impl.operating.desk import operated
+from paxos_impl.operating.status import Status
+from paxos_impl.process.admin.console import LocalConsole
+from paxos_impl.process.admin.link import QueueLink
 from paxos_impl.process.agent_process import AgentProcess
 from paxos_impl.process.agent_reports import AgentReports, ReportingMonitor
 from paxos_impl.process.clients.blocking import Client
 from paxos_impl.process.clients.pool import TIMEOUT_S
 from paxos_impl.process.descriptors import Descriptor, drop_descriptors, open_descriptors, shared_descriptors
-from paxos_impl.process.identity import DirectoryLock, begin_incarnation, make_directory, open_identity, read_identity
+from paxos_impl.process.identity import (
+    LOCAL_CLUSTER,
+    DirectoryLock,
+    make_directory,
+    open_identity,
+    read_identity,
+)
+from paxos_impl.process.local_directories import begin_incarnations
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.network import ClientNetwork, QueueClientNetwork, random_client_address
@@ -38,7 +49,6 @@ from paxos_impl.state_machine import StateMachine
 if TYPE_CHECKING:
     from paxos_impl.process.clients.asynchronous import AsyncClient
 
-_LOCAL_CLUSTER = "local"
 _CLOSED = "the cluster is closed"
 _POLL_S = 0.05
 _STOP_S = 5.0
@@ -107,6 +117,16 @@ class Cluster:
         self._check_open()
         return AsyncClient(self._open_network, timeout_s, self._machine)
 
+    def status(self) -> Status:
+        """The leader, and the lag and health of each agent."""
+        return self._console(TIMEOUT_S).status()
+
+    def backup(self, file: str | os.PathLike[str], timeout_s: float = TIMEOUT_S) -> int:
+        """Save every command acknowledged so far, for ``restore``. Raises NotExecuted or SetupError."""
+        if not all(config.collapsed for config in self._configs.values()):
+            raise SetupError("separate roles have no backups; close the cluster, and copy its whole directory")
+        return self._console(timeout_s).backup(file)
+
     def kill(self, name: str) -> None:
         """Kill an agent with SIGKILL."""
         if os.getpid() != self._owner:
@@ -163,7 +183,7 @@ class Cluster:
                     )
             has_run = any(identity and identity.incarnation for identity in identities)
             for name in names:
-                open_identity(self._directory / name, _LOCAL_CLUSTER, name, names, rejoin=has_run)
+                open_identity(self._directory / name, LOCAL_CLUSTER, name, names, rejoin=has_run)
         except OSError as error:
             raise SetupError(f"cannot use the directory {self._directory}: {error}") from error
 
@@ -223,7 +243,8 @@ class Cluster:
 
     def _start(self, names: list[str]) -> None:
         """Start these agents, and wait until they have recovered."""
-        starting = {name: self._spawn(self._configs[name]) for name in names}
+        incarnations = begin_incarnations(self._directory, list(self._configs), names)
+        starting = {name: self._spawn(self._configs[name], incarnations[name]) for name in names}
         for name, process in starting.items():
             while (process.config.node, process.incarnation) not in self._reports.ready:
                 has_exited = not process.is_alive()
@@ -234,14 +255,9 @@ class Cluster:
                 if has_exited:
                     raise NodeFailed(f"{name} exited with code {process.exitcode} while starting; see its output above")
 
-    def _spawn(self, config: Config) -> AgentProcess:
+    def _spawn(self, config: Config, incarnation: int) -> AgentProcess:
         name = config.names[config.node]
         directory = self._directory / name
-        try:
-            identity = open_identity(directory, _LOCAL_CLUSTER, name, list(config.names), rejoin=True)
-            incarnation = begin_incarnation(directory, identity)
-        except OSError as error:
-            raise SetupError(f"cannot use the directory {directory}: {error}") from error
         own_end = self._connect(config.node, incarnation)
         inherited = open_descriptors()
 
@@ -249,7 +265,7 @@ class Cluster:
             self._enter_child(inherited, [own_end.fileno()])
             return ReportingMonitor(name, mailbox)
 
-        process = AgentProcess(config, incarnation, directory, own_end, prepare, self._parts)
+        process = AgentProcess(config, incarnation, directory, own_end, prepare, operated(self._parts))
         _parent_of[process] = self._owner
         with closing(own_end):
             process.start()
@@ -257,6 +273,15 @@ class Cluster:
         return process
 
     # -- watching -----------------------------------------------------------------------------------------------------
+
+    def _console(self, timeout_s: float) -> LocalConsole:
+        self._check_open()
+        return LocalConsole(list(self._configs), self._open_link, timeout_s)
+
+    def _open_link(self, name: str, until_s: float) -> QueueLink:
+        if os.getpid() == self._owner and not self.processes[name].is_alive():
+            raise ConnectionError("it is not running")
+        return QueueLink(self._open_network(), self._configs[name].node, until_s)
 
     def _trouble(self) -> str:
         if self._attach.fileno() < 0:

@@ -1,7 +1,7 @@
 """Identity: the file in a node's directory that says whose directory it is, and how often the node has started.
 
-It also lists the directory (*disk*) that each peer had when it first connected. A peer that returns with another one
-has forgotten its promises, and must not vote until it has been readmitted (``marker.py``).
+It also lists the directory (*disk*) and the start with which each peer was last seen. A peer that returns with another
+directory, or an old copy, has forgotten its promises, and must not vote until it has been readmitted (``marker.py``).
 """
 
 import fcntl
@@ -17,6 +17,8 @@ from paxos_impl.errors import SetupError
 from paxos_impl.marker import FIRST_MARKER
 
 FILE_NAME = ".identity"
+LOCAL_CLUSTER = "local"
+_STARTS_KEPT = 16
 _NEW_FILE_NAME = ".identity.new"
 _ALLOWED_IN_NEW_DIRECTORY = {FIRST_MARKER, _NEW_FILE_NAME, "lost+found"}
 
@@ -25,6 +27,7 @@ class Identity(msgspec.Struct):
     cluster: str
     agent: str
     agents: list[str]
+    """Those with which the cluster was created."""
     disk: str
     """A random name of this directory."""
     rejoined: bool
@@ -32,6 +35,25 @@ class Identity(msgspec.Struct):
     incarnation: int
     peer_disks: dict[str, str] = {}
     version: int = 1
+    origin: str | None = ""
+    """Names the restore that made the cluster; empty if none did. None until a node that rejoins has met a peer."""
+    addresses: list[str] = []
+    """The roster (``tcp/roster.py``)."""
+    starts: dict[int, str] = {}
+    """Incarnation -> a random name of that start. A copy of the directory gives the same number another name."""
+    peer_starts: dict[str, tuple[int, str]] = {}
+    first_disks: dict[str, str] = {}
+    refusal: str = ""
+    """Why the peers have refused this directory for good."""
+
+    def founding_disks(self) -> dict[str, str]:
+        """The directories with which the cluster was created, as far as known. They tell clusters of one name apart."""
+        return self.first_disks if self.rejoined else self.first_disks | {self.agent: self.disk}
+
+
+def are_strangers(founding_disks: dict[str, str], others: dict[str, str]) -> bool:
+    known_to_both = founding_disks.keys() & others.keys()
+    return bool(known_to_both) and all(founding_disks[name] != others[name] for name in known_to_both)
 
 
 def read_identity(directory: Path) -> Identity | None:
@@ -53,7 +75,7 @@ def write_identity(directory: Path, identity: Identity) -> None:
         file.flush()
         os.fsync(file.fileno())
     (directory / _NEW_FILE_NAME).replace(directory / FILE_NAME)
-    _sync_directory(directory)
+    sync_directory(directory)
 
 
 def open_identity(directory: Path, cluster: str, agent: str, agents: list[str], rejoin: bool) -> Identity:
@@ -67,11 +89,15 @@ def open_identity(directory: Path, cluster: str, agent: str, agents: list[str], 
             f"{directory} belongs to {identity.agent} of the cluster {identity.cluster!r} ({', '.join(identity.agents)}), "
             f"not to {agent} of {cluster!r} ({', '.join(agents)}); use the earlier arguments, or another directory"
         )
+    if identity.refusal:
+        raise SetupError(f"{directory} was refused: {identity.refusal}")
     return identity
 
 
 def begin_incarnation(directory: Path, identity: Identity) -> int:
     identity.incarnation += 1
+    identity.starts[identity.incarnation] = secrets.token_hex(4)
+    identity.starts = dict(sorted(identity.starts.items())[-_STARTS_KEPT:])
     write_identity(directory, identity)
     return identity.incarnation
 
@@ -85,10 +111,12 @@ def _create(directory: Path, cluster: str, agent: str, agents: list[str], rejoin
         (directory / FIRST_MARKER).unlink(missing_ok=True)
     else:
         (directory / FIRST_MARKER).touch()
-    _sync_directory(directory)
+    sync_directory(directory)
     # The count of starts was lost with the directory. The clock gives a number above all earlier ones.
     incarnation = int(time.time()) if rejoin else 0
-    identity = Identity(cluster, agent, agents, secrets.token_hex(8), rejoin, incarnation)
+    identity = Identity(
+        cluster, agent, agents, secrets.token_hex(8), rejoin, incarnation, origin=None if rejoin else ""
+    )
     write_identity(directory, identity)
     return identity
 
@@ -98,10 +126,10 @@ def make_directory(directory: Path) -> None:
     missing = [path for path in (directory, *directory.parents) if not path.exists()]
     for path in reversed(missing):
         path.mkdir(exist_ok=True)
-        _sync_directory(path.parent)
+        sync_directory(path.parent)
 
 
-def _sync_directory(directory: Path) -> None:
+def sync_directory(directory: Path) -> None:
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(fd)

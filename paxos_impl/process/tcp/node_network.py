@@ -1,7 +1,8 @@
 """NodeNetwork: a node's TCP connections to its peers and clients. It implements ``Network``.
 
 Rules
-* Two nodes share one connection, which the one with the lower number makes.
+* Two nodes share one connection, which the founder with the lower number makes. A node that has joined later calls all
+  earlier ones, so they need not know its address.
 * A client may send only requests. Any other input closes that connection, and nothing else.
 * Nodes ping each other. A silent connection is closed, because TCP may take minutes to notice a partition's end.
 * Frames, buffers and connections are bounded. When a new connection exceeds the limit, the most idle one that is not
@@ -39,11 +40,19 @@ _PINGS_PER_SILENCE = 4
 _SAME_WARNING_S = 10.0
 _WARNINGS_MAX = 20
 """At most this many different warnings are printed within ``_SAME_WARNING_S``."""
-_PING = wire.frame([])
 
 
 class _Connection:
-    __slots__ = ("dialed", "heard_s", "incarnation", "is_waiting_for_room", "remote", "sender", "stream")
+    __slots__ = (
+        "dialed",
+        "heard_s",
+        "incarnation",
+        "is_waiting_for_room",
+        "remote",
+        "sender",
+        "stream",
+        "takes_positions",
+    )
 
     def __init__(self, stream: Stream, remote: str, dialed: int, now_s: float) -> None:
         self.stream = stream
@@ -55,6 +64,7 @@ class _Connection:
         self.incarnation = 0
         self.heard_s = now_s
         self.is_waiting_for_room = False
+        self.takes_positions = False
 
     @property
     def is_peer(self) -> bool:
@@ -78,8 +88,9 @@ class NodeNetwork:
         self._warn = warn
         self._ssl = ssl
         self._peer_ssl = peer_ssl
-        self._node = admission.hello.sender
-        self._dialers = {peer: Dialer(address) for peer, address in enumerate(addresses) if peer > self._node}
+        node = admission.node
+        called = range(node + 1, admission.founders) if node < admission.founders else range(node)
+        self._dialers = {peer: Dialer(addresses[peer]) for peer in called}
         self._by_fd: dict[int, _Connection] = {}
         self._by_sender: dict[int, _Connection] = {}
         descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -94,6 +105,12 @@ class NodeNetwork:
         for connection in list(self._by_fd.values()):
             self._close(connection)
         self._epoll.close()
+
+    def announce_roster(self) -> None:
+        """Make the clients reconnect, because only a greeting tells them the addresses."""
+        for sender, connection in list(self._by_sender.items()):
+            if sender >= FIRST_CLIENT_ADDRESS:
+                self._close(connection)
 
     # -- sending ------------------------------------------------------------------------------------------------------
 
@@ -160,6 +177,7 @@ class NodeNetwork:
         self, connection: _Connection, now_s: float, from_peers: list[Delivery], from_clients: list[Delivery]
     ) -> None:
         frames = connection.stream.receive()
+        frame = b""
         try:
             for frame in frames:
                 sender = connection.sender
@@ -170,28 +188,38 @@ class NodeNetwork:
                 else:
                     self._greet(connection, wire.decode_hello(frame))
         except UNREADABLE as error:
+            with suppress(*UNREADABLE):  # the side that has called refuses after this one's handshake is over
+                self._raise_if_refusal(connection, wire.decode_hello(frame))
             raise BadInput(f"a frame cannot be decoded ({str(error)[:100]!r})") from error
         if connection.sender != NO_NODE:  # a handshake gets no more time for trickling bytes
             connection.heard_s = now_s
 
+    def _raise_if_refusal(self, connection: _Connection, answer: wire.Hello | wire.Refusal) -> None:
+        if isinstance(answer, wire.Refusal):
+            if connection.is_peer:
+                peer = connection.sender if connection.dialed == NO_NODE else connection.dialed
+                self._admission.on_refusal(peer, answer)
+            raise BadInput(f"it refuses this node: {answer.reason[:300]!r}")
+
     def _greet(self, connection: _Connection, hello: wire.Hello | wire.Refusal) -> None:
         """Finish the handshake. Raises BadInput."""
-        if isinstance(hello, wire.Refusal):
-            raise BadInput(f"it refuses this node: {hello.reason[:300]!r}")
+        self._raise_if_refusal(connection, hello)
+        assert isinstance(hello, wire.Hello)
         is_accepted = connection.dialed == NO_NODE
         problem = self._admission.problem_with(hello)
         if problem is None and not is_accepted and hello.sender != connection.dialed:
             problem = f"node {connection.dialed} should be at this address, but node {hello.sender} is"
         if problem is not None:
-            connection.stream.send(wire.frame(wire.Refusal(problem)))
+            connection.stream.send(wire.frame(wire.Refusal(problem, self._admission.hello_for(hello.sender))))
             raise BadInput(problem)
         if is_accepted:
-            connection.stream.send(wire.frame(self._admission.hello))
+            connection.stream.send(wire.frame(self._admission.hello_for(hello.sender)))
         if hello.sender in self._by_sender:
             self._close(self._by_sender[hello.sender])
         self._by_sender[hello.sender] = connection
         connection.sender = hello.sender
         connection.incarnation = hello.incarnation
+        connection.takes_positions = hello.position != wire.NO_POSITION
         connection.stream.frame_bytes_max = wire.FRAME_BYTES_MAX if connection.is_peer else wire.REQUEST_BYTES_MAX
 
     # -- opening and closing connections ------------------------------------------------------------------------------
@@ -230,7 +258,7 @@ class NodeNetwork:
             if now_s - connection.heard_s > SILENCE_S:
                 self._close(connection)
             elif is_ping_due and connection.sender != NO_NODE and not connection.stream.unsent:
-                self._send(connection, _PING)
+                self._send(connection, wire.frame([self._admission.position()] if connection.takes_positions else []))
         for peer, dialer in self._dialers.items():
             if not dialer.is_connected:
                 self._dial(peer, dialer, now_s)
@@ -246,7 +274,7 @@ class NodeNetwork:
             connection = _Connection(stream, str(dialer.address), peer, now_s)
             self._add(connection)
             dialer.is_connected = True
-            self._send(connection, wire.frame(self._admission.hello))
+            self._send(connection, wire.frame(self._admission.hello_for(peer)))
 
     def _fail(self, connection: _Connection, error: OSError) -> None:
         if isinstance(error, BadInput | ssl.SSLError):

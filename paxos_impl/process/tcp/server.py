@@ -3,20 +3,28 @@
 import os
 import random
 import socket
+import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 from ssl import SSLContext
 from typing import NoReturn
 
+from msgspec.structs import replace
+
 from paxos_impl.errors import NodeFailed, SetupError
+from paxos_impl.operating.desk import operated
 from paxos_impl.process.agent_process import run_node
-from paxos_impl.process.identity import DirectoryLock, begin_incarnation, make_directory, open_identity
+from paxos_impl.process.identity import DirectoryLock, begin_incarnation, make_directory, open_identity, read_identity
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
+from paxos_impl.process.tcp.admin import Newcomer
 from paxos_impl.process.tcp.admission import Admission
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
 from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
+from paxos_impl.process.tcp.roster import Roster, position_of, roster_at_restart
+from paxos_impl.process.tcp.wiring import Wiring, extend_config
 from paxos_impl.settings import Settings, make_configs, make_parts
 from paxos_impl.state_machine import StateMachine
 
@@ -24,6 +32,7 @@ CLUSTER_NAME_LENGTH_MAX = 80
 _PROGRESS_LINES = {
     "leader": "is now the leader, with ballot {ballot}",
     "step_down": "is no longer a leader or candidate: {extra}",
+    "members": "knows that the members from slot {slot} on are the nodes {extra}",
     "snapshot": "took a snapshot of slot {slot}",
     "installed": "installed a peer's snapshot of slot {slot}",
 }
@@ -41,6 +50,7 @@ def serve(
     ssl: SSLContext | None = None,
     peer_ssl: SSLContext | None = None,
     settings: Settings | None = None,
+    join: bool = False,
 ) -> NoReturn:
     """Run the node at ``address`` in this process, until the process is killed or interrupted.
 
@@ -48,41 +58,64 @@ def serve(
     address. With ``rejoin``, an empty ``directory`` means that the node has lost its data, so it votes only after the
     others have readmitted it. ``ssl`` is the context for accepting connections, and ``peer_ssl`` that for making them.
 
+    With ``join``, a node with an empty directory asks the running cluster at ``addresses`` for its number, and copies
+    the state. At a new address, it becomes a member through ``Admin.add``.
+
     Raises SetupError if it cannot start, and NodeFailed if it must stop.
     """
     own = parse_address(address)
     everyone = parse_addresses(addresses)
-    _check_arguments(own, everyone, cluster, ssl, peer_ssl)
-    node = everyone.index(own)
-    config = make_configs(len(everyone), False, settings or Settings())[node]
-    name = config.names[node]
+    _check_arguments(len(everyone) > 1 or join, cluster, ssl, peer_ssl)
     parts = make_parts(machine)
     path = Path(directory).absolute()
+    newcomer = Newcomer(map(str, everyone), cluster=cluster, ssl=peer_ssl) if join else None
+    roster = _find_roster(str(own), [str(one) for one in everyone], path, newcomer)
+    everyone = [parse_address(one) for one in roster.addresses]
+    node = position_of(str(own), roster.addresses)
+    config = replace(make_configs(roster.founders, False, settings or Settings())[0], node=node)
+    founders = list(config.names)
+    extend_config(config, len(everyone))
+    name = config.names[node]
     where = parse_address(listen) if listen else own
     with ExitStack() as cleanup:
         listener = cleanup.enter_context(_listen(where))
         try:
             make_directory(path)
             cleanup.enter_context(closing(DirectoryLock(path)))
-            identity = open_identity(path, cluster, name, list(config.names), rejoin)
+            identity = open_identity(path, cluster, name, founders, rejoin or join)
+            identity.addresses = identity.addresses or roster.addresses
+            if identity.origin is None and not identity.starts:
+                identity.incarnation = time.time_ns() // 1_000_000  # above that of a directory from a second ago
             incarnation = begin_incarnation(path, identity)
         except OSError as error:
             raise SetupError(f"cannot use the directory {path}: {error}") from error
-        monitor = _ServerMonitor(name, where)
         admission = Admission(node, everyone, identity, path)
+        wiring = Wiring(admission)
+        monitor = _ServerMonitor(name, where, wiring.on_ready)
         network = cleanup.enter_context(closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl)))
+        parts = operated(parts, partial(wiring.connect, network))
         run_node(config, incarnation, path, network, monitor, random.Random().random, parts)
     raise NodeFailed(f"{name} has stopped: {monitor.error}") from monitor.error
 
 
-def _check_arguments(
-    own: Address, everyone: list[Address], cluster: str, ssl: SSLContext | None, peer_ssl: SSLContext | None
-) -> None:
-    if own not in everyone:
-        raise SetupError(f"the node's address {own} must be among the addresses ({', '.join(map(str, everyone))})")
+def _find_roster(own: str, given: list[str], directory: Path, newcomer: Newcomer | None) -> Roster:
+    try:
+        identity = read_identity(directory)
+    except OSError as error:
+        raise SetupError(f"cannot use the directory {directory}: {error}") from error
+    if newcomer is None:
+        return roster_at_restart(identity, given) if identity else Roster(len(given), given)
+    if identity and identity.addresses:
+        if own not in identity.addresses:
+            raise SetupError(f"{directory} belongs to {identity.agent}, at another address; join with an empty one")
+        return Roster(len(identity.agents), identity.addresses)
+    return newcomer.enrol(own)
+
+
+def _check_arguments(has_peers: bool, cluster: str, ssl: SSLContext | None, peer_ssl: SSLContext | None) -> None:
     if not 0 < len(cluster) <= CLUSTER_NAME_LENGTH_MAX or not cluster.isprintable():
         raise SetupError(f"a cluster's name has 1 to {CLUSTER_NAME_LENGTH_MAX} printable characters")
-    if (ssl is None) != (peer_ssl is None) and len(everyone) > 1:
+    if (ssl is None) != (peer_ssl is None) and has_peers:
         raise SetupError(
             "TLS needs both ssl, a server's context, and peer_ssl, a client's context for calling the peers"
         )
@@ -97,13 +130,15 @@ def _listen(address: Address) -> socket.socket:
 
 
 class _ServerMonitor(Monitor):
-    def __init__(self, name: str, address: Address) -> None:
+    def __init__(self, name: str, address: Address, on_ready: Callable[[], None]) -> None:
         super().__init__(name)
         self.error: Exception | None = None
         self._address = address
+        self._on_ready = on_ready
         self.log_lines = self.log_lines | _PROGRESS_LINES
 
     def on_ready(self) -> None:
+        self._on_ready()
         self.log(f"is listening on {self._address}")
 
     def on_exit(self, code: int, error: Exception | None) -> int:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from paxos_impl.messages import AnyMessage, Reply, Request
+from paxos_impl.messages import AnyMessage, ChangeMembers, Message, Reply, Request
 
 VERSION = 1
 LENGTH = struct.Struct("<I")
@@ -22,31 +22,66 @@ _BATCH_BYTES = 1 << 17
 """A longer frame holds only one message."""
 
 
-class Hello(msgspec.Struct, frozen=True, tag="paxos-hello"):
+class LogPosition(Message, frozen=True, order=True, tag=100):
+    """How far the sender's log is durable. It only grows, unless the directory is replaced by an old copy.
+
+    A node pings with it those peers whose ``Hello`` has one.
+    """
+
+    since: int
+    """As in ``Marker``: it rises when the node notices itself that it has lost data."""
+    offset: int
+
+
+NO_POSITION = LogPosition(-1, -1)
+
+
+class Sighting(msgspec.Struct, frozen=True):
+    """How a node has last seen a peer."""
+
+    disk: str
+    incarnation: int
+    start: str
+    position: LogPosition
+
+
+class Hello(msgspec.Struct, frozen=True, omit_defaults=True, tag="paxos-hello"):
     version: int
     cluster: str
     sender: int
     """A node's number, or a client's address."""
     members: str = ""
-    """A digest of the addresses of all nodes. Only nodes send this field and the following ones."""
+    """A digest of the addresses of the founders. Only nodes send this field and the following ones."""
     incarnation: int = 0
     disk: str = ""
     rejoined: bool = False
     addresses: tuple[str, ...] = ()
+    """The roster. Older releases send neither this field nor the following ones, most of which ``Identity`` explains."""
+    origin: str | None = ""
+    founding_disks: dict[str, str] = {}
+    starts: dict[int, str] = {}
+    position: LogPosition = NO_POSITION
+    """Where the log ended when the node started."""
+    has_moved: bool = False
+    """The directory was last used with other addresses, and no peer has accepted it since."""
+    sighting: Sighting | None = None
+    """The sender's sighting of the receiver."""
 
 
 class Refusal(msgspec.Struct, frozen=True, tag="paxos-refusal"):
     reason: str
+    hello: Hello | None = None
+    """Lets a refused peer check the reason."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
 decode_hello = msgspec.msgpack.Decoder(Hello | Refusal).decode
-decode_messages = msgspec.msgpack.Decoder(list[AnyMessage]).decode
-decode_requests = msgspec.msgpack.Decoder(list[Request]).decode
+decode_messages = msgspec.msgpack.Decoder(list[AnyMessage | LogPosition]).decode
+decode_requests = msgspec.msgpack.Decoder(list[Request | ChangeMembers]).decode
 decode_replies = msgspec.msgpack.Decoder(list[Reply]).decode
 
 
-def frame(content: Hello | Refusal | Sequence[AnyMessage]) -> bytes:
+def frame(content: Hello | Refusal | Sequence[AnyMessage | LogPosition]) -> bytes:
     """Encode a greeting as one frame, or messages as few frames as possible."""
     body = _encode(content)
     if len(body) > _BATCH_BYTES and isinstance(content, Sequence) and len(content) > 1:

@@ -1,0 +1,1 @@
+"""The tools of an operator: status, backups, restores and changes of members."""

@@ -1,0 +1,144 @@
+"""Console: the operator's tasks that are the same on one machine and over TCP."""
+
+import os
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+from typing import Any, TypeVar
+
+import msgspec
+
+from paxos_impl.errors import NotExecuted, SetupError
+from paxos_impl.messages import BUSY, MALFORMED, OK, Reply
+from paxos_impl.operating.backups import Page
+from paxos_impl.operating.contents import Contents
+from paxos_impl.operating.desk import BACKUP, PAGE, STATUS
+from paxos_impl.operating.status import Finding, Report, Status, leader_among, summarise
+from paxos_impl.process.admin.backup_file import write_backup
+from paxos_impl.process.admin.link import Link
+
+PAUSE_S = 0.05
+OLD_RELEASE = "it runs an older release of the library; upgrade it"
+_ELECTION_S = 2.0
+"""How long ``status`` waits for an election to end."""
+
+Result = TypeVar("Result")
+
+
+class Console(ABC):
+    def __init__(self, timeout_s: float) -> None:
+        if not timeout_s > 0:
+            raise SetupError(f"timeout_s is {timeout_s!r}; it must be above 0")
+        self._timeout_s = timeout_s
+
+    @abstractmethod
+    def _survey(self, until_s: float) -> dict[int, Finding]:
+        """Ask every node for its report."""
+
+    @abstractmethod
+    def _open(self, node: Finding, until_s: float) -> Link:
+        """Raises OSError."""
+
+    def status(self) -> Status:
+        """Ask every node how it is. This needs no majority, and reports an unreachable node instead of raising."""
+        began_s = time.monotonic()
+        while True:
+            status = summarise(self._survey(began_s + self._timeout_s))
+            running = [node for node in status.nodes if node.member and node.role != "unreachable"]
+            is_electing = status.leader is None and len(running) > len(status.members) / 2
+            if not is_electing or time.monotonic() - began_s > min(_ELECTION_S, self._timeout_s / 2):
+                return status
+            time.sleep(PAUSE_S)
+
+    def backup(self, file: str | os.PathLike[str]) -> int:
+        """Save every command that was acknowledged before this call. Returns the last slot in the backup.
+
+        An earlier backup in ``file`` is replaced only by a complete one. Raises NotExecuted or SetupError.
+        """
+        contents = self._at_leader(lambda link, _: _download(link), "no backup was made")
+        write_backup(Path(file), contents)
+        return contents.slot
+
+    def _at_leader(self, task: Callable[[Link, dict[int, Finding]], Result], failure: str) -> Result:
+        """Run the task on a link to the leader, and begin again while it raises OSError. Raises NotExecuted."""
+        until_s = time.monotonic() + self._timeout_s
+        reason = ""
+        while time.monotonic() < until_s:
+            findings = self._survey(until_s)
+            leader = leader_among(findings)
+            if leader is None:
+                errors = [f"{one.address or one.name}: {one.error}" for one in findings.values() if one.error]
+                if not reason or time.monotonic() < until_s:  # the last survey may have had too little time
+                    reason = "; ".join(["no leader answered", *errors])
+            else:
+                refuse_old_release(findings[leader], failure)
+                try:
+                    with closing(self._open(findings[leader], until_s)) as link:
+                        return task(link, findings)
+                except OSError as error:
+                    reason = f"{findings[leader].name}: {error}"
+            time.sleep(PAUSE_S)
+        raise NotExecuted(f"{failure} within {self._timeout_s:g} s: {reason}")
+
+
+class LocalConsole(Console):
+    """For a ``Cluster``. ``open_link`` takes an agent's name, and the time limit."""
+
+    def __init__(self, names: list[str], open_link: Callable[[str, float], Link], timeout_s: float) -> None:
+        super().__init__(timeout_s)
+        self._names = names
+        self._open_link = open_link
+
+    def _survey(self, until_s: float) -> dict[int, Finding]:
+        findings = {}
+        for node, name in enumerate(self._names):
+            try:
+                with closing(self._open_link(name, until_s)) as link:
+                    findings[node] = Finding(name, None, report_of(link))
+            except OSError as error:
+                findings[node] = Finding(name, None, None, str(error))
+        return findings
+
+    def _open(self, node: Finding, until_s: float) -> Link:
+        return self._open_link(node.name, until_s)
+
+
+def report_of(link: Link) -> Report:
+    reply = link.ask(STATUS)
+    if reply.status != OK:
+        return Report(leads=reply.status == MALFORMED, problems=[OLD_RELEASE])
+    return result_of(reply, Report)
+
+
+def refuse_old_release(node: Finding, failure: str) -> None:
+    if node.report and OLD_RELEASE in node.report.problems:
+        raise SetupError(f"{failure}, because of {node.name}: {OLD_RELEASE} first")
+
+
+def result_of(reply: Reply, kind: type[Result]) -> Result:
+    """Raises SetupError if the request is invalid, and OSError if another attempt may succeed."""
+    if reply.status == MALFORMED:
+        raise SetupError(str(reply.result))
+    if reply.status != OK:
+        raise ConnectionError(str(reply.result))
+    try:
+        return msgspec.convert(reply.result, kind)
+    except msgspec.ValidationError as error:
+        raise ConnectionError(f"its answer cannot be decoded: {error}") from error
+
+
+def _download(link: Link) -> Contents:
+    while (reply := link.ask(BACKUP)).status == BUSY:
+        time.sleep(PAUSE_S)
+    contents = result_of(reply, Contents)
+    pieces = []
+    values: list[Any] = []
+    while True:
+        link.extend()
+        page = result_of(link.ask(PAGE), Page)
+        if not page.snapshot and not page.values:
+            return msgspec.structs.replace(contents, snapshot=b"".join(pieces), values=values)
+        pieces.append(page.snapshot)
+        values += page.values

@@ -1,0 +1,117 @@
+"""Makes a backup from the directories of stopped nodes, without changing them.
+
+The last acknowledged commands are only votes in the logs. As in phase 1 of Paxos, a slot that no log knows as chosen
+gets the vote with the highest ballot. With the directories of a majority, that includes every acknowledged command.
+"""
+
+import os
+from collections.abc import Iterable
+from contextlib import ExitStack, closing
+from itertools import combinations
+from pathlib import Path
+
+from paxos_impl.errors import SetupError
+from paxos_impl.learning.chosen import read_chosen
+from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, Log, StorageFault, VoteRecord
+from paxos_impl.messages import Ballot, Value
+from paxos_impl.operating.contents import Contents
+from paxos_impl.process.admin.backup_file import write_backup
+from paxos_impl.process.identity import FILE_NAME, LOCAL_CLUSTER, DirectoryLock, Identity, are_strangers, read_identity
+
+PathName = str | os.PathLike[str]
+
+
+def backup_directory(directory: PathName | Iterable[PathName], file: PathName) -> int:
+    """Make a backup from the directory of a closed ``Cluster``, or from those of one or more stopped nodes.
+
+    Fewer than a majority of the nodes may lack acknowledged commands. Returns the last slot in the backup, and raises
+    SetupError.
+    """
+    given = [directory] if isinstance(directory, str | os.PathLike) else list(directory)
+    try:
+        identities = _find_nodes([Path(one).resolve() for one in given])
+        clusters = {path.parent for path, identity in identities.items() if identity.cluster == LOCAL_CLUSTER}
+        with ExitStack() as locks:
+            for path in {*identities, *clusters}:
+                locks.enter_context(closing(DirectoryLock(path)))
+            logs = [_read_log(path) for path in identities]
+    except OSError as error:
+        raise SetupError(f"cannot read {error.filename}: {error.strerror}") from error
+    founders = len(next(iter(identities.values())).agents)
+    contents = _merge(founders, logs)
+    if not contents.slot:
+        raise SetupError(f"there are no commands in {', '.join(map(str, given))}; use another node's directory")
+    write_backup(Path(file), contents)
+    return contents.slot
+
+
+def _find_nodes(directories: list[Path]) -> dict[Path, Identity]:
+    identities: dict[Path, Identity] = {}
+    for directory in directories:
+        paths = [directory] if (directory / FILE_NAME).exists() else sorted(directory.iterdir())
+        found = {path: identity for path in paths if (identity := read_identity(path))}
+        if not found:
+            raise SetupError(f"{directory} is not the directory of a node or of a Cluster")
+        if not all(identity.agent.startswith("r") for identity in found.values()):
+            raise SetupError(f"{directory} has separate roles, which have no backups; copy the whole closed cluster")
+        identities |= found
+    if not identities:
+        raise SetupError("the list of directories is empty")
+    for (path, one), (other_path, other) in combinations(identities.items(), 2):
+        is_named_alike = (one.cluster, one.agents, one.origin or "") == (
+            other.cluster,
+            other.agents,
+            other.origin or "",
+        )
+        if not is_named_alike or are_strangers(one.founding_disks(), other.founding_disks()):
+            raise SetupError(f"{path} and {other_path} belong to different clusters; leave one of them out")
+    return identities
+
+
+def _read_log(directory: Path) -> tuple[Checkpoint, list[AnyRecord]]:
+    try:
+        return Log(_UnchangedFiles(directory)).recover()
+    except StorageFault as error:
+        what, _, _ = str(error).partition(";")
+        raise SetupError(f"in {directory}, {what}; use only the other nodes' directories") from error
+
+
+def _merge(founders: int, logs: list[tuple[Checkpoint, list[AnyRecord]]]) -> Contents:
+    votes: list[tuple[int, Ballot, Value]] = []
+    chosen: dict[int, Value] = {}
+    for checkpoint, records in logs:
+        votes += checkpoint.votes
+        votes += [(one.slot, one.ballot, one.value) for one in records if isinstance(one, VoteRecord)]
+        commit, recovered = read_chosen(checkpoint, records)
+        chosen |= {slot: value for slot, value in recovered.items() if slot <= commit}
+        chosen |= dict(checkpoint.chosen)
+        chosen |= {one.slot: one.value for one in records if isinstance(one, ChosenRecord)}
+    votes.sort(key=lambda vote: vote[:2])
+    by_slot = {slot: value for slot, _, value in votes} | chosen
+    newest = max((checkpoint for checkpoint, _ in logs), key=lambda checkpoint: checkpoint.slot)
+    values: list[Value] = []
+    while (slot := newest.slot + len(values) + 1) in by_slot:
+        values.append(by_slot[slot])
+    return Contents(founders, newest.slot, newest.state, values)
+
+
+class _UnchangedFiles:
+    """Implements ``Files`` for one recovery of a log, whose repairs never reach the directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._names = sorted(path.name for path in directory.iterdir())
+
+    def names(self) -> list[str]:
+        return list(self._names)
+
+    def read(self, name: str) -> bytes:
+        return (self._directory / name).read_bytes()
+
+    def remove(self, name: str) -> None:
+        self._names.remove(name)
+
+    def _ignore(self, *args: object, **kwargs: object) -> None:
+        pass
+
+    create = append = truncate = rename = sync = sync_directory = _ignore
