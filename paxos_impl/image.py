@@ -58,9 +58,9 @@ class ImageInPieces:
         """The store's entries after ``slot``."""
         self._pieces = Pieces(self.entries)
         self._sessions = machine.encode(machine.sessions)
-        self._members = machine.encode(machine.members.terms) if machine.members.terms else b""
-        # The fields of ``StateImage``: slot, outcomes, entries, sessions, and the members if they have ever changed.
-        fields = 5 if self._members else 4
+        optional = machine.optional_fields()
+        self._optional = b"".join(map(machine.encode, optional))
+        fields = 4 + len(optional)  # after slot, outcomes, entries and sessions
         self._content = BytesIO(bytes(room_bytes))
         self._content.write(array_header(fields) + machine.encode(slot) + machine.encode(outcomes))
         self._content.write(map_header(len(self.entries)))
@@ -76,7 +76,7 @@ class ImageInPieces:
     def step(self) -> bool:
         """Encode one more piece; returns whether it was the last one."""
         if not self._pieces.left:
-            self._content.write(self._sessions + self._members)
+            self._content.write(self._sessions + self._optional)
             self._content.truncate()  # drop the unused room
             return True
         end = self._content.tell() + PIECE_BYTES

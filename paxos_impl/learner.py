@@ -87,6 +87,9 @@ class Learner(Agent):
     def state_digest(self) -> int | None:
         return self.applier.state_digest()
 
+    def on_exit(self, is_clean: bool) -> None:
+        """The process is about to exit: because it was asked to (``is_clean``), or after an error."""
+
     def on_clock_set_back(self, by_ns: int) -> None:
         self.fetcher.on_clock_set_back(by_ns)
         self.catch_up.on_clock_set_back(by_ns)
@@ -290,6 +293,12 @@ class Learner(Agent):
             self.restore(checkpoint.state)
             self.snapshots.note_recovered(checkpoint.state)
             chosen.floor = self.snapshots.slot
+        self.replay_log(checkpoint, records)
+
+    def replay_log(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
+        """Apply the log's chosen values after the current state."""
+        chosen = self.chosen
+        chosen.recovering = True
         commit, values = chosen.recover_chosen(checkpoint, records)
         for slot in range(self.applier.applied + 1, commit + 1):
             if slot not in values:

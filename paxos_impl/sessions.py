@@ -30,6 +30,9 @@ APPLIED = "applied"
 DUPLICATE = "duplicate"
 OUTDATED = "outdated"
 
+CLOSE = "close"
+"""The command with which a client of the library releases its session."""
+
 PLACES_IN_VALUE = 1 << 16
 """More than the commands in one slot, so that slot and place combine into a unique session id."""
 FORGOTTEN = "forgotten"
@@ -95,6 +98,9 @@ class StateMachine(Epochs):
         session = self.session_of(command)
         if session is None:
             return self.without_session(command)
+        if command.f == CLOSE:
+            del self.sessions[command.client]
+            return Outcome(APPLIED, OK, None)
         if self.is_duplicate(session, command):
             return self.answer_again(session, command)
         if command.expected and self.is_outdated(command):
@@ -228,6 +234,10 @@ class StateMachine(Epochs):
         if members:
             return self.encode(StateWithMembers(slot, outcomes, data, self.sessions, members))
         return self.encode(StateImage(slot, outcomes, data, self.sessions))
+
+    def optional_fields(self) -> list[Any]:
+        """The fields of a snapshot after those of ``StateImage``: the members, if they have ever changed."""
+        return [self.members.terms] if self.members.terms else []
 
     def encode(self, state: Any) -> bytes:
         """All state is encoded here, so that its size is counted."""

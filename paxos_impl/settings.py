@@ -1,19 +1,11 @@
 """Settings: what a user of the library can tune, and the agents' configuration that follows from it."""
 
 import dataclasses
-from collections.abc import Callable
-from functools import partial
-from typing import Any
 
 from paxos_impl import defaults
 from paxos_impl.agent import Config
-from paxos_impl.comparing import ComparingLearner
 from paxos_impl.errors import SetupError
-from paxos_impl.library.calls import CallApplier, CallReads, CallRequests
-from paxos_impl.library.stores import StateMachineError, make_store
-from paxos_impl.parts import CORRECT, Parts
 from paxos_impl.proposing.reads import BY_INDEX, IN_LOG
-from paxos_impl.state_machine import StateMachine
 
 NODES_MAX = 15
 _ROLES = ("proposer", "acceptor", "learner")
@@ -29,6 +21,8 @@ class Settings:
     """The time between a leader's heartbeats. A lost message is sent again after twice this time."""
     snapshot_every: int = 5000
     """How many slots (batches of commands) lie between two snapshots. A large state is saved less often."""
+    accept_replay: str = ""
+    """The checksum that a refusal to start has named. That code may then give stored commands another outcome."""
 
     def __post_init__(self) -> None:
         if not 0 < self.heartbeat_s <= self.election_timeout_s / 2:
@@ -81,18 +75,3 @@ def make_configs(nodes: int, separate_roles: bool, settings: Settings) -> list[C
         )
         for agent, role in enumerate(roles)
     ]
-
-
-def make_parts(machine: Callable[[], StateMachine]) -> Parts:
-    """The classes of an agent that runs this state machine.
-
-    Raises SetupError if a new machine cannot be saved and restored, which would otherwise show only much later.
-    """
-    store: Any = partial(make_store, machine)
-    try:
-        store().restore(store().snapshot())
-    except StateMachineError as error:
-        raise SetupError(str(error)) from error.__cause__
-    return dataclasses.replace(
-        CORRECT, store=store, requests=CallRequests, read_only=CallReads, applier=CallApplier, learner=ComparingLearner
-    )

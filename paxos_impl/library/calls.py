@@ -18,6 +18,7 @@ from paxos_impl.learning.applier import Applier
 from paxos_impl.messages import OK, Command
 from paxos_impl.proposing.reads import IN_LOG, Reads, WaitingRead
 from paxos_impl.proposing.requests import Requests
+from paxos_impl.sessions import CLOSE
 
 CALL = "call"
 OPERATION_LENGTH_MAX = 256
@@ -57,6 +58,9 @@ class CallRequests(Requests):
         if command.f == "open" or command.seq < 1:
             return super().problem_with(command)
         if command.f != CALL or command.expected is not None:
+            is_bare = not command.key and command.value is None and command.expected is None
+            if command.f == CLOSE and is_bare and self.local.may_close_sessions():
+                return None
             return f"unknown function {reprlib.repr(command.f)}"
         return problem_with_call(command.key, command.value)
 

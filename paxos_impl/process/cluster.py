@@ -43,7 +43,9 @@ from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.network import ClientNetwork, QueueClientNetwork, random_client_address
 from paxos_impl.process.router import Router, attach_to_router
-from paxos_impl.settings import Settings, make_configs, make_parts
+from paxos_impl.process.safety.parts import make_parts
+from paxos_impl.process.safety.replay import check_directory
+from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
 
 if TYPE_CHECKING:
@@ -86,10 +88,11 @@ class Cluster:
         settings: Settings | None = None,
     ) -> None:
         configs = make_configs(nodes, separate_roles, settings or Settings())
-        self._parts = make_parts(machine)
+        self._parts = make_parts(machine, settings)
         self._configs = {config.names[config.node]: config for config in configs}
         self._machine = machine
         self._owner = os.getpid()
+        self._settle_s = 0.0 if directory is None else 2 * configs[0].heartbeat_ns / 1e9
         self.processes: dict[str, BaseProcess] = {}
         """The latest ``multiprocessing.Process`` of each agent, by name."""
         with ExitStack() as cleanup:
@@ -150,6 +153,7 @@ class Cluster:
         if os.getpid() != self._owner:
             return
         with self._cleanup:
+            time.sleep(self._settle_s)  # so that the followers learn the last command, and save a state that has it
             self._reports.read()
             self._router.kill()  # the agents stop when their queues end
             until_s = time.monotonic() + _STOP_S
@@ -181,6 +185,9 @@ class Cluster:
                         f"{self._directory} holds the agents {', '.join(identity.agents)}, not {', '.join(names)}; "
                         "use the earlier nodes and separate_roles, or another directory"
                     )
+            acceptors = [self._directory / name for name in names if self._configs[name].role == "acceptor"]
+            for name, config in self._configs.items():
+                check_directory(self._parts, config, self._directory / name, acceptors)
             has_run = any(identity and identity.incarnation for identity in identities)
             for name in names:
                 open_identity(self._directory / name, LOCAL_CLUSTER, name, names, rejoin=has_run)

@@ -48,7 +48,15 @@ class EventLoop:
             return self._give_up(EXIT_VIOLATION, error)
         except Exception as error:
             return self._give_up(EXIT_CRASHED, error)
+        except BaseException:  # SIGTERM or Ctrl-C
+            self._before_exit(is_clean=True)
+            raise
+        self._before_exit(is_clean=True)
         return self.monitor.on_exit(EXIT_STOPPED, None)
+
+    def _before_exit(self, is_clean: bool) -> None:
+        if learner := learner_of(self.node.agent):
+            learner.on_exit(is_clean)
 
     def _start(self) -> None:
         self.node.start(self.monitor.now_ns())
@@ -111,6 +119,7 @@ class EventLoop:
         self.monitor.trace("stopped", None, extra.get("commit", 0), None, extra)
 
     def _give_up(self, code: int, error: Exception) -> int:
+        self._before_exit(is_clean=False)
         if code == EXIT_CRASHED:
             print_to_log(traceback.format_exc())
         else:

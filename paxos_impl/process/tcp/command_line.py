@@ -49,6 +49,9 @@ def make_parser() -> argparse.ArgumentParser:
     add("--election-timeout-s", type=float, default=defaults.election_timeout_s, metavar="SECONDS")
     add("--heartbeat-s", type=float, default=defaults.heartbeat_s, metavar="SECONDS")
     add("--snapshot-every", type=int, default=defaults.snapshot_every, metavar="SLOTS")
+    parser.add_argument(
+        "--accept-replay", metavar="CODE", default="", help="let the code that a refusal has named change history"
+    )
     return parser
 
 
@@ -71,7 +74,9 @@ def main(words: Sequence[str] | None = None) -> int:
             join=options.join,
             ssl=contexts.get("ssl"),
             peer_ssl=contexts.get("peer_ssl"),
-            settings=Settings(options.election_timeout_s, options.heartbeat_s, options.snapshot_every),
+            settings=Settings(
+                options.election_timeout_s, options.heartbeat_s, options.snapshot_every, options.accept_replay
+            ),
         )
     except KeyboardInterrupt:
         return 0

@@ -18,6 +18,8 @@ from paxos_impl.operating.desk import operated
 from paxos_impl.process.agent_process import run_node
 from paxos_impl.process.identity import DirectoryLock, begin_incarnation, make_directory, open_identity, read_identity
 from paxos_impl.process.monitor import Monitor
+from paxos_impl.process.safety.parts import make_parts
+from paxos_impl.process.safety.replay import check_directory
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
 from paxos_impl.process.tcp.admin import Newcomer
 from paxos_impl.process.tcp.admission import Admission
@@ -25,7 +27,7 @@ from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
 from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
 from paxos_impl.process.tcp.roster import Roster, position_of, roster_at_restart
 from paxos_impl.process.tcp.wiring import Wiring, extend_config
-from paxos_impl.settings import Settings, make_configs, make_parts
+from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
 
 CLUSTER_NAME_LENGTH_MAX = 80
@@ -66,7 +68,7 @@ def serve(
     own = parse_address(address)
     everyone = parse_addresses(addresses)
     _check_arguments(len(everyone) > 1 or join, cluster, ssl, peer_ssl)
-    parts = make_parts(machine)
+    parts = make_parts(machine, settings)
     path = Path(directory).absolute()
     newcomer = Newcomer(map(str, everyone), cluster=cluster, ssl=peer_ssl) if join else None
     roster = _find_roster(str(own), [str(one) for one in everyone], path, newcomer)
@@ -83,6 +85,7 @@ def serve(
             make_directory(path)
             cleanup.enter_context(closing(DirectoryLock(path)))
             identity = open_identity(path, cluster, name, founders, rejoin or join)
+            check_directory(parts, config, path)
             identity.addresses = identity.addresses or roster.addresses
             if identity.origin is None and not identity.starts:
                 identity.incarnation = time.time_ns() // 1_000_000  # above that of a directory from a second ago

@@ -129,15 +129,13 @@ class Unsaveable(Journal):
         return [object()] if self.values else []
 
 
-@pytest.mark.slow
-def test_failing_snapshot_stops_the_replica_with_its_reason():
+def test_failing_snapshot_is_a_warning_and_the_replica_goes_on():
     with (
-        pytest.raises(NodeFailed, match=r"Unsaveable\.snapshot returned what cannot be encoded"),
+        pytest.warns(Warning, match=r"Unsaveable\.snapshot returned what cannot be encoded"),
         Cluster(Unsaveable, nodes=1, settings=SMALL_LOG) as cluster,
     ):
-        client = cluster.client(timeout_s=1)
-        while cluster.processes["r0"].is_alive():
-            list(client.call_many([("add", 1)]))
+        client = cluster.client(PATIENCE_S)
+        assert [client.call("add", 1) for _ in range(25)] == list(range(1, 26))
 
 
 class Incomplete(StateMachine):

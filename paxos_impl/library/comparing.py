@@ -5,11 +5,12 @@ second while commands arrive. A learner stops if so many differ from it that it 
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable
 
 from paxos_impl.agent import Context, ProtocolViolation
+from paxos_impl.decrees import is_decree
 from paxos_impl.learner import Learner
-from paxos_impl.messages import StateChecksum, Value
+from paxos_impl.messages import NO_OP, StateChecksum, Value
 from paxos_impl.sessions import StateMachine
 from paxos_impl.tally import QuorumTest, Tally
 
@@ -25,7 +26,6 @@ class ResultsDiffer(ProtocolViolation):
 class ComparingLearner(Learner):
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
-        self.peers = [learner for learner in self.config.learners if learner != self.node]
         self.recent: deque[tuple[int, int, Value]] = deque(maxlen=SLOTS_KEPT)
         """(slot, checksum of the results up to it, its commands) of the latest slots."""
         self.ahead: dict[int, StateChecksum] = {}
@@ -36,28 +36,52 @@ class ComparingLearner(Learner):
         self.may_stop = False
         self.on_timer("results", self.on_comparison_due)
 
+    def learners(self) -> Collection[int]:
+        return self.machine.members.latest if self.config.collapsed else self.config.learners
+
+    def name_of(self, node: int) -> str:
+        return f"r{node}" if self.config.collapsed else self.config.names[node]
+
     def on_applied(self, slot: int) -> None:
         self.recent.append((slot, self.applier.outcomes, self.chosen.decided[slot]))
         super().on_applied(slot)
         if "results" not in self.context.timers:
             self.set_timer("results", self.config.heartbeat_ns)
 
+    def restore(self, data: bytes) -> None:
+        """Reads take no slot, so a restored state is compared without waiting for a command."""
+        super().restore(data)
+        self.recent.append((self.applier.applied, self.applier.outcomes, NO_OP))
+        self.set_timer("results", self.config.heartbeat_ns)
+
     def on_comparison_due(self) -> None:
-        if self.may_stop and self.is_outvoted():
+        if self.may_stop and self.is_outvoted() and self.on_outvoted():
             raise ResultsDiffer(self.describe_differences())
         for peer, checksum in list(self.ahead.items()):
             self.compare(peer, checksum)
-        for peer in self.peers:
-            self.send(peer, StateChecksum(self.applier.applied, self.applier.outcomes))
-        self.may_stop = self.is_outvoted()  # only at the next timer, when the peers have this checksum too
-        if self.may_stop:
+        for peer in self.learners():
+            if peer != self.node:
+                self.send(peer, StateChecksum(self.applier.applied, self.applier.outcomes))
+        self.may_stop = False
+        if self.is_outvoted():
+            self.may_stop = self.on_outvoted()  # only at the next timer, when the peers have this checksum too
             self.set_timer("results", self.config.heartbeat_ns)
 
+    def on_outvoted(self) -> bool:
+        """Returns whether this learner must stop."""
+        return True
+
+    def forget_differences(self) -> None:
+        """The checksum starts afresh, so earlier slots are no longer compared."""
+        self.recent.clear()
+        self.differences.clear()
+
     def on_state_checksum(self, source: int, message: StateChecksum) -> None:
-        if source not in self.peers:
+        if source not in self.learners():
             return
+        known_differences = len(self.differences)
         self.compare(source, message)
-        if self.is_outvoted() and "results" not in self.context.timers:
+        if len(self.differences) > known_differences and "results" not in self.context.timers:
             self.set_timer("results", 0)
 
     def compare(self, peer: int, theirs: StateChecksum) -> None:
@@ -71,25 +95,30 @@ class ComparingLearner(Learner):
             self.differences.pop(peer, None)
         elif own is not None and peer not in self.differences:
             self.differences[peer] = self.describe_slots(self.agreed_slot.get(peer, 0) + 1, theirs.slot)
-            self.trace("results_differ", None, theirs.slot, None, f"{self.config.names[peer]} {self.differences[peer]}")
+            self.trace("results_differ", None, theirs.slot, None, f"{self.name_of(peer)} {self.differences[peer]}")
 
     def is_outvoted(self) -> bool:
-        learners = len(self.config.learners)
-        return learners - len(self.differences) <= learners // 2
+        learners = self.learners()
+        agreeing = [learner for learner in learners if learner not in self.differences]
+        return len(agreeing) <= len(learners) // 2
 
     def describe_slots(self, first: int, last: int) -> str:
-        commands = (command for slot, _, value in self.recent if first <= slot <= last for command in value)
-        operations = list(dict.fromkeys(repr(command.key) for command in commands if command.key))
-        named = ", ".join(operations[:OPERATIONS_NAMED])
-        if len(operations) > OPERATIONS_NAMED:
-            named += " and others"
-        return f"in slots {first} to {last}, whose operations were {named or 'internal'}"
+        operations = name_operations(value for slot, _, value in self.recent if first <= slot <= last)
+        return f"in slots {first} to {last}, whose operations were {operations}"
 
     def describe_differences(self) -> str:
-        names = self.config.names
-        others = " and ".join(names[peer] for peer in sorted(self.differences))
+        others = " and ".join(self.name_of(peer) for peer in sorted(self.differences))
         return (
-            f"{names[self.node]} got other results than {others} {next(iter(self.differences.values()))}. "
+            f"{self.name_of(self.node)} got other results than {others} {next(iter(self.differences.values()))}. "
             "Make sure that apply does not use the time, random numbers or the order of a set, "
             "and that snapshot and restore cover the whole state"
         )
+
+
+def name_operations(values: Iterable[Value]) -> str:
+    commands = (command for value in values for command in value if not is_decree(command))
+    operations = list(dict.fromkeys(repr(command.key) for command in commands if command.key))
+    named = ", ".join(operations[:OPERATIONS_NAMED])
+    if len(operations) > OPERATIONS_NAMED:
+        named += " and others"
+    return named or "internal"

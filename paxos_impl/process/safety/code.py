@@ -1,0 +1,92 @@
+"""Code: which class a node runs, and which version of it."""
+
+import inspect
+import zlib
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self
+
+from paxos_impl.agent import Context, ProtocolViolation
+from paxos_impl.errors import SetupError
+from paxos_impl.kv import KeyValueStore
+from paxos_impl.library.stores import CallStore, make_store
+from paxos_impl.state_machine import StateMachine
+
+VERSION_MAX = 2**63 - 1
+
+
+class HistoryDiffers(ProtocolViolation):
+    """This code would give the stored commands another meaning than they had."""
+
+
+@dataclass(frozen=True)
+class Code:
+    name: str
+    former_names: tuple[str, ...]
+    version: int
+    digest: str
+    """A checksum of the class's source files and constants. It does not cover what they import."""
+    is_built_in: bool
+    """The library's own store is tested with the library, so its snapshots and its replay are not checked."""
+
+    @classmethod
+    def of(cls, machine: StateMachine) -> Self:
+        """Raises SetupError."""
+        kind = type(machine)
+        version = kind.code_version
+        if type(version) is not int or not 1 <= version <= VERSION_MAX:
+            raise SetupError(f"{kind.__name__}.code_version is {version!r}; it must be an integer from 1 on")
+        for attribute in ("former_names", "transient_attributes"):
+            names = getattr(kind, attribute)
+            if not isinstance(names, tuple | list | set | frozenset) or any(type(name) is not str for name in names):
+                raise SetupError(f"{kind.__name__}.{attribute} is {names!r}; it must be a tuple of strings")
+        return cls(kind.__name__, tuple(kind.former_names), version, _digest_of(kind), kind is KeyValueStore)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        return (self.name, *self.former_names)
+
+    def check_continues(self, name: str, version: int) -> None:
+        """Raises HistoryDiffers unless this code may continue a state of that class and version."""
+        if name not in self.names:
+            raise HistoryDiffers(
+                f"the state belongs to the class {name}, not to {self.name}. Start the node with {name}; "
+                f'if you have renamed that class, give it former_names = ("{name}",)'
+            )
+        if version > self.version:
+            raise HistoryDiffers(
+                f"the cluster has moved on to version {version} of {name}, and this code has code_version "
+                f"{self.version}. Start the node with the newer code"
+            )
+
+
+class Program:
+    """A user's class, as ``Parts.store``: each call makes a new store. Raises StateMachineError or SetupError."""
+
+    def __init__(self, make_machine: Callable[[], StateMachine], accept_replay: str = "") -> None:
+        self._make_machine = make_machine
+        self.code = Code.of(self().machine)
+        self.may_change_history = accept_replay == self.code.digest
+
+    def __call__(self) -> CallStore:
+        return make_store(self._make_machine)
+
+
+def program_of(context: Context) -> Program:
+    program: Program = context.planted[KeyValueStore]
+    return program
+
+
+def _digest_of(kind: type) -> str:
+    checksum = 0
+    for base in kind.__mro__:
+        if base in StateMachine.__mro__:
+            continue
+        with suppress(OSError, TypeError):  # the class was typed at a prompt
+            checksum = zlib.crc32(Path(inspect.getfile(base)).read_bytes(), checksum)
+        for name, value in vars(base).items():
+            if isinstance(value, int | float | str) and not name.startswith("__"):
+                checksum = zlib.crc32(ascii((name, value)).encode(), checksum)
+    return f"{checksum:08x}"

@@ -1,0 +1,136 @@
+"""Checks that a snapshot is *faithful*: that a new machine restores the live state from it."""
+
+import reprlib
+import zlib
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+
+from paxos_impl.kv import KeyValueStore
+from paxos_impl.library.stores import CallStore, StateMachineError
+from paxos_impl.process.safety.differences import Comparison
+from paxos_impl.process.safety.fingerprints import Fingerprint, sum_attributes, sum_without_order
+from paxos_impl.process.safety.shapes import Shape, attributes_of, is_named_cache, plain_attributes_of, shape_of
+
+_SEARCH_DEPTH = 8
+
+
+class Findings(msgspec.Struct, frozen=True):
+    fault: str
+    """Why a snapshot would lose data; empty if it would not."""
+    fingerprint: Fingerprint | None = None
+    size_bytes: int | None = None
+    """The size of the snapshot, if one could be made."""
+
+
+class Examiner:
+    """Examines the state of ``store``, which must still be new when this is created."""
+
+    def __init__(self, store: CallStore, make_store: Callable[[], CallStore]) -> None:
+        self.store = store
+        self._make_store = make_store
+        self._initial = plain_attributes_of(store.machine)
+
+    def examine(self) -> Findings:
+        fingerprint = None
+        size_bytes = None
+        try:
+            snapshot, fault = self._try_snapshot()
+            fingerprint = self._fingerprint(snapshot)
+            if snapshot is not None:
+                size_bytes = sum(map(len, snapshot.values()))
+                fault = self._find_fault(snapshot)
+        except Exception as error:  # from a user's __eq__ or __repr__, for example
+            fault = f"it cannot be checked: {type(error).__name__}: {error}"
+        return Findings(fault.encode(errors="backslashreplace").decode(), fingerprint, size_bytes)
+
+    def fingerprint(self) -> Fingerprint:
+        snapshot, _ = self._try_snapshot()
+        return self._fingerprint(snapshot)
+
+    def checksum(self) -> int:
+        """A checksum that is equal on replicas with the same state and code."""
+        try:
+            return _sum_of(self.store.snapshot())
+        except (StateMachineError, msgspec.DecodeError, TypeError, RecursionError):
+            return sum(self._fingerprint(None).attributes.values())
+
+    def _try_snapshot(self) -> tuple[dict[str, Any] | None, str]:
+        try:
+            return self.store.snapshot(), ""
+        except StateMachineError as error:
+            return None, f"{error}{self._name_unencodable()}"
+
+    def _fingerprint(self, snapshot: dict[str, Any] | None) -> Fingerprint:
+        machine = self.store.machine
+        attributes = {name: value for name, value in attributes_of(machine).items() if not is_named_cache(name)}
+        checksum = None if snapshot is None else zlib.crc32(b"".join(snapshot.values()))
+        return Fingerprint(sum_attributes(attributes or attributes_of(machine), machine), checksum)
+
+    def _find_fault(self, snapshot: dict[str, Any]) -> str:
+        live = self.store.machine
+        copy = self._make_store()
+        copy.machine.cluster_version = live.cluster_version
+        copy_initial = plain_attributes_of(copy.machine)
+        try:
+            copy.restore(snapshot)
+        except StateMachineError as error:
+            return f"{error}{self._name_unencodable()}"
+        # What neither a command nor restore has changed, such as a start time, is not state.
+        constants = _unchanged(live, self._initial) & _unchanged(copy.machine, copy_initial)
+        comparison = Comparison(live, copy.machine, ordered=not isinstance(live, KeyValueStore))
+        names = [name for name in attributes_of(live) if name not in constants]
+        compared = [name for name in names if not _is_emptied_cache(copy.machine, name)]
+        for name in compared:
+            if difference := comparison.difference_in(name):
+                return difference
+        if comparison.met_opaque or compared != names or not names:
+            again = copy.snapshot()
+            if again != snapshot and _sum_of(again) != _sum_of(snapshot):
+                return f"{type(live).__name__}.snapshot returns another state after restore than before"
+        return ""
+
+    def _name_unencodable(self) -> str:
+        """Encoders do not say where a value is, so search the attributes for it."""
+        machine = self.store.machine
+        path, value = type(machine).__name__, machine
+        for _ in range(_SEARCH_DEPTH):
+            culprit = next((part for part in _parts_of(value) if not _is_encodable(part[1])), None)
+            if culprit is None:
+                break
+            step, value = culprit
+            path += step
+        return "" if value is machine else f" (see {path}, which is {reprlib.repr(value)})"
+
+
+def _unchanged(machine: Any, initial: dict[str, bytes]) -> set[str]:
+    return {name for name, _ in plain_attributes_of(machine).items() & initial.items()}
+
+
+def _is_emptied_cache(restored: object, name: str) -> bool:
+    return is_named_cache(name) and not getattr(restored, name, None)
+
+
+def _sum_of(snapshot: dict[str, Any]) -> int:
+    return sum_without_order([msgspec.msgpack.decode(entry) for entry in snapshot.values()])
+
+
+def _parts_of(value: Any) -> list[tuple[str, Any]]:
+    shape = shape_of(value.__class__)
+    if shape is Shape.OBJECT:
+        attributes = attributes_of(value).items()
+        return [(f".{name}", item) for name, item in attributes if shape_of(item.__class__) is not Shape.OPAQUE]
+    if shape is Shape.MAPPING:
+        return [(f"[{key!r:.60}]", item) for key, item in value.items()]
+    if shape is Shape.SEQUENCE:
+        return [(f"[{index}]", item) for index, item in enumerate(value)]
+    return []
+
+
+def _is_encodable(value: Any) -> bool:
+    with suppress(Exception):
+        msgspec.msgpack.decode(msgspec.msgpack.encode(value))
+        return True
+    return False

@@ -1,0 +1,95 @@
+"""Checksums of a state that are the same in every process, whatever its hash seed."""
+
+import hashlib
+from collections import Counter
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, is_mutable, shape_of
+
+_SUM_BYTES = 6
+_MODULUS = 1 << 8 * _SUM_BYTES
+_PATH_LENGTH_MAX = 100
+_PATHS_MAX = 200
+
+
+class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
+    """Describes a state twice, so that new code can change either its attributes or its snapshots."""
+
+    attributes: dict[str, int]
+    """A path such as ``accounts[].balance`` -> the checksum of all values there."""
+    snapshot: int | None
+    """The checksum of the snapshot; None if none could be made."""
+
+    def changed_path(self, later: "Fingerprint") -> str | None:
+        """Where the later state differs. Attributes and fields that only the later one has do not count."""
+        if self.snapshot is not None and self.snapshot == later.snapshot:
+            return None
+        return next((path for path, total in self.attributes.items() if later.attributes.get(path) != total), None)
+
+
+def sum_attributes(attributes: Mapping[str, Any], owner: object) -> dict[str, int]:
+    """The checksums by path. References back to ``owner`` are not followed."""
+    sums = {}
+    for name, value in attributes.items():
+        sums.update(_sum_by_path(name, value, {id(owner)}))
+    return sums
+
+
+def sum_without_order(value: Any) -> int:
+    """The checksum of a decoded snapshot. It ignores the order of lists, because they may have been sets."""
+    if isinstance(value, dict):
+        parts = [b"%d:%d" % (sum_without_order(key), sum_without_order(item)) for key, item in value.items()]
+    elif isinstance(value, list | tuple):
+        parts = [b"%d" % sum_without_order(item) for item in value]
+    elif isinstance(value, msgspec.msgpack.Ext):
+        parts = [bytes(value.data)]
+    else:
+        parts = [content_of(value)]
+    return int.from_bytes(_hash(b",".join(sorted(parts))))
+
+
+def _sum_by_path(name: str, root: Any, seen: set[int]) -> dict[str, int]:
+    """Each value is hashed with its *place*, the keys and indexes that lead to it, and added to its path's sum."""
+    sums: Counter[str] = Counter()
+    pending = [(name, b"", root)]
+    while pending:
+        path, place, value = pending.pop()
+        shape = shape_of(value.__class__)
+        if shape is Shape.VALUE:
+            sums[path] += int.from_bytes(_hash(place + b"=" + content_of(value)))
+            continue
+        if shape is Shape.OPAQUE or id(value) in seen:
+            continue
+        if is_mutable(value.__class__):
+            seen.add(id(value))
+        place = _hash(place)
+        if shape is Shape.OBJECT:
+            has_room = len(path) < _PATH_LENGTH_MAX and len(sums) < _PATHS_MAX  # a tree has a path for each node
+            for field, item in attributes_of(value).items():
+                pending.append((f"{path}.{field}" if has_room else path, place + content_of(field), item))
+        else:
+            sums[path] += int.from_bytes(_hash(b"%b#%d" % (place, len(value))))
+            inner = f"{path}[]"[:_PATH_LENGTH_MAX]
+            pending += [(inner, place + key, item) for key, item in _entries(value, shape, seen)]
+    return {path: total % _MODULUS for path, total in sums.items()}
+
+
+def _entries(container: Any, shape: Shape, seen: set[int]) -> list[tuple[bytes, Any]]:
+    if shape is Shape.SEQUENCE:
+        return [(b"%d" % index, item) for index, item in enumerate(container)]
+    if shape is Shape.SET:
+        return [(_key_content(item, seen), None) for item in container]
+    return [(_key_content(key, seen), item) for key, item in container.items()]
+
+
+def _key_content(key: Any, seen: set[int]) -> bytes:
+    if shape_of(key.__class__) is Shape.VALUE:
+        return content_of(key)
+    return b"%d" % sum(_sum_by_path("", key, seen).values())
+
+
+def _hash(data: bytes) -> bytes:
+    return hashlib.blake2s(data, digest_size=_SUM_BYTES).digest()

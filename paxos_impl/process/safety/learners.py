@@ -1,0 +1,320 @@
+"""The library's learners, which record and check the history of their state (``history.py``).
+
+Rules
+* A node that answers clients records a slot's results **before the answers leave**. Others do so within a heartbeat.
+* A slot that is executed again must give the recorded results, and the recorded state.
+* Results on which the replicas disagreed are no history, so repaired code need not repeat them.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from paxos_impl.agent import Context
+from paxos_impl.library.calls import CALL
+from paxos_impl.library.comparing import ComparingLearner, name_operations
+from paxos_impl.library.stores import StateMachineError
+from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
+from paxos_impl.messages import Value
+from paxos_impl.process.safety.code import HistoryDiffers, program_of
+from paxos_impl.process.safety.fingerprints import Fingerprint
+from paxos_impl.process.safety.history import Forecast, History, Owner, Results, State, identify
+from paxos_impl.process.safety.slices import SlicingApplier
+from paxos_impl.process.safety.snapshots import CheckedSnapshots
+from paxos_impl.process.safety.versions import COMPARE_STATES, PLEASE_COMPARE_STATES, VersionedState
+from paxos_impl.sessions import StateMachine
+from paxos_impl.tally import QuorumTest, Tally
+
+PARTING_BYTES_MAX = 4 << 20
+"""A larger state is not examined when the node stops, because that would take many seconds."""
+OPERATIONS_MAX = 64
+"""The first uses of so many operations are each followed by an examination."""
+EXAMINED_USES = (1, 2, 4, 8)
+COMPARISON_TIMEOUTS = 10
+"""How many election timeouts an outvoted node waits for a comparison of states."""
+
+
+class LibraryLearner(ComparingLearner):
+    """Checks only the class and its version, which is enough for the built-in store."""
+
+    machine: VersionedState
+
+    def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
+        super().__init__(context, machine, make_tally)
+        self.program = program_of(context)
+        self.code = self.machine.code = self.program.code
+        self.history = History(context.log.files)
+        self.awaited_leader: int | None = None
+        """The only node that knows which results of the last commands were acknowledged (``replica.py``)."""
+
+    def read_history(self) -> None:
+        """Raises HistoryDiffers."""
+        history = self.history
+        history.read()
+        if history.owner is not None:
+            self.code.check_continues(history.owner.name, history.owner.version)
+        if self.program.may_change_history:
+            history.forget_after(0)
+
+    def recover(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
+        self.read_history()
+        try:
+            self.history.rewrite(checkpoint.slot)
+        except OSError as error:
+            raise StorageFault(f"cannot write the history: {error}; free space or repair the disk") from error
+        self.replay(checkpoint, records)
+
+    def replay(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
+        super().recover(checkpoint, records)
+
+    def on_comparison_due(self) -> None:
+        self.record_owner()
+        super().on_comparison_due()
+
+    def record_owner(self) -> None:
+        if self.awaited_leader is None:
+            self.history.set_owner(Owner(self.machine.name or self.code.name, self.machine.version, self.code.digest))
+
+    def snapshot_fault(self) -> str:
+        return ""
+
+    def problems(self) -> list[str]:
+        """What an operator should know about this node."""
+        found = [f"got other results than {self.name_of(peer)} {where}" for peer, where in self.differences.items()]
+        if fault := self.snapshot_fault():
+            found.append(f"keeps its log, because a snapshot would lose data: {fault}")
+        if self.awaited_leader is not None:
+            found.append(f"runs changed code, and waits for {self.name_of(self.awaited_leader)} to check it")
+        return found
+
+    def finish_slot(self) -> None:
+        """Call this before reading the whole state, which is only valid between two slots."""
+
+
+class CheckingLearner(LibraryLearner):
+    """The learner for a user's class."""
+
+    applier: SlicingApplier
+    snapshots: CheckedSnapshots
+
+    def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
+        super().__init__(context, machine, make_tally)
+        self.snapshots.on_fingerprint = self.record_state
+        self._uses: dict[str, int] = {}
+        self._familiar = {""}
+        """The operations whose first uses have been examined."""
+        self._expected_state: State | None = None
+        self._recovered_slot: int | None = None
+        self._may_compare_states = False
+        self._outvoted_ns: int | None = None
+        self.on_timer("apply", self.on_pause_over)
+        self.on_timer("examine", self.examine_when_rested)
+
+    def snapshot_fault(self) -> str:
+        return self.snapshots.fault
+
+    # -- applying -----------------------------------------------------------------------------------------------------
+
+    def apply_ready(self) -> None:
+        decided = self.chosen.decided
+        while (slot := self.applier.applied + 1) in decided:
+            if not self.apply_some(slot, may_pause=not self.chosen.recovering):
+                self.set_timer("apply", 0)
+                return
+
+    def on_pause_over(self) -> None:
+        self.applier.begin_slice()
+        self.apply_ready()
+
+    def finish_slot(self) -> None:
+        if self.applier.unfinished:
+            self.apply_some(self.applier.applied + 1, may_pause=False)
+
+    def apply_some(self, slot: int, may_pause: bool) -> bool:
+        """Returns whether the slot is finished."""
+        value = self.chosen.decided[slot]
+        answers_clients = self.context.local.answers_clients()
+        if not self.applier.execute_some(slot, value, answers_clients, may_pause):
+            return False
+        has_decrees = bool(self.machine.decrees)
+        if has_decrees:
+            self.take_decrees()
+        history = self.history
+        if slot in history.results:
+            self.check_results(history.results[slot], value)
+            if self._expected_state is not None and self._expected_state.slot == slot:
+                self.check_state(self._expected_state)
+        else:
+            entry = history.results[slot] = Results(slot, identify(value), self.applier.outcomes)
+            history.unwritten.append(entry)
+            if answers_clients:
+                history.flush()
+        self.on_applied(slot)
+        if has_decrees:
+            self.record_owner()
+            self.snapshots.take_snapshot()  # so that later code need not execute the commands before it
+        if not self.chosen.recovering:
+            self.examine_if_due(value)
+        return True
+
+    def execute_silently(self, value: Value) -> None:
+        """Execute a value as the next slot, in a learner that will never serve again."""
+        self.applier.execute_some(self.applier.applied + 1, value, answers_clients=False, may_pause=False)
+        self.take_decrees()
+
+    def take_decrees(self) -> None:
+        if COMPARE_STATES in self.machine.decrees:
+            self.applier.outcomes = self.snapshots.examiner.checksum() & 0xFFFF_FFFF
+            self.forget_differences()
+            self._may_compare_states = False
+        self.machine.decrees.clear()
+
+    def restore(self, data: bytes) -> None:
+        super().restore(data)
+        self.snapshots.size_bytes = len(data)
+
+    # -- recording ----------------------------------------------------------------------------------------------------
+
+    def examine_if_due(self, value: Value) -> None:
+        snapshots = self.snapshots
+        is_due = self.context.now_ns >= snapshots.rested_ns
+        for command in value:
+            if command.key not in self._familiar:
+                is_due |= self.count_use(command.key) and snapshots.is_quick
+        if is_due and snapshots.examined_slot < self.applier.applied:
+            self.record_owner()
+            snapshots.examine()
+
+    def count_use(self, operation: str) -> bool:
+        """Returns whether this use of the operation deserves an examination."""
+        if operation not in self._uses and len(self._uses) >= OPERATIONS_MAX:
+            return False
+        uses = self._uses[operation] = self._uses.get(operation, 0) + 1
+        if uses == EXAMINED_USES[-1]:
+            self._familiar.add(operation)
+        return uses in EXAMINED_USES
+
+    def examine_when_rested(self) -> None:
+        """The last commands before a pause are examined too, as soon as the budget allows."""
+        if not self.applier.unfinished:
+            self.examine_if_due(())
+        if self.snapshots.examined_slot < self.applier.applied:
+            self.set_timer("examine", max(self.config.heartbeat_ns, self.snapshots.rested_ns - self.context.now_ns))
+
+    def record_state(self, slot: int, fingerprint: Fingerprint) -> None:
+        self.history.add_state(State(slot, self.code.version, fingerprint))
+
+    def on_comparison_due(self) -> None:
+        self.history.flush()
+        self.examine_when_rested()
+        super().on_comparison_due()
+
+    def on_checkpoint_durable(self, slot: int) -> None:
+        super().on_checkpoint_durable(slot)
+        self.history.compact(slot)
+
+    def on_exit(self, is_clean: bool) -> None:
+        self.snapshots.cancel()
+        if not is_clean or self._recovered_slot is None or self.is_outvoted():
+            return
+        self.history.flush()
+        if self.applier.is_changing or not self.applier.applied:
+            return
+        with suppress(OSError, StateMachineError, HistoryDiffers):
+            self.finish_slot()
+            self.snapshots.cancel()
+            self.record_owner()
+            if self.snapshots.size_bytes <= PARTING_BYTES_MAX:
+                self.write_parting_snapshot()
+            if self.awaited_leader is None:
+                self.write_forecast()
+
+    def write_parting_snapshot(self) -> None:
+        slot = self.applier.applied
+        self.snapshots.note_findings(slot, self.snapshots.examiner.examine())
+        is_earlier_one_needed = self.snapshots.durable_slot < self.snapshots.installed_slot
+        if not self.snapshots.fault and not is_earlier_one_needed:
+            self.history.write_parting(slot, self.code.version, self.applier.snapshot_content())
+
+    def write_forecast(self) -> None:
+        results = []
+        first = self.applier.applied + 1
+        for slot in range(first, first + self.config.window):
+            if slot not in self.chosen.votes:
+                break
+            _, value = self.chosen.votes[slot]
+            self.execute_silently(value)
+            results.append(Results(slot, identify(value), self.applier.outcomes))
+        if results:
+            state = None
+            if self.snapshots.is_quick and (fingerprint := self.snapshots.examiner.examine().fingerprint):
+                state = State(self.applier.applied, self.code.version, fingerprint)
+            self.history.unwritten.append(Forecast(results, state))
+        self.history.flush()
+
+    # -- replaying ----------------------------------------------------------------------------------------------------
+
+    def replay(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
+        history = self.history
+        if history.states:
+            latest = history.states[max(history.states)]
+            self._expected_state = latest if latest.version == self.code.version else None
+        parting = history.read_parting(checkpoint.slot, self.code.version)
+        if parting is None:
+            super().replay(checkpoint, records)
+        else:
+            self.install(parting)
+            self.replay_log(checkpoint, records)
+        self._recovered_slot = self.applier.applied
+        self._may_compare_states = self.applier.applied > 0
+        self.awaited_leader = self.leader_of_unchecked_votes()
+        if self.awaited_leader is not None:
+            self.trace("awaits_leader", None, 0, None, (self.name_of(self.awaited_leader), self.code.digest))
+
+    def leader_of_unchecked_votes(self) -> int | None:
+        """If the code has changed: the node that may have acknowledged commands whose results are not recorded here."""
+        history = self.history
+        if history.owner is None or history.owner.digest == self.code.digest or self.program.may_change_history:
+            return None
+        forecast = history.forecast.results if history.forecast else []
+        checked_slot = max([self.snapshots.slot, *history.results, *(entry.slot for entry in forecast)])
+        votes = self.chosen.votes
+        unchecked = [value for slot, (_, value) in votes.items() if slot > checked_slot]
+        if not any(command.f == CALL for value in unchecked for command in value):
+            return None
+        _, leader = max(ballot for ballot, _ in votes.values())
+        return None if leader == self.node else leader
+
+    def check_results(self, recorded: Results, value: Value) -> None:
+        if recorded.checksum != self.applier.outcomes:
+            raise self.refusal(f"gives other results for {name_operations([value])} in slot {recorded.slot}")
+
+    def check_state(self, recorded: State) -> None:
+        path = recorded.fingerprint.changed_path(self.snapshots.examiner.fingerprint())
+        if path is not None:
+            raise self.refusal(f"has another value in {path} after slot {recorded.slot}")
+
+    def refusal(self, what: str) -> HistoryDiffers:
+        return HistoryDiffers(
+            f"{self.code.name} {what} than when the commands were acknowledged, so it has changed or is not "
+            "deterministic. To upgrade, start the earlier code, stop it cleanly while it is idle, and give the new "
+            f"code a higher code_version. To change history instead, start with --accept-replay {self.code.digest} "
+            f'or Settings(accept_replay="{self.code.digest}")'
+        )
+
+    # -- disagreeing --------------------------------------------------------------------------------------------------
+
+    def on_outvoted(self) -> bool:
+        """A difference from before this start may come from code that has been repaired. Then only the states matter."""
+        if self._outvoted_ns is None:
+            self._outvoted_ns = self.context.now_ns
+        has_time = self.context.now_ns - self._outvoted_ns < COMPARISON_TIMEOUTS * self.config.election_timeout_ns
+        is_inherited = self._may_compare_states and not self.agreed_slot.keys() & self.differences.keys()
+        if is_inherited and has_time:
+            for proposer in self.learners() if self.config.collapsed else self.config.proposers:
+                self.send(proposer, PLEASE_COMPARE_STATES)
+            return False
+        agreed_slot = min(self.agreed_slot.get(peer, 0) for peer in self.differences)
+        self.history.forget_after(max(agreed_slot, self._recovered_slot or 0))
+        with suppress(OSError):
+            self.history.rewrite()
+        return True

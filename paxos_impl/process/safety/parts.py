@@ -1,0 +1,42 @@
+"""The parts of an agent that runs a user's state machine."""
+
+import dataclasses
+from collections.abc import Callable
+from typing import Any
+
+from paxos_impl.errors import SetupError
+from paxos_impl.library.calls import CallApplier, CallReads, CallRequests
+from paxos_impl.library.stores import StateMachineError
+from paxos_impl.parts import CORRECT, Parts
+from paxos_impl.process.safety.code import Program
+from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
+from paxos_impl.process.safety.replica import LibraryReplica
+from paxos_impl.process.safety.slices import SlicingApplier
+from paxos_impl.process.safety.snapshots import CheckedSnapshots
+from paxos_impl.process.safety.versions import UpgradingProposer, VersionedState
+from paxos_impl.settings import Settings
+from paxos_impl.state_machine import StateMachine
+
+
+def make_parts(machine: Callable[[], StateMachine], settings: Settings | None = None) -> Parts:
+    """The classes of an agent that runs this state machine.
+
+    Raises SetupError if a new machine cannot be saved and restored, which would otherwise show only much later.
+    """
+    try:
+        program: Any = Program(machine, settings.accept_replay if settings else "")
+        program().restore(program().snapshot())
+    except StateMachineError as error:
+        raise SetupError(str(error)) from error.__cause__
+    parts = dataclasses.replace(
+        CORRECT,
+        store=program,
+        state_machine=VersionedState,
+        replica=LibraryReplica,
+        proposer=UpgradingProposer,
+        requests=CallRequests,
+        read_only=CallReads,
+    )
+    if program.code.is_built_in:
+        return dataclasses.replace(parts, learner=LibraryLearner, applier=CallApplier)
+    return dataclasses.replace(parts, learner=CheckingLearner, applier=SlicingApplier, snapshots=CheckedSnapshots)

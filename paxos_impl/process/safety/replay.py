@@ -1,0 +1,183 @@
+"""A trial replay before a node starts, which refuses code that would change history. It writes nothing."""
+
+import random
+from collections.abc import Iterable, Sequence
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import cast
+
+import msgspec
+
+from paxos_impl.agent import Config
+from paxos_impl.errors import SetupError
+from paxos_impl.files import Files
+from paxos_impl.library.calls import CALL
+from paxos_impl.library.stores import StateMachineError
+from paxos_impl.log import Checkpoint, Log, StorageFault
+from paxos_impl.messages import Value
+from paxos_impl.parts import Parts
+from paxos_impl.process.safety.code import HistoryDiffers, Program
+from paxos_impl.process.safety.forked import Forked
+from paxos_impl.process.safety.history import identify
+from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
+from paxos_impl.process.safety.versions import UPGRADE
+from paxos_impl.sessions import APPLIED, StateImage
+
+
+class ReadOnlyFiles:
+    """Implements ``Files`` for reading a log. The repairs that its recovery makes do not reach the directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self._paths = {path.name: path for path in directory.iterdir() if path.is_file()}
+
+    def names(self) -> list[str]:
+        return sorted(self._paths)
+
+    def read(self, name: str) -> bytes:
+        return self._paths[name].read_bytes()
+
+    def remove(self, name: str) -> None:
+        del self._paths[name]
+
+    def _ignore(self, *arguments: object, **named: object) -> None:
+        pass
+
+    create = append = truncate = rename = sync = sync_directory = _ignore
+
+
+def check_directory(parts: Parts, config: Config, directory: Path, others: Iterable[Path] = ()) -> None:
+    """Raises SetupError if the code must not continue this directory, or OSError.
+
+    A separate learner has no log, so ``others`` are the directories of the acceptors.
+    """
+    has_log = any(directory.glob("log-*")) or any(directory.glob("checkpoint-*"))
+    if config.role not in ("replica", "learner") or not has_log:
+        return
+    files = ReadOnlyFiles(directory)
+    logs = [ReadOnlyFiles(other) for other in others if other.is_dir()]
+
+    def find_problem() -> bytes:
+        try:
+            try_replay(parts, config, files, logs)
+        except (HistoryDiffers, StateMachineError, OSError) as error:
+            return str(error).encode(errors="backslashreplace")
+        return b""
+
+    if cast("Program", parts.store).code.is_built_in:
+        problem = find_problem()
+    else:
+        with closing(Forked(find_problem)) as process:  # the user's commands must not run in the caller's process
+            problem = process.wait()
+    if problem:
+        raise SetupError(f"cannot continue {directory}, which is unchanged: {problem.decode()}")
+
+
+def try_replay(parts: Parts, config: Config, files: Files, other_logs: Sequence[Files] = ()) -> None:
+    """Raises HistoryDiffers or StateMachineError."""
+    context = parts.make_context(config, files, random.random, lambda *_: None, 0)
+    learner = cast("LibraryLearner", parts.make_learner(context))
+    learner.read_history()
+    if learner.code.is_built_in and learner.history.owner is not None:
+        return
+    try:
+        checkpoint, records = context.log.recover()
+    except StorageFault:
+        return  # the node reports it when it starts
+    commit, values = learner.chosen.recover_chosen(checkpoint, records)
+    logs = [values]
+    for other in other_logs:
+        with suppress(StorageFault):
+            _, votes = learner.chosen.recover_chosen(*Log(other).recover())
+            logs.append(votes)
+    if isinstance(learner, CheckingLearner) and (learner.history.results or learner.history.states):
+        _compare_with_history(learner, checkpoint, commit, logs)
+    else:
+        _check_class(learner, checkpoint, max(logs, key=len))
+
+
+def _compare_with_history(
+    learner: CheckingLearner, checkpoint: Checkpoint, commit: int, logs: list[dict[int, Value]]
+) -> None:
+    history = learner.history
+    if image := history.read_parting(checkpoint.slot, learner.code.version) or checkpoint.state:
+        learner.applier.load(image)
+    first_slot = learner.applier.applied
+    _include_forecast(learner)
+    values = _recorded_values(learner, commit, logs)
+    state_slot = max((slot for slot in history.states if first_slot <= slot <= first_slot + len(values)), default=0)
+    state = history.states.get(state_slot)
+    if state is not None and state.version < learner.code.version:
+        has_calls = any(command.f == CALL for value in values[: state_slot - first_slot] for command in value)
+        if not has_calls:
+            state = None  # a new version may convert the state as it restores it
+    if state is not None and state.slot == first_slot:
+        learner.check_state(state)
+    for slot, value in enumerate(values, first_slot + 1):
+        learner.execute_silently(value)
+        if slot in history.results:
+            learner.check_results(history.results[slot], value)
+        if state is not None and state.slot == slot:
+            learner.check_state(state)
+
+
+def _include_forecast(learner: CheckingLearner) -> None:
+    """A forecast counts unless one of its votes is known to have lost."""
+    history = learner.history
+    if history.forecast is None:
+        return
+    for entry in history.forecast.results:
+        if history.results.setdefault(entry.slot, entry).commands != entry.commands:
+            return
+    if state := history.forecast.state:
+        history.states.setdefault(state.slot, state)
+
+
+def _recorded_values(learner: CheckingLearner, commit: int, logs: list[dict[int, Value]]) -> list[Value]:
+    """The values after the snapshot, as far as the log or the history says which ones were executed."""
+    values: list[Value] = []
+    while True:
+        slot = learner.applier.applied + len(values) + 1
+        candidates = [log[slot] for log in logs if slot in log]
+        if slot > commit:
+            recorded = learner.history.results.get(slot)
+            candidates = [value for value in candidates if recorded and identify(value) == recorded.commands]
+        if not candidates:
+            return values
+        values.append(candidates[0])
+
+
+def _check_class(learner: LibraryLearner, checkpoint: Checkpoint, values: dict[int, Value]) -> None:
+    """Without a history, refuse a class that cannot restore the snapshot, or that fails at every command."""
+    code = learner.code
+    for value in values.values():
+        for command in value:
+            if command.f != CALL and command.key == UPGRADE:
+                name, version, _ = command.value
+                code.check_continues(name, version)
+    if checkpoint.state:
+        entries = msgspec.msgpack.decode(checkpoint.state, type=StateImage).data
+        is_of_built_in = not isinstance(entries.get("state"), bytes)
+        if is_of_built_in != code.is_built_in:
+            raise HistoryDiffers(f"its snapshot is not one of {code.name}. Start the node with the class that wrote it")
+        learner.applier.load(checkpoint.state)
+    elif learner.history.owner is None and not learner.program.may_change_history:
+        failure = _failure_of_every_call(learner, values)
+        if failure:
+            raise HistoryDiffers(
+                f"every stored command fails, so they seem to be for another class: {failure}. "
+                f"Start the node with that class. If {code.name} is right, start with --accept-replay {code.digest}"
+            )
+
+
+def _failure_of_every_call(learner: LibraryLearner, values: dict[int, Value]) -> str:
+    """The first call's error, or "" if a call succeeds or the log names its class."""
+    failure = ""
+    for slot, value in sorted(values.items()):
+        for place, command in enumerate(value):
+            outcome = learner.machine.execute(slot, place, command)
+            if command.f == CALL and outcome.how == APPLIED:
+                result, *error = outcome.result
+                if result is not None or learner.machine.name:
+                    return ""
+                failure = failure or error[0]
+    return failure

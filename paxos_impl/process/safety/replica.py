@@ -1,0 +1,59 @@
+"""LibraryReplica: connects the library's learner and proposer.
+
+Rules
+* A node without a faithful snapshot **rejoins** with its log instead.
+* A killed follower does not know the results of its last votes. If its code has changed since, it **does not campaign**
+  until it hears a leader. Otherwise the followers could outvote the one node that knows that the code changes history.
+"""
+
+from paxos_impl.acceptor import Acceptor
+from paxos_impl.agent import Context
+from paxos_impl.learner import Learner
+from paxos_impl.log import CommitRecord
+from paxos_impl.messages import Heartbeat, StateChecksum
+from paxos_impl.process.safety.learners import LibraryLearner
+from paxos_impl.process.safety.versions import UpgradingProposer
+from paxos_impl.proposer import Proposer
+from paxos_impl.replica import Replica
+
+
+class LibraryReplica(Replica):
+    learner: LibraryLearner
+    proposer: UpgradingProposer
+
+    def __init__(self, context: Context, acceptor: Acceptor, proposer: Proposer, learner: Learner) -> None:
+        super().__init__(context, acceptor, proposer, learner)
+        self.proposer.replicated = self.learner.machine
+        self._commit_offset: int | None = None
+        """Where the log records that the slots before this node's readmission are chosen."""
+        self.handlers[StateChecksum] = self.on_state_checksum
+        self.on_timer("election", self.on_election_timeout)
+
+    def on_state_checksum(self, source: int, message: StateChecksum) -> None:
+        if message.slot > 0:
+            self.learner.on_state_checksum(source, message)
+        else:
+            self.proposer.on_notice(source, message)
+
+    def on_election_timeout(self) -> None:
+        if self.learner.awaited_leader is None:
+            self.proposer.election.on_election_timeout()
+        else:
+            self.proposer.election.await_leader()
+
+    def on_heartbeat(self, source: int, message: Heartbeat) -> None:
+        self.learner.awaited_leader = None
+        super().on_heartbeat(source, message)
+
+    def may_close_sessions(self) -> bool:
+        return self.learner.machine.level > 0
+
+    def knows_all_before(self, slot: int) -> bool:
+        if super().knows_all_before(slot):
+            return True
+        self.learner.finish_slot()  # the caller is about to take a snapshot
+        log = self.context.log
+        if self._commit_offset is None and self.learner.snapshot_fault() and self.chosen_in_log() >= slot - 1:
+            log.append(CommitRecord(self.chosen_in_log()))
+            self._commit_offset = log.end
+        return self._commit_offset is not None and log.durable >= self._commit_offset

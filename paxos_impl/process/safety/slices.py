@@ -1,0 +1,58 @@
+"""SlicingApplier: pauses between slow commands, so that a batch of them does not delay heartbeats."""
+
+from time import monotonic_ns
+
+from paxos_impl.agent import Context
+from paxos_impl.learning.applier import FORGET_EVERY
+from paxos_impl.library.calls import CallApplier
+from paxos_impl.messages import Value
+from paxos_impl.sessions import Outcome, StateMachine
+
+
+class SlicingApplier(CallApplier):
+    def __init__(self, context: Context, machine: StateMachine) -> None:
+        super().__init__(context, machine)
+        self.unfinished: list[Outcome] = []
+        """The outcomes so far of the slot after ``applied``. While there are any, no snapshot may be taken."""
+        self.is_changing = False
+        """Stays set if a signal interrupts a command, which leaves a state that must not be saved."""
+        self._slice_ns = self.config.heartbeat_ns // 2
+        self._event_ns = -1
+        self._pause_at_ns = 0
+
+    def execute_some(self, slot: int, value: Value, answers_clients: bool, may_pause: bool) -> bool:
+        """Execute the slot's next commands. Returns whether it is finished."""
+        if self._event_ns != self.context.now_ns:
+            self.begin_slice()
+        outcomes = self.unfinished
+        self.is_changing = True
+        for place in range(len(outcomes), len(value)):
+            if may_pause and monotonic_ns() > self._pause_at_ns:
+                self.is_changing = False
+                return False
+            command = value[place]
+            outcome = self.machine.execute(slot, place, command)
+            outcomes.append(outcome)
+            if answers_clients:
+                self.answer(command, outcome)
+        if slot % FORGET_EVERY == 0:
+            self.machine.forget_long_results()
+        self.applied = slot
+        if outcomes:
+            self.note_outcomes(outcomes)
+            self.unfinished = []
+        self.is_changing = False
+        return True
+
+    def begin_slice(self) -> None:
+        self._event_ns = self.context.now_ns
+        self._pause_at_ns = monotonic_ns() + self._slice_ns
+
+    def load(self, data: bytes) -> None:
+        self.is_changing = True
+        self.unfinished = []
+        super().load(data)
+        self.is_changing = False
+
+    def state_digest(self) -> None:
+        """Only the harness reads this digest, and computing it would call the user's ``snapshot``."""

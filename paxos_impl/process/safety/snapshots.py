@@ -1,0 +1,159 @@
+"""CheckedSnapshots: a snapshot replaces the log only if it is faithful (``faithful.py``).
+
+Rules
+* Every snapshot is examined whole. If it is not faithful, the node keeps its log and goes on serving.
+* The state is also examined **between snapshots**, so that a mistake shows at once. These examinations have a budget.
+* A **large state** is examined in a forked process, so that the node keeps answering.
+"""
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+import msgspec
+
+from paxos_impl.agent import Context
+from paxos_impl.learning.snapshots import Snapshots
+from paxos_impl.library.stores import StateMachineError
+from paxos_impl.process.safety.code import program_of
+from paxos_impl.process.safety.faithful import Examiner, Findings
+from paxos_impl.process.safety.fingerprints import Fingerprint
+from paxos_impl.process.safety.forked import Forked
+
+SMALL_STATE_BYTES = 1 << 15
+QUICK_NS = 20_000_000
+REST_FACTOR = 300
+"""An examination uses up the budget of this many times its duration."""
+BURST_NS = 20_000_000 * REST_FACTOR
+"""Unused budget is saved, for up to 20 ms of examinations."""
+PATIENCE_NS = 3600 * 10**9
+"""A forked examination that takes longer waits for a lock of a thread that was not forked."""
+
+
+@dataclass
+class _Running:
+    process: Forked
+    slot: int
+    began_ns: int
+    image: bytes | None
+    """The snapshot that waits for the findings."""
+
+
+class CheckedSnapshots(Snapshots):
+    def __init__(self, context: Context, *parts: Any) -> None:
+        super().__init__(context, *parts)
+        store: Any = self.applier.machine.store
+        self.examiner = Examiner(store, program_of(context))
+        self.on_fingerprint: Callable[[int, Fingerprint], None] = lambda slot, fingerprint: None
+        self.fault = ""
+        """Why a snapshot would lose data, according to the latest examination."""
+        self.examined_slot = 0
+        self.rested_ns = -BURST_NS
+        """When the budget allows the next examination."""
+        self.is_quick = True
+        """Whether the state was small when it was last examined."""
+        self.size_bytes = 0
+        self._logged_when_examined = 0
+        self._running: _Running | None = None
+        self._reported_ns: int | None = None
+        # Instances share a container in the class, so restoring one of them could change the live state.
+        members = [member for base in type(store.machine).__mro__ for member in vars(base).items()]
+        self._shares_state = any(
+            isinstance(value, dict | list | set) and getattr(store.machine, name) is value
+            for name, value in members
+            if not name.startswith("__")
+        )
+        self.on_timer("examination", self._poll)
+
+    def take_snapshot(self) -> None:
+        self.logged_before = self.logged_bytes()
+        if self.fault and not self.is_quick and self.context.now_ns < self.rested_ns:
+            return
+        self.cancel()
+        try:
+            image = self.applier.snapshot_content()
+            self.size_bytes = len(image)
+        except StateMachineError:
+            image = None  # the examination says why
+        self.examine(image)
+
+    def is_encoding(self) -> bool:
+        return self._running is not None and self._running.image is not None
+
+    def digest_if_small(self) -> None:
+        """Only the harness reads this digest, and computing it would call the user's ``snapshot``."""
+
+    def examine(self, image: bytes | None = None) -> None:
+        """Examine the current state, and adopt ``image`` as its snapshot if it is faithful."""
+        if self._running is not None:
+            return
+        slot = self.examined_slot = self.applier.applied
+        grown_bytes = 0 if image else self.logged_bytes() - self._logged_when_examined
+        self._logged_when_examined = self.logged_bytes()
+        is_small = self.size_bytes <= SMALL_STATE_BYTES and grown_bytes <= 16 * SMALL_STATE_BYTES
+        if is_small and self.is_quick and not self._shares_state:
+            self._conclude(slot, image, *self._timed_examination())
+            return
+        try:
+            process = Forked(lambda: msgspec.msgpack.encode(self._timed_examination()))
+        except OSError as error:
+            self._give_up(slot, str(error))
+            return
+        self._running = _Running(process, slot, self.context.now_ns, image)
+        self.set_timer("examination", self.config.heartbeat_ns)
+
+    def cancel(self) -> None:
+        running, self._running = self._running, None
+        if running is not None:
+            running.process.close()
+
+    def _timed_examination(self) -> tuple[Findings, int]:
+        began_ns = time.thread_time_ns()
+        findings = self.examiner.examine()
+        return findings, time.thread_time_ns() - began_ns
+
+    def _poll(self) -> None:
+        running = self._running
+        if running is None:
+            return
+        try:
+            answer = running.process.poll()
+        except OSError as error:
+            self._give_up(running.slot, str(error))
+            return
+        if answer is not None:
+            self.cancel()
+            findings, took_ns = msgspec.msgpack.decode(answer, type=tuple[Findings, int])
+            self._conclude(running.slot, running.image, findings, took_ns)
+            self._charge(QUICK_NS)  # for the fork
+        elif self.context.now_ns - running.began_ns > PATIENCE_NS:
+            self._give_up(running.slot, "the checking process hangs")
+        else:
+            self.set_timer("examination", self.config.heartbeat_ns)
+
+    def _give_up(self, slot: int, reason: str) -> None:
+        self.cancel()
+        self.rested_ns = self.context.now_ns + 10 * BURST_NS
+        self.trace("checkpoint_failed", None, slot, None, f"it could not be checked: {reason}")
+
+    def _charge(self, took_ns: int) -> None:
+        self.rested_ns = max(self.rested_ns, self.context.now_ns - BURST_NS) + took_ns * REST_FACTOR
+
+    def _conclude(self, slot: int, image: bytes | None, findings: Findings, took_ns: int) -> None:
+        if image is None or findings.fault:
+            self._charge(took_ns)
+        self.size_bytes = findings.size_bytes or self.size_bytes
+        self.is_quick = took_ns <= QUICK_NS and self.size_bytes <= SMALL_STATE_BYTES
+        self.note_findings(slot, findings)
+        if image is not None and not findings.fault and slot >= self.slot:
+            self.adopt(slot, image, None)
+
+    def note_findings(self, slot: int, findings: Findings) -> None:
+        self.fault = findings.fault
+        is_repeat = self._reported_ns is not None and self.context.now_ns - self._reported_ns < PATIENCE_NS
+        if findings.fault and not is_repeat:
+            self._reported_ns = self.context.now_ns
+            self.trace("snapshot_unfaithful", None, slot, None, findings.fault)
+        if findings.fingerprint is not None:
+            self.on_fingerprint(slot, findings.fingerprint)

@@ -1,0 +1,156 @@
+"""The cluster's class, version and level. They are replicated state, so they change at the same slot on every node.
+
+The *version* is the user's ``code_version``. The *level* is the library's own: 0 as long as a member may run the first
+release, which knows none of this, and 1 afterwards.
+
+Rules
+* They rise by a decree, which a leader proposes once **every member** has announced that it runs such code.
+* A new cluster has no history to protect, so its first slot sets the class and the version without waiting.
+* Nodes of the first release must ignore all this. So the decrees are checksum decrees with a key, the notices are
+  checksums of slots below 1, and a snapshot has the values in a further field.
+"""
+
+import zlib
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from paxos_impl.agent import Context
+from paxos_impl.decrees import CHECKSUM, CHECKSUMS
+from paxos_impl.messages import Command, StateChecksum
+from paxos_impl.process.safety.code import Code, program_of
+from paxos_impl.promises import PromiseBook
+from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.leadership import LEADING
+from paxos_impl.sessions import StateImage, StateMachine, StateWithMembers
+
+LEVEL = 1
+UPGRADE = "upgrade"
+"""The decree that sets the class, the version and the level."""
+COMPARE_STATES = "compare-states"
+"""The decree that restarts the checksum of results from a checksum of the state (``comparing.py``)."""
+PLEASE_COMPARE_STATES = StateChecksum(slot=0, checksum=0, asks=True)
+
+
+class _VersionedImage(StateWithMembers, array_like=True):
+    code: tuple[str, int, int] = ("", 1, 0)
+
+
+_decode = msgspec.msgpack.Decoder(_VersionedImage).decode
+
+
+class VersionedState(StateMachine):
+    store: Any
+    code: Code
+    """This node's code. The learner sets it."""
+
+    def __init__(self, store: Any, max_sessions: int) -> None:
+        super().__init__(store, max_sessions)
+        self.decrees: set[str] = set()
+        """The decrees that have taken effect in the current slot. The learner takes them."""
+        self._set("", 1, 0)
+
+    def _set(self, name: str, version: int, level: int) -> None:
+        if name:
+            self.code.check_continues(name, version)
+        self.name = name
+        self.version = version
+        self.level = level
+        self.store.as_first_release = level == 0
+        if version > 1:
+            self.store.machine.cluster_version = version
+
+    def is_current(self) -> bool:
+        """Whether the cluster has moved on to this node's code."""
+        return (self.name, self.version, self.level) == (self.code.name, self.code.version, LEVEL)
+
+    def apply_decree(self, slot: int, decree: Command) -> bool:
+        if decree.key == UPGRADE:
+            name, version, level = decree.value
+            is_new_code = version > self.version or self.name not in ("", name)
+            if is_new_code and slot > 1:
+                self.decrees.add(UPGRADE)
+            self._set(name, max(version, self.version), max(level, self.level))
+        elif decree.key == COMPARE_STATES and self.level:
+            self.decrees.add(COMPARE_STATES)
+        return super().apply_decree(slot, decree)
+
+    def optional_fields(self) -> list[Any]:
+        return [self.members.terms, (self.name, self.version, self.level)]
+
+    def image(self, slot: int, outcomes: int) -> bytes:
+        return self.encode([slot, outcomes, self.store.snapshot(), self.sessions, *self.optional_fields()])
+
+    def restore(self, data: bytes) -> StateImage:
+        image = _decode(data)
+        self._set(*image.code)  # before the wrong class sees the state
+        self.store.restore(image.data)
+        self._set(*image.code)  # the user's restore may have replaced all attributes
+        self.sessions = image.sessions
+        self.members.terms = image.members
+        self.decrees.clear()
+        return image
+
+
+class UpgradingProposer(Proposer):
+    def __init__(self, context: Context, make_book: Callable[[], PromiseBook] = PromiseBook) -> None:
+        super().__init__(context, make_book)
+        self.code = program_of(context).code
+        self.replicated: VersionedState | None = None
+        """None with separate roles. Only a ``Cluster`` has those, and all of its agents run the same code."""
+        self._announcement = (-self.code.version, zlib.crc32(self.code.name.encode(), LEVEL))
+        self._same_code: dict[int, tuple[int, int]] = {}
+        """Peer -> (its incarnation, the time) when it last announced this node's code."""
+        self.handlers[StateChecksum] = self.on_notice
+        self.on_timer("announce", self.on_announcement_due)
+
+    def start(self) -> None:
+        super().start()
+        self.on_announcement_due()
+
+    def on_announcement_due(self) -> None:
+        if self.replicated is None or self.replicated.is_current():
+            return
+        for peer in self.replicated.members.latest.keys() - {self.node}:
+            self.send(peer, StateChecksum(*self._announcement, asks=True))
+        if self.is_unanimous():
+            self.propose_upgrade(LEVEL)
+        self.set_timer("announce", self.config.heartbeat_ns)
+
+    def on_notice(self, source: int, notice: StateChecksum) -> None:
+        if notice == PLEASE_COMPARE_STATES:
+            if self.replicated is None or self.replicated.is_current():
+                self.propose_decree(COMPARE_STATES)
+        elif (notice.slot, notice.checksum) == self._announcement:
+            self._same_code[source] = (self.local.incarnation_of(source), self.context.now_ns)
+            if notice.asks:
+                self.send(source, StateChecksum(*self._announcement))
+
+    def is_unanimous(self) -> bool:
+        if self.replicated is None:
+            return True
+        since_ns = self.context.now_ns - self.config.election_timeout_ns
+        ready = {
+            peer
+            for peer, (incarnation, heard_ns) in self._same_code.items()
+            if heard_ns >= since_ns and incarnation == self.local.incarnation_of(peer)
+        }
+        return self.replicated.members.latest.keys() <= ready | {self.node}
+
+    def on_leading(self) -> None:
+        """The decree precedes this leader's first command, so after a stopped upgrade all commands see the new version."""
+        super().on_leading()
+        if self.replicated is not None and self.replicated.is_current():
+            return
+        if self.is_unanimous():
+            self.propose_upgrade(LEVEL)
+        elif self.slots.next_slot == 1:
+            self.propose_upgrade(level=0)
+
+    def propose_upgrade(self, level: int) -> None:
+        self.propose_decree(UPGRADE, [self.code.name, self.code.version, level])
+
+    def propose_decree(self, key: str, value: Any = None) -> None:
+        if self.leadership.state == LEADING and CHECKSUMS not in self.requests.in_progress:
+            self.requests.enqueue(Command(CHECKSUMS, self.slots.next_slot, 0, CHECKSUM, key, value))

@@ -1,0 +1,90 @@
+"""The library's replicas in this process, with simulated disks and time."""
+
+import copy
+from types import SimpleNamespace
+
+import msgspec
+
+from paxos_impl import Settings, StateMachine
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, OK, Command
+from paxos_impl.process.safety.parts import make_parts
+from paxos_impl.process.safety.replay import try_replay
+from paxos_impl.settings import make_configs
+from tests.paxos_impl.conftest import HandCluster
+
+SECOND_NS = 10**9
+CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
+FAILED = "failed"
+
+
+class Till(StateMachine):
+    """``add`` returns the total, and ``tip`` returns nothing."""
+
+    def __init__(self):
+        self.total = 0
+
+    def worth(self, amount):
+        return amount
+
+    def apply(self, operation, amount=0):
+        self.total += self.worth(amount)
+        return None if operation == "tip" else self.total
+
+    def snapshot(self):
+        return self.total
+
+    def restore(self, snapshot):
+        self.total = snapshot
+
+
+def edited(machine, **members):
+    """The same class after an edit."""
+    return type(machine.__name__, (machine,), members)
+
+
+class Nodes(HandCluster):
+    def __init__(self, machine, snapshot_every=5000):
+        super().__init__(founded=True)
+        self.configs = make_configs(3, False, Settings(snapshot_every=snapshot_every))
+        self.disks = self.disks[:3]
+        self.nodes = self.nodes[:3]
+        self.oracles = SimpleNamespace(observe=lambda *_: None)
+        self.seq = 0
+        self.run(machine, 0, 1, 2)
+        self.session = self.open(self.leader(), CLIENT)
+
+    def run(self, machine, *nodes, accept_replay=""):
+        """Start these nodes as a server does, and give them time for an election."""
+        self.parts = make_parts(machine, Settings(accept_replay=accept_replay))
+        for node in nodes:
+            try_replay(self.parts, self.configs[node], copy.deepcopy(self.disks[node]))
+        self.start(*nodes)
+        self.pass_time(SECOND_NS)
+
+    def stop(self, *nodes):
+        for node in nodes:
+            self.learner(node).on_exit(is_clean=True)
+        self.kill(*nodes)
+
+    def learner(self, node):
+        return self.agent(node).learner
+
+    def leader(self):
+        running = [node for node in self.nodes if node]
+        return next((node.id for node in running if node.agent.answers_clients()), None)
+
+    def call(self, operation, *args):
+        self.seq += 1
+        self.now_ns += 1
+        self.replies.clear()
+        command = Command(CLIENT, self.seq, self.session, "call", operation, msgspec.msgpack.encode(args))
+        self.request(self.leader(), command)
+        self.quiet()
+        self.pass_time(0)
+        (reply,) = self.replies
+        assert reply.status == OK
+        encoded, *_ = reply.result
+        return FAILED if encoded is None else msgspec.msgpack.decode(encoded)
+
+    def events(self, wanted):
+        return [extra for _, kind, _, _, _, extra in self.trace if kind == wanted]

@@ -1,0 +1,234 @@
+"""Other code cannot rewrite history, and the supported upgrades keep it."""
+
+import itertools
+import random
+import re
+
+import pytest
+
+from harness.paxos.backends.simulated.disk import SimulatedDisk
+from paxos_impl import Cluster, KeyValueStore, SetupError
+from paxos_impl.library.comparing import ResultsDiffer
+from paxos_impl.messages import MALFORMED, Command, Request
+from paxos_impl.process.safety import slices
+from paxos_impl.process.safety.code import HistoryDiffers
+from paxos_impl.process.safety.history import FILE_NAME, History, Results
+from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited
+
+ALL = (0, 1, 2)
+Doubling = edited(Till, worth=lambda self, amount: 2 * amount)
+Versioned = edited(Till, code_version=2, worth=lambda self, amount: self.cluster_version * amount)
+
+
+class Register(Till):
+    former_names = ("Till",)
+
+
+@pytest.mark.parametrize(("operation", "reason"), [("add", "other results for 'add'"), ("tip", "value in total")])
+def test_every_stopped_node_refuses_code_that_changes_the_last_command(operation, reason):
+    nodes = Nodes(Till)
+    nodes.call(operation, 5)
+    nodes.stop(*ALL)
+    for node in ALL:
+        with pytest.raises(HistoryDiffers, match=reason):
+            nodes.run(Doubling, node)
+    nodes.run(Till, *ALL)
+    assert nodes.call("add") == 5
+
+
+@pytest.mark.parametrize("operation", ["add", "tip"])
+def test_killed_followers_do_not_outvote_the_leader_that_refuses(operation):
+    nodes = Nodes(Till)
+    nodes.call(operation, 5)
+    nodes.kill(*ALL)
+    with pytest.raises(HistoryDiffers):
+        nodes.run(Doubling, 0)
+    nodes.run(Doubling, 1, 2)
+    assert nodes.leader() is None
+    nodes.stop(1, 2)
+    nodes.run(Till, 1, 2)
+    assert nodes.call("add") == 5
+
+
+def test_harmless_edit_starts_after_a_kill():
+    def add_attribute(self):
+        self.total = 0
+        self.notes = []
+
+    nodes = Nodes(Till)
+    nodes.call("tip", 5)
+    nodes.kill(*ALL)
+    nodes.run(edited(Till, __init__=add_attribute), *ALL)
+    assert nodes.call("add") == 5
+
+
+def test_refusal_can_be_overruled_only_for_the_code_that_it_names():
+    nodes = Nodes(Till)
+    nodes.call("add", 5)
+    nodes.stop(*ALL)
+    with pytest.raises(HistoryDiffers) as refusal:
+        nodes.run(Doubling, 0, accept_replay="yes")
+    nodes.run(Doubling, *ALL, accept_replay=re.search(r"--accept-replay (\w+)", str(refusal.value))[1])
+    nodes.stop(*ALL)
+    nodes.run(Doubling, *ALL)
+    assert nodes.call("add") == 10
+
+
+def test_stopped_upgrade_does_not_execute_old_commands():
+    nodes = Nodes(Till)
+    nodes.stop(2)
+    nodes.call("add", 5)
+    nodes.pass_time(SECOND_NS)
+    nodes.stop(0, 1)
+    upgraded = edited(Doubling, code_version=2)
+    nodes.run(upgraded, *ALL)
+    assert nodes.call("add", 1) == 7
+    nodes.power_cut(*ALL)
+    nodes.run(upgraded, *ALL)
+    assert [nodes.learner(node).machine.store.machine.total for node in ALL] == [7, 7, 7]
+
+
+def test_higher_version_does_not_excuse_a_changed_replay():
+    nodes = Nodes(Till)
+    nodes.call("tip", 5)
+    nodes.kill(*ALL)
+    with pytest.raises(HistoryDiffers):
+        nodes.run(edited(Doubling, code_version=2), 0)
+
+
+@pytest.mark.parametrize("end", [Nodes.stop, Nodes.kill])
+def test_rolling_upgrade_changes_behaviour_when_the_last_node_has_it(end):
+    nodes = Nodes(Till)
+    totals = []
+    for node in ALL:
+        end(nodes, node)
+        nodes.run(Versioned, node)
+        totals.append(nodes.call("add", 1))
+    assert totals == [1, 2, 4]
+    nodes.kill(*ALL)
+    with pytest.raises(HistoryDiffers, match="moved on to version 2"):
+        nodes.run(Till, 0)
+    nodes.run(edited(Doubling, code_version=2), *ALL)  # without the branch for version 1
+    assert nodes.call("add") == 4
+
+
+def test_new_cluster_starts_at_the_version_of_its_code():
+    assert Nodes(Versioned).call("add", 1) == 2
+
+
+def test_class_is_renamed_node_by_node():
+    nodes = Nodes(Till)
+    for node in ALL:
+        nodes.call("add", 1)
+        nodes.stop(node)
+        with pytest.raises(HistoryDiffers, match="former_names"):
+            nodes.run(edited(Register, former_names=()), node)
+        nodes.run(Register, node)
+    nodes.kill(*ALL)
+    nodes.run(edited(Register, former_names=()), *ALL)
+    assert nodes.call("add") == 3
+
+
+def test_peer_with_another_class_stops():
+    nodes = Nodes(Till)
+    nodes.lose_disk(2)
+    with pytest.raises(HistoryDiffers, match="belongs to the class Till"):
+        nodes.run(KeyValueStore, 2)
+
+
+def run_until_all_have_stopped(nodes):
+    while any(nodes.nodes):
+        with pytest.raises(ResultsDiffer) as stopped:
+            nodes.pass_time(SECOND_NS)
+        nodes.kill(int(re.match(r"r(\d)", str(stopped.value))[1]))
+
+
+@pytest.mark.parametrize("snapshot_every", [2, 5000])
+def test_cluster_runs_again_when_a_random_result_is_repaired(snapshot_every):
+    nodes = Nodes(edited(Till, apply=lambda self, *args: Till.apply(self, *args) + id(self)), snapshot_every)
+    for _ in range(4):
+        nodes.call("add", 1)
+    run_until_all_have_stopped(nodes)
+    for _ in range(2):
+        nodes.run(Till, *ALL)
+        nodes.pass_time(4 * SECOND_NS)
+        assert nodes.call("add") == 4
+        nodes.kill(*ALL)
+
+
+def test_repair_does_not_hide_states_that_differ():
+    nodes = Nodes(edited(Till, worth=lambda self, amount: id(self)), snapshot_every=2)
+    for _ in range(4):
+        nodes.call("add", 1)
+    run_until_all_have_stopped(nodes)
+    with pytest.raises(ResultsDiffer):
+        nodes.run(Till, *ALL)
+
+
+def test_slow_batch_is_applied_in_slices(monkeypatch):
+    nodes = Nodes(Till)
+    sessions = {client: nodes.open(0, client) for client in range(CLIENT + 1, CLIENT + 21)}
+    nodes.replies.clear()
+    nodes.now_ns += 1
+    monkeypatch.setattr(slices, "monotonic_ns", itertools.count(step=SECOND_NS // 100).__next__)
+    for client, session in sessions.items():
+        request = Request(Command(client, 1, session, "call", "add", b"\x91\x01"))
+        nodes.node(0).receive(client >> 32, 0, request, nodes.now_ns)
+    nodes.sync(0)
+    nodes.quiet()
+    assert 0 < len(nodes.replies) < 5
+    nodes.pass_time(SECOND_NS)
+    assert [reply.result for reply in nodes.replies] == [[bytes([total])] for total in range(1, 21)]
+    assert len({nodes.learner(node).applier.outcomes for node in ALL}) == 1
+
+
+def test_session_is_released_only_when_every_member_knows_how():
+    nodes = Nodes(Till)
+    state = nodes.learner(0).machine
+    close = Command(CLIENT, 1, nodes.session, "close", "")
+    state.level = 0
+    nodes.request(0, close)
+    nodes.quiet()
+    assert nodes.replies[-1].status == MALFORMED
+    state.level = 1
+    nodes.request(0, close)
+    nodes.quiet()
+    assert not state.sessions
+
+
+def test_damaged_history_loses_entries_and_invents_none():
+    disk = SimulatedDisk()
+    written = History(disk)
+    written.results = {slot: Results(slot, slot, 7 * slot) for slot in range(10)}
+    written.rewrite()
+    intact = disk.read(FILE_NAME)
+    draw = random.Random(1)
+    for _ in range(200):
+        damaged = bytearray(intact)
+        damaged[draw.randrange(len(intact))] = draw.randrange(256)
+        disk.create(FILE_NAME)
+        disk.append(FILE_NAME, bytes(damaged))
+        history = History(disk)
+        history.read()
+        assert history.results.items() <= written.results.items()
+        assert len(history.results) >= 8
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("separate_roles", [False, True])
+def test_refused_cluster_leaves_every_file_untouched_and_can_be_upgraded(tmp_path, separate_roles):
+    def call(machine, *command):
+        with Cluster(machine, 3, tmp_path, separate_roles=separate_roles) as cluster:
+            return cluster.client(60).call(*command)
+
+    def contents():
+        return {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
+
+    call(Till, "tip", 5)
+    before = contents()
+    for other in (Doubling, KeyValueStore):
+        with pytest.raises(SetupError, match="unchanged"):
+            call(other, "add")
+    assert contents() == before
+    assert call(Till, "add") == 5
+    assert call(edited(Doubling, code_version=2), "add", 1) == 7
