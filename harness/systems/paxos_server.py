@@ -48,7 +48,7 @@ class PaxosServer(System):
         """The leader readmits a node that was started with ``--rejoin``, so an operator does nothing else."""
 
     def leader(self, cluster: Cluster) -> str | None:
-        leader = _admin(cluster, TIMEOUT_S / 3).status().leader
+        leader = _admin(cluster, TIMEOUT_S).status().leader
         return next((node.name for node in cluster.nodes if f"r{node.number}" == leader), None)
 
     def digest(self, node: Node, cluster: Cluster) -> object:

@@ -23,6 +23,8 @@ PAUSE_S = 0.05
 OLD_RELEASE = "it runs an older release of the library; upgrade it"
 _ELECTION_S = 2.0
 """How long ``status`` waits for an election to end."""
+_HURRIED_S = 1.0
+"""An attempt with less time may fail for that reason alone, so its error does not replace an earlier one."""
 
 Result = TypeVar("Result")
 
@@ -66,11 +68,12 @@ class Console(ABC):
         until_s = time.monotonic() + self._timeout_s
         reason = ""
         while time.monotonic() < until_s:
+            is_hurried = until_s - time.monotonic() < _HURRIED_S
             findings = self._survey(until_s)
             leader = leader_among(findings)
             if leader is None:
                 errors = [f"{one.address or one.name}: {one.error}" for one in findings.values() if one.error]
-                if not reason or time.monotonic() < until_s:  # the last survey may have had too little time
+                if not reason or not is_hurried:
                     reason = "; ".join(["no leader answered", *errors])
             else:
                 refuse_old_release(findings[leader], failure)
@@ -78,7 +81,8 @@ class Console(ABC):
                     with closing(self._open(findings[leader], until_s)) as link:
                         return task(link, findings)
                 except OSError as error:
-                    reason = f"{findings[leader].name}: {error}"
+                    if not reason or not is_hurried:
+                        reason = f"{findings[leader].name}: {error}"
             time.sleep(PAUSE_S)
         raise NotExecuted(f"{failure} within {self._timeout_s:g} s: {reason}")
 

@@ -1,11 +1,10 @@
 """Admin: an operator's access to nodes on TCP."""
 
+import threading
 import time
 from collections import Counter
 from collections.abc import Iterable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from functools import partial
 from ssl import SSLContext
 
 from paxos_impl.errors import NotExecuted, OutcomeUnknown, SetupError
@@ -13,7 +12,7 @@ from paxos_impl.messages import BUSY, MALFORMED, NO_NODE, OK, UNKNOWN_SLOT
 from paxos_impl.operating.desk import DIGEST, ENROL
 from paxos_impl.operating.status import Finding, summarise
 from paxos_impl.process.admin.console import PAUSE_S, Console, refuse_old_release, report_of, result_of
-from paxos_impl.process.admin.link import Link
+from paxos_impl.process.admin.link import ANSWER_S, Link
 from paxos_impl.process.tcp.addresses import parse_address, parse_addresses
 from paxos_impl.process.tcp.admin_link import TcpLink
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
@@ -82,7 +81,8 @@ class Admin(Console):
         return TcpLink(parse_address(node.address or ""), self._cluster, self._ssl, until_s)
 
     def _survey(self, until_s: float) -> dict[int, Finding]:
-        answers = self._ask_all(self._addresses, until_s)
+        until_s = (time.monotonic() + until_s) / 2  # a silent node must leave time for the task itself
+        answers = self._ask_all(self._addresses, (time.monotonic() + until_s) / 2)
         hellos = [hello for hello, _ in answers.values() if hello]
         if not hellos:
             return {place: finding for place, (_, finding) in enumerate(answers.values())}
@@ -101,8 +101,19 @@ class Admin(Console):
         return findings
 
     def _ask_all(self, addresses: list[str], until_s: float) -> dict[str, _Answer]:
-        with ThreadPoolExecutor(len(addresses) or 1) as threads:
-            return dict(zip(addresses, threads.map(partial(self._ask, until_s), addresses), strict=True))
+        """Ask all at once, so that their positions can be compared. A slow name lookup is abandoned."""
+        answers: dict[str, _Answer] = {one: (None, Finding("?", one, None, "no answer")) for one in addresses}
+        until_s = min(until_s, time.monotonic() + 2 * ANSWER_S)
+
+        def ask(address: str) -> None:
+            answers[address] = self._ask(until_s, address)
+
+        threads = [threading.Thread(target=ask, args=(address,), daemon=True) for address in addresses]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join(max(0.0, until_s - time.monotonic()))
+        return dict(answers)
 
     def _ask(self, until_s: float, address: str) -> _Answer:
         try:

@@ -139,7 +139,8 @@ class Admission:
             if their_fault or not is_credible:
                 return self._note_foreigner(hello.sender)
             self._stop_for_good(f"r{hello.sender} knows that {self._with_remedy(self.node, own_fault)}")
-        if their_fault:
+        is_emptied = hello.sighting is None
+        if their_fault and (is_emptied or not is_stranger):
             return self._with_remedy(hello.sender, their_fault)
         return self._note_foreigner(hello.sender) if is_stranger else None
 
