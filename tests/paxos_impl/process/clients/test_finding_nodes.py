@@ -67,3 +67,12 @@ def test_asyncio_client_works_over_tls(tmp_path):
 
     with closing(Servers(tmp_path, f"--certificate={certificate}", f"--ca={certificate}")) as servers:
         assert sorted(asyncio.run(add_all(servers.addresses))) == list(range(1, 51))
+
+
+@pytest.mark.slow
+def test_address_of_any_one_node_is_enough_even_after_it_has_died(tmp_path):
+    with closing(Servers(tmp_path)) as servers:
+        clients = [connect(address, timeout_s=PATIENCE_S) for address in servers.addresses]
+        assert [client.call("add", "before") for client in clients] == [1, 2, 3]
+        servers.kill(0)
+        assert [client.call("add", "after") for client in clients] == [4, 5, 6]
