@@ -6,8 +6,7 @@ from msgspec.structs import replace
 
 from paxos_impl.client import ClientSession, Finished
 from paxos_impl.messages import EXPIRED, NO_NODE, Command, Reply, Request
-
-CLOSE = "close"
+from paxos_impl.sessions import CLOSE
 
 
 class CallSession(ClientSession):

@@ -202,7 +202,7 @@ def test_library_check_rejects_swapped_results_and_accepts_the_real_client(proje
     request = Check(library=True, store=str(tmp_path))
     outcomes = []
     for edit in ("", SWAPS_RESULTS):
-        append(project, "paxos_impl/process/client.py", edit)
+        append(project, "paxos_impl/process/clients/blocking.py", edit)
         with closing(Revision(project.top)) as revision:
             outcomes.append(revision.ask(request).value.rule)
     assert outcomes == ["", "library/wrong-result"]

@@ -44,6 +44,7 @@ def output_of(code, folder=ROOT):
     return ended.stdout.splitlines()
 
 
+@pytest.mark.slow
 def test_forked_children_run_their_own_commands_and_leave_the_cluster_alone():
     assert output_of(FORKING) == ["2", "3", "parent first second"]
 

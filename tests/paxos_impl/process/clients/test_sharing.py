@@ -36,9 +36,6 @@ class Leader:
         return [msgspec.msgpack.encode(value)]
 
     def replies_to(self, command):
-        if command.f == "close":
-            self.state.sessions.pop(command.client, None)
-            return []
         outcome = self.state.execute(next(self._slots), 0, command)
         if command.f == "call" and not self.answers(command):
             return []
