@@ -5,13 +5,15 @@ All clients only read. The log is on disk and synced.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import get_args
 
 import msgspec
 
 from benchmarks.measure import Load, Outcome, Place, Report, Table, median_outcome
+from benchmarks.peers import System, catalogue
 from benchmarks.peers.built_in import BuiltInPaxos
+from benchmarks.peers.library import PaxosLibrary
 from benchmarks.real import take
 from nemesis.plan import Plan, Reads
 
@@ -40,8 +42,29 @@ class ReadLoad(BuiltInPaxos):
         )
 
 
+class LibraryReads(PaxosLibrary):
+    """The library's servers, with a client that calls one method of a typed machine."""
+
+    machine = (f"{catalogue.__file__}:Catalogue",)
+
+    def __init__(self, way: Reads, method: str) -> None:
+        self.name = NAMES[way]
+        self.method = method
+
+    def command(self, number: int) -> tuple[str, str]:
+        return self.method, f"key{number % catalogue.ITEMS}"
+
+
+LIBRARY_READS = (LibraryReads("log", "read_through_log"), LibraryReads("index", "read"))
+
+
 def report(quick: bool, say: Callable[[str], None]) -> Report:
-    systems = [ReadLoad(way) for way in get_args(Reads)]
+    protocol = compare("Reads", [ReadLoad(way) for way in get_args(Reads)], quick, say)
+    library = compare("Reads of the library, over TCP", LIBRARY_READS, quick, say)
+    return Report(protocol.tables + library.tables, protocol.numbers | {"library": library.numbers})
+
+
+def compare(title: str, systems: Sequence[System], quick: bool, say: Callable[[str], None]) -> Report:
     rows: list[tuple[str, ...]] = []
     numbers: dict[str, object] = {}
     for outstanding in OUTSTANDING:
@@ -58,7 +81,7 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
             rows.append((str(outstanding), name, rate, f"{one.commits_per_s:,.0f}", _ms(one.p50_ms), _ms(one.p99_ms)))
         numbers[str(outstanding)] = {name: msgspec.to_builtins(one) for name, one in medians.items()}
     columns = ("outstanding", "reads", "rate / through the log", "reads/s", "p50 ms", "p99 ms")
-    return Report((Table("Reads", columns, tuple(rows), ("The figures are medians.",)),), numbers)
+    return Report((Table(title, columns, tuple(rows), ("The figures are medians.",)),), numbers)
 
 
 def _ms(value: float | None) -> str:

@@ -2,10 +2,11 @@
 
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 from benchmarks.children import Children
 from benchmarks.measure import KEYS, VALUE_BYTES, WARM_UP_S, Load, Outcome, outcome
@@ -21,6 +22,11 @@ TIMEOUTS = ("--election-timeout-s=0.5", "--heartbeat-s=0.1")
 
 class PaxosLibrary:
     name = "built-in, TCP"
+    machine: tuple[str, ...] = ()
+    """The argument that names the class; none for the key-value store."""
+
+    def command(self, number: int) -> tuple[Any, ...]:
+        return "write", f"key{number % KEYS}", str(number).ljust(VALUE_BYTES, ".")
 
     def missing(self) -> str:
         return ""
@@ -36,30 +42,30 @@ class PaxosLibrary:
             children = cleanup.enter_context(Children())
             for number, address in enumerate(addresses):
                 options = [f"--address={address}", f"--addresses={','.join(addresses)}", f"--directory={data}/{number}"]
-                children.start([sys.executable, "-m", "paxos_impl", *options, *TIMEOUTS], log)
+                children.start([sys.executable, "-m", "paxos_impl", *options, *TIMEOUTS, *self.machine], log)
             client = cleanup.enter_context(connect(addresses, timeout_s=START_S))
             try:
                 client.call("read", "ready")
-                return _closed_loop(client, load)
+                return _closed_loop(client, load, self.command)
             except CallError as error:
                 raise PeerFailed(f"{self.name}: {error}; {log.read_text()[-500:]}") from error
 
 
-def _closed_loop(client: Client, load: Load) -> Outcome:
+def _closed_loop(client: Client, load: Load, command: Callable[[int], tuple[Any, ...]]) -> Outcome:
     begin_ns = time.perf_counter_ns() + int(WARM_UP_S * 1e9)
     end_ns = begin_ns + int(load.seconds * 1e9)
     sent_ns: dict[int, int] = {}
     latencies = []
 
-    def writes() -> Iterator[tuple[str, str, str]]:
+    def commands() -> Iterator[tuple[Any, ...]]:
         for number in count():
             sent_ns[number] = now_ns = time.perf_counter_ns()
             if now_ns >= end_ns:
                 return
-            yield "write", f"key{number % KEYS}", str(number).ljust(VALUE_BYTES, ".")
+            yield command(number)
 
-    for number, result in client.call_many(writes(), load.outstanding):
-        if result is not None:
+    for number, result in client.call_many(commands(), load.outstanding):
+        if isinstance(result, CallError):
             raise result
         now_ns = time.perf_counter_ns()
         latency_ns = now_ns - sent_ns.pop(number)
