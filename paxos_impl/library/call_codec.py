@@ -33,6 +33,8 @@ class CallCodec:
             else:
                 name, arguments = self._encode_typed(operation, args, kwargs or {})
             problem = problem_with_call(name, arguments)
+            if problem is None:
+                name.encode()  # a lone surrogate would fail only in the network
         except Exception as error:
             problem = str(error) if type(error) is ValueError else f"its arguments cannot be encoded: {error}"
         if problem is not None:

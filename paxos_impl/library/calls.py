@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from paxos_impl.learning.applier import Applier
+from paxos_impl.library.values import unpack
 from paxos_impl.messages import OK, Command
 from paxos_impl.proposing.reads import IN_LOG, Reads, WaitingRead
 from paxos_impl.proposing.requests import Requests
@@ -45,8 +46,8 @@ def problem_with_call(operation: Any, arguments: Any) -> str | None:
         if len(arguments) > ARGUMENT_BYTES_MAX:
             return f"the arguments take {len(arguments):,} bytes, and the limit is {ARGUMENT_BYTES_MAX:,}"
         try:
-            decode(_EXTRA_NESTING + arguments)
-        except UNENCODABLE as error:
+            unpack(_EXTRA_NESTING + arguments)
+        except Exception as error:
             return f"the arguments cannot be decoded: {error}"
     return None
 

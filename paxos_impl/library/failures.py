@@ -78,13 +78,11 @@ def text_of(error: BaseException) -> str:
 def is_from_signal(error: BaseException) -> bool:
     """Whether a signal has interrupted the command. That happens on one replica only, so it is not a result."""
     step = error.__traceback__
-    if step is None:
+    if step is None or isinstance(error, Exception):
         return False
     while step.tb_next is not None:
         caller, step = step.tb_frame, step.tb_next
-        if _is_given(step.tb_frame, caller):
-            return True
-        if not isinstance(error, Exception) and _is_installed_handler(step.tb_frame):
+        if _is_given(step.tb_frame, caller) or _is_installed_handler(step.tb_frame):
             return True
     if not isinstance(error, KeyboardInterrupt):
         return False
@@ -135,7 +133,7 @@ def error_of(result: list[Any], module: str | None) -> CallError:
 
 
 def _rebuild(result: list[Any], details: _Details, module: str) -> CommandFailed | None:
-    kind = _closest_class(details.classes, module)
+    kind: Any = _closest_class(details.classes, module)
     if kind is Exception or issubclass(kind, _NEVER_REBUILT):
         return None
     built_in: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")

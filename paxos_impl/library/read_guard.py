@@ -98,6 +98,9 @@ def _functions_in(value: Any) -> Iterator[Any]:
     if inspect.isfunction(value):
         yield value
     for name in ("fget", "func", "__func__", "__wrapped__"):
-        inner = getattr(value, name, None)
+        try:
+            inner = getattr(value, name, None)
+        except Exception:
+            return  # a proxy that is not ready
         if inspect.isfunction(inner):
             yield inner

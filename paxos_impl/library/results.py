@@ -16,18 +16,18 @@ class _FirstReleaseEncoder(SortingEncoder):
     """Nodes of the first release agree on the order of a set of numbers, and compare it with this node's."""
 
     def prepare_set(self, members: Collection[Any]) -> tuple[Any, ...]:
-        if _has_fixed_hashes(members):
+        if has_fixed_hashes(members):
             return tuple(members)
         return super().prepare_set(members)
 
 
-def _has_fixed_hashes(values: Collection[Any]) -> bool:
+def has_fixed_hashes(values: Collection[Any]) -> bool:
     return all(hasattr(type(value), "__int__") or _is_fixed_compound(value) for value in values)
 
 
 def _is_fixed_compound(value: Any) -> bool:
     parts = children(value)
-    return bool(parts) and _has_fixed_hashes(parts)
+    return bool(parts) and has_fixed_hashes(parts)
 
 
 def encode_plain(result: Any, as_first_release: bool) -> bytes:

@@ -211,7 +211,7 @@ def _make_machine(make_machine: Callable[[], StateMachine]) -> StateMachine:
     return machine
 
 
-def class_of(make_machine: Callable[[], StateMachine]) -> type[StateMachine]:
+def class_of(make_machine: Any) -> type[StateMachine]:
     """The class itself, or that of a factory's machines. Raises SetupError."""
     if isinstance(make_machine, type) and issubclass(make_machine, StateMachine):
         return make_machine

@@ -20,12 +20,11 @@ _BIG_INTEGER, _ZONED_TIME, _COMPOUND_KEY = 113, 114, 115
 SCALARS = frozenset({type(None), bool, int, float, str, bytes, Decimal, UUID, date, time, timedelta})
 
 
-@dataclasses.dataclass(frozen=True)
 class _Extension:
     """Unlike msgspec's ``Ext``, this can be a key."""
 
-    code: int
-    data: bytes
+    def __init__(self, code: int, data: bytes) -> None:
+        self.ext = msgspec.msgpack.Ext(code, data)
 
 
 class _RecordKey(dict[str, Any]):
@@ -37,7 +36,7 @@ class _RecordKey(dict[str, Any]):
 def _encode_extension(value: Any) -> msgspec.msgpack.Ext:
     if type(value) is not _Extension:
         raise TypeError(f"Encoding objects of type {type(value).__name__} is unsupported")
-    return msgspec.msgpack.Ext(value.code, value.data)
+    return value.ext
 
 
 def _decode_extension(code: int, data: memoryview) -> Any:

@@ -6,6 +6,7 @@ from typing import Any
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.calls import CallApplier, CallReads, CallRequests
+from paxos_impl.library.set_lint import check_set_order
 from paxos_impl.library.stores import StateMachineError
 from paxos_impl.parts import CORRECT, Parts
 from paxos_impl.process.safety.code import Program
@@ -25,7 +26,9 @@ def make_parts(machine: Callable[[], StateMachine], settings: Settings | None = 
     """
     try:
         program: Any = Program(machine, settings.accept_replay if settings else "")
-        program().restore(program().snapshot())
+        first = program()
+        check_set_order(first.machine)
+        program().restore(first.snapshot())
     except StateMachineError as error:
         raise SetupError(str(error)) from error.__cause__
     parts = dataclasses.replace(

@@ -1,0 +1,26 @@
+"""A client's codec and one store, without a cluster between them."""
+
+from paxos_impl import CallError
+from paxos_impl.library.call_codec import CallCodec
+from paxos_impl.library.calls import CALL, decode, encode
+from paxos_impl.library.stores import make_store
+from paxos_impl.messages import Command
+
+
+class OneStore:
+    def __init__(self, machine, knows_class=True):
+        self.store = make_store(machine)
+        self.codec = CallCodec(machine if knows_class else None)
+
+    def call(self, operation, /, *args, **kwargs):
+        command = Command(0, 1, 0, CALL, *self.codec.encode(operation, args, kwargs))
+        sent = encode(self.store.execute(command))
+        result = self.codec.decode(operation, decode(sent))
+        if isinstance(result, CallError):
+            raise result
+        return result
+
+    def restarted_as(self, machine):
+        successor = OneStore(machine)
+        successor.store.restore(self.store.snapshot())
+        return successor

@@ -1,0 +1,102 @@
+"""Read-only methods skip the log, are never stale, and cannot change the leader alone."""
+
+from dataclasses import dataclass
+from itertools import count
+
+import pytest
+
+from paxos_impl import CommandFailed, KeyValueStore, StateMachine, read_only
+from paxos_impl.library.call_codec import CallCodec
+from paxos_impl.library.calls import CALL
+from paxos_impl.library.read_guard import SMALL_STATE_BYTES
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Command
+from paxos_impl.process.safety.parts import make_parts
+from tests.paxos_impl.conftest import ELECTION_NS, HandCluster
+
+CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
+
+
+@dataclass
+class Page:
+    text: str = ""
+    views: int = 0
+
+    def visit(self):
+        self.views += 1
+
+
+class Wiki(StateMachine):
+    page: Page = Page()
+
+    def edit(self, text: str) -> None:
+        self.page.text = text
+
+    @read_only
+    def length(self) -> int:
+        return len(self.page.text)
+
+    @read_only
+    def views(self, counts: bool) -> int:
+        if counts:
+            self.page.visit()
+        return self.page.views
+
+
+class Replicas:
+    def __init__(self, machine):
+        self.cluster = HandCluster(parts=make_parts(machine), reads="index")
+        self.cluster.start()
+        self.cluster.elect(0)
+        self.session = self.cluster.open(0, CLIENT)
+        self.codec = CallCodec(machine)
+        self.numbers = count(1)
+
+    def call(self, operation, *args):
+        self.cluster.replies.clear()
+        call = self.codec.encode(operation, args)
+        self.cluster.request(0, Command(CLIENT, next(self.numbers), self.session, CALL, *call))
+        self.cluster.pass_time(ELECTION_NS // 2)
+        results = [reply.result for reply in self.cluster.replies if reply.status == "ok"]
+        return self.codec.decode(operation, results[0]) if results else "no answer"
+
+    def logged(self):
+        values = [value for agent, kind, _, _, value, _ in self.cluster.trace if (agent, kind) == (0, "applied")]
+        return [command.key for value in values for command in value if command.f == CALL]
+
+    def views(self):
+        return [self.cluster.agent(agent).learner.machine.store.machine.page.views for agent in range(3)]
+
+
+@pytest.mark.parametrize("size", [5, SMALL_STATE_BYTES])
+def test_read_sees_the_last_write_and_takes_no_slot(size):
+    wiki = Replicas(Wiki)
+    wiki.call("edit", "x" * size)
+    assert [wiki.call("length"), wiki.call("length")] == [size, size]
+    assert wiki.logged() == ["edit"]
+
+
+def test_key_value_read_takes_no_slot():
+    values = Replicas(KeyValueStore)
+    values.call("write", "k", "v")
+    assert values.call("read", "k") == "v"
+    assert values.logged() == ["write"]
+
+
+def test_isolated_leader_does_not_answer():
+    wiki = Replicas(Wiki)
+    wiki.cluster.cut = {(0, 1), (0, 2)}
+    assert wiki.call("length") == "no answer"
+
+
+def test_rare_change_to_a_small_state_is_undone_and_reported():
+    wiki = Replicas(Wiki)
+    assert [wiki.call("views", False), wiki.call("views", False)] == [0, 0]
+    assert isinstance(wiki.call("views", True), CommandFailed)
+    assert wiki.views() == [0, 0, 0]
+
+
+def test_change_to_a_large_state_reaches_every_replica():
+    wiki = Replicas(Wiki)
+    wiki.call("edit", "x" * SMALL_STATE_BYTES)
+    assert [wiki.call("views", True), wiki.call("views", True)] == [1, 2]
+    assert wiki.views() == [2, 2, 2]
