@@ -8,7 +8,7 @@ import msgspec
 from msgspec import inspect as types
 
 from paxos_impl.errors import SetupError
-from paxos_impl.library.values import pack, unpack
+from paxos_impl.library.values import SCALARS, pack, unpack
 
 _RECORDS = (types.DataclassType, types.StructType, types.TypedDictType)
 _EXACT = (str, int, float, bool, bytes, type(None))
@@ -53,7 +53,7 @@ class Annotation:
         try:
             value = msgspec.convert(decoded, self.hint, builtin_types=(bytes, bytearray))
             if self.records:
-                _refuse_unknown_fields(decoded, self._type)
+                _refuse_unknown_fields([decoded], self._type)
         except (msgspec.ValidationError, OverflowError) as error:
             raise ValueError(f"{self.name} does not fit its annotation: {error}") from None
         return value
@@ -88,31 +88,37 @@ def _direct_parts(kind: types.Type) -> Iterator[types.Type]:
     yield from (field.type for field in getattr(kind, "fields", ()))
 
 
-def _refuse_unknown_fields(decoded: Any, kind: types.Type) -> None:
-    """msgspec ignores a field that the class lacks. That would drop the data of a subclass, or of older code."""
-    for inner, inner_kind in _contents(decoded, kind):
-        if isinstance(inner, (dict, list, tuple)):
-            _refuse_unknown_fields(inner, inner_kind)
+def _refuse_unknown_fields(values: list[Any], kind: types.Type) -> None:
+    """msgspec ignores a field that the class lacks. That would drop the data of a subclass, or of older code.
+
+    All decoded values of one type are checked together, which is much faster for a large state.
+    """
+    if SCALARS.issuperset(map(type, values)):
+        return
+    for inner_values, inner_kind in _contents(values, kind):
+        _refuse_unknown_fields(inner_values, inner_kind)
 
 
-def _contents(decoded: Any, kind: types.Type) -> Iterable[tuple[Any, types.Type]]:
-    """The values in a decoded container, with their types. A type of another shape has none."""
-    if isinstance(kind, (types.UnionType, types.Metadata)):
-        return [(decoded, part) for part in _direct_parts(kind)]
-    is_array_like = getattr(kind, "array_like", False)
-    if isinstance(decoded, dict):
-        if isinstance(kind, _RECORDS) and not is_array_like:
-            return _fields(decoded, kind)
-        if isinstance(kind, types.DictType):
-            return [(key, kind.key_type) for key in decoded] + [(item, kind.value_type) for item in decoded.values()]
-    elif isinstance(decoded, (list, tuple)):
-        if isinstance(kind, types.CollectionType):
-            return [(item, kind.item_type) for item in decoded]
-        if isinstance(kind, (types.TupleType, types.NamedTupleType)):
-            return zip(decoded, _direct_parts(kind), strict=False)
-        if is_array_like:
-            return _fields(_by_name(decoded, kind), kind)
-    return ()
+def _contents(values: list[Any], kind: types.Type) -> Iterator[tuple[list[Any], types.Type]]:
+    """What these containers hold, by type. A value of another shape belongs to another member of a union."""
+    maps = [value for value in values if isinstance(value, dict)]
+    arrays = [value for value in values if isinstance(value, (list, tuple))]
+    match kind:
+        case types.UnionType() | types.Metadata():
+            for part in _direct_parts(kind):
+                yield values, part
+        case types.StructType(array_like=True):
+            yield from _fields([_by_name(items, kind) for items in arrays], kind)
+        case types.DataclassType() | types.StructType() | types.TypedDictType():
+            yield from _fields(maps, kind)
+        case types.DictType():
+            yield [key for entries in maps for key in entries], kind.key_type
+            yield [item for entries in maps for item in entries.values()], kind.value_type
+        case types.CollectionType():
+            yield [item for items in arrays for item in items], kind.item_type
+        case types.TupleType() | types.NamedTupleType():
+            for place, part in enumerate(_direct_parts(kind)):
+                yield [items[place] for items in arrays if place < len(items)], part
 
 
 def _by_name(items: Iterable[Any], struct: Any) -> dict[Any, Any]:
@@ -121,13 +127,13 @@ def _by_name(items: Iterable[Any], struct: Any) -> dict[Any, Any]:
     return {names[place] if place < len(names) else place: item for place, item in enumerate(items)}
 
 
-def _fields(decoded: dict[Any, Any], record: Any) -> list[tuple[Any, types.Type]]:
-    tag_field = getattr(record, "tag_field", None)
-    if tag_field and decoded.get(tag_field, record.tag) != record.tag:
-        return []  # another member of a union
-    found = [(decoded[field.encode_name], field.type) for field in record.fields if field.encode_name in decoded]
-    if len(found) + (tag_field in decoded) < len(decoded):
-        known = {tag_field, *(field.encode_name for field in record.fields)}
-        unknown = next(name for name in decoded if name not in known)
-        raise msgspec.ValidationError(f"{record.cls.__name__} has no field {unknown!r}, so its value would be lost")
-    return found
+def _fields(records: list[dict[Any, Any]], kind: Any) -> Iterator[tuple[list[Any], types.Type]]:
+    known = {field.encode_name for field in kind.fields}
+    if tag_field := getattr(kind, "tag_field", None):
+        records = [record for record in records if record.get(tag_field, kind.tag) == kind.tag]
+        known.add(tag_field)
+    if unknown := set().union(*records) - known:
+        name = min(map(repr, unknown))
+        raise msgspec.ValidationError(f"{kind.cls.__name__} has no field {name}, so its value would be lost")
+    for field in kind.fields:
+        yield [record.get(field.encode_name) for record in records], field.type
