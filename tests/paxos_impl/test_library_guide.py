@@ -63,7 +63,7 @@ def test_users_machine_passes_under_torture(folder):
 @needs_virtual_time
 def test_torture_finds_a_restore_that_forgets_the_state(folder):
     source = (folder / "counter.py").read_text()
-    (folder / "counter.py").write_text(source.replace("self.counts = snapshot", "pass"))
+    (folder / "counter.py").write_text(source + "\n    def restore(self, snapshot): ...\n")
     options = "--backend virtual --duration 2s --rate 30 --faults power --set snapshot_every=20 --seed 1"
     printed, _ = follow(f"$ torture run --system torture_counter.py {options}\n", folder)
     assert printed.startswith("✘ FAIL"), printed
