@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Self
 from paxos_impl.agent import Config
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.ipc.seq_queue import SeqQueue
+from paxos_impl.library.set_shuffler import with_shuffled_sets
 from paxos_impl.operating.desk import operated
 from paxos_impl.operating.status import Status
 from paxos_impl.process.admin.console import LocalConsole
@@ -272,7 +273,8 @@ class Cluster:
             self._enter_child(inherited, [own_end.fileno()])
             return ReportingMonitor(name, mailbox)
 
-        process = AgentProcess(config, incarnation, directory, own_end, prepare, operated(self._parts))
+        parts = operated(with_shuffled_sets(self._parts, config.node))
+        process = AgentProcess(config, incarnation, directory, own_end, prepare, parts)
         _parent_of[process] = self._owner
         with closing(own_end):
             process.start()

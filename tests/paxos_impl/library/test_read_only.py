@@ -47,7 +47,9 @@ class Replicas:
         self.cluster = HandCluster(parts=make_parts(machine), reads="index")
         self.cluster.start()
         self.cluster.elect(0)
-        self.session = self.cluster.open(0, CLIENT)
+        self.cluster.request(0, Command(CLIENT, 0, 0, "open", ""))
+        self.cluster.pass_time(ELECTION_NS // 2)
+        self.session = self.cluster.replies[-1].result
         self.codec = CallCodec(machine)
         self.numbers = count(1)
 
@@ -60,7 +62,7 @@ class Replicas:
         return self.codec.decode(operation, results[0]) if results else "no answer"
 
     def logged(self):
-        values = [value for agent, kind, _, _, value, _ in self.cluster.trace if (agent, kind) == (0, "applied")]
+        values = self.cluster.agent(0).learner.chosen.decided.values()
         return [command.key for value in values for command in value if command.f == CALL]
 
     def views(self):
