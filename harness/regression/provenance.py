@@ -83,9 +83,13 @@ class Provenance:
         self.require_own_code([*paths, *given], only_for_clients)
 
     def explained(self, error: Exception) -> str:
-        """Why the system cannot be run, with a hint if its program may have been discarded."""
+        """Why the system cannot be run, with a hint if its program may have been discarded or not found."""
         installed = [path for path in self.discarded if "/bin/" in path or build_files.is_installed(Path(path))]
-        return f"{error}; the build wrote {min(installed)}, but {INSTALL_ADVICE}" if installed else str(error)
+        if installed:
+            return f"{error}; the build wrote {min(installed)}, but {INSTALL_ADVICE}"
+        if "No module named" in str(error):
+            return f'{error}; if that is your package, name its folder by an absolute path: PYTHONPATH="$PWD/src"'
+        return str(error)
 
     def refuse_other_code(self, paths: Iterable[str]) -> None:
         """Raise OtherBuildRan if one of these files belongs to another version."""

@@ -100,7 +100,7 @@ def _reject(used: set[str]) -> NoReturn:
         raise ValueError(
             f"no model supports the function {', '.join(unsupported)}; the known functions are "
             f"{', '.join(sorted(known))}. Translate it or skip it: --names {unsupported[0]}=read or --names "
-            f"{unsupported[0]}=ignore"
+            f"{unsupported[0]}=ignore. For operations of your own, pass --model FILE.py:CLASS"
         )
     raise ValueError(
         f"no single model supports all of {', '.join(sorted(used))} (torture list models); skip those that belong to "

@@ -1,9 +1,11 @@
 """Recognizes the usual mistakes in a user's model, and words them with their place and advice."""
 
+import ast
 import dis
 import inspect
 import linecache
 import sys
+import textwrap
 import traceback
 from types import FrameType
 from typing import Any, NamedTuple
@@ -45,12 +47,29 @@ def check_definition(model: Model, vocabulary: Vocabulary) -> None:
         inspect.signature(model.step).bind("state", "op")
     except TypeError:
         raise UserError(f"{place}.step must take (self, state, op); op has f, key, value and result") from None
+    if line := _discarded_rejection(model):
+        raise UserError(f"{place_of(model, line)} creates an Illegal and discards it; put `return` before it")
     if inspect.ismethod(model.init) or any(model.init is type_ for type_ in (dict, list, set, frozenset, tuple)):
         raise UserError(f"{place}.init must be the initial state itself, such as init = {{}}, not a method or a class")
     if model.init is None and "init" not in vocabulary.members:
         for name in _MEANT_AS_INIT:
             if name in vars(type(model)) and name not in vocabulary.names and not callable(getattr(model, name)):
                 raise UserError(f"{place}.{name} is never used; the initial state is called init")
+
+
+def _discarded_rejection(model: Model) -> int:
+    """The line of a statement that is only ``Illegal(…)``; 0 if the model's methods have none."""
+    for method in filter(inspect.isfunction, vars(type(model)).values()):
+        try:
+            lines, first_line = inspect.getsourcelines(method)
+            tree = ast.parse(textwrap.dedent("".join(lines)))
+        except (OSError, SyntaxError):
+            continue
+        for node in ast.walk(tree):
+            match node:
+                case ast.Expr(ast.Call(ast.Name("Illegal") | ast.Attribute(attr="Illegal"))):
+                    return first_line + node.lineno - 1
+    return 0
 
 
 def why_vacuous(model: Model, vocabulary: Vocabulary) -> str:

@@ -281,6 +281,11 @@ def test_mistake_in_a_model_is_reported(check, members, step, message):
         check(step, [("take", 5, 1), ("take", 6, 2)], members)
 
 
+def test_rejection_without_return_is_reported(check):
+    with pytest.raises(UserError, match="discards it"):
+        check("Illegal('taken'); return state", [("take", 5, 2)])
+
+
 def test_model_that_cannot_reject_does_not_pass(check):
     assert check("return state if op.result == 1 else 'wrong'", [("take", 5, 2)]).verdict == "INCONCLUSIVE"
 
