@@ -198,11 +198,22 @@ _NATIVE_EXTRAS = frozenset({"node", "intended_ns"})
 
 
 def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callable[[str], None]) -> None:
-    """Add a note that lists the non-empty fields that have no role and are therefore ignored."""
+    """Add a note that lists the non-empty fields that have no role, or lose it to another, and are therefore ignored."""
+    if "value" in fields.more:
+        rows = list(rows)
+        _note_competing_values(fields.all("value"), rows, note)
     unused = [str(name) for name in fields.unknown(rows) if name not in _NATIVE_EXTRAS]
     if unused:
         more = ", …" if len(unused) > 8 else ""
         note(f"not used: {', '.join(unused[:8])}{more} (use --fields to say what a field means)")
+
+
+def _note_competing_values(names: list[str], rows: Iterable[Mapping[str, Any]], note: Callable[[str], None]) -> None:
+    for row in rows:
+        filled = [name for name in names if row.get(name) not in (None, "")]
+        if ignored := [name for name in filled if row[name] != row[filled[0]]]:
+            note(f"not used beside {filled[0]}: {', '.join(ignored)} (put several arguments into one list or object)")
+            return
 
 
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
