@@ -24,18 +24,19 @@ class _Different(Exception):
 class Comparison:
     """Compares types, values, the order of dictionaries, and which mutable objects are shared."""
 
-    def __init__(self, live: object, restored: object, ordered: bool = True) -> None:
+    def __init__(self, live: object, restored: object) -> None:
         self._live = live
         self._restored = restored
         self._root: Path = (None, "{}", type(live).__name__)
-        self._ordered = ordered
+        self._ordered = True
         self._copies = {id(live): (self._root, live, restored)}
         """A live object's id -> where it was first seen. The entry keeps both objects alive, so no id is reused."""
         self._originals = {id(restored): self._root}
         self.met_opaque = False
 
-    def difference_in(self, attribute: str) -> str:
-        """Returns "" if the attribute is the same in both objects."""
+    def difference_in(self, attribute: str, ordered: bool) -> str:
+        """Returns "" if the attribute is the same in both objects. ``ordered`` applies to dictionaries."""
+        self._ordered = ordered
         pending = [iter([_attribute_pair(self._root, attribute, self._live, self._restored)])]
         try:
             while pending:

@@ -80,11 +80,13 @@ class Examiner:
             return f"{error}{self._name_unencodable()}"
         # What neither a command nor restore has changed, such as a start time, is not state.
         constants = _unchanged(live, self._initial) & _unchanged(copy.machine, copy_initial)
-        comparison = Comparison(live, copy.machine, ordered=not isinstance(live, KeyValueStore))
-        names = [name for name in attributes_of(live) if name not in constants]
+        comparison = Comparison(live, copy.machine)
+        either = attributes_of(live) | attributes_of(copy.machine)  # the live one may still use a default of its class
+        names = [name for name in either if name not in constants and hasattr(live, name)]
+        ordered = _with_order(live, names)
         compared = [name for name in names if not _is_emptied_cache(copy.machine, name)]
         for name in compared:
-            if difference := comparison.difference_in(name):
+            if difference := comparison.difference_in(name, name in ordered):
                 return difference
         if comparison.met_opaque or compared != names or not names:
             again = copy.snapshot()
@@ -107,6 +109,14 @@ class Examiner:
 
 def _unchanged(machine: Any, initial: dict[str, bytes]) -> set[str]:
     return {name for name, _ in plain_attributes_of(machine).items() & initial.items()}
+
+
+def _with_order(machine: Any, names: list[str]) -> list[str]:
+    """The attributes whose dictionaries must keep their order. An index that ``snapshot`` does not mention need not."""
+    if isinstance(machine, KeyValueStore):
+        return []
+    code = getattr(machine.snapshot, "__code__", None)
+    return [name for name in names if code and name in code.co_names] or names
 
 
 def _is_emptied_cache(restored: object, name: str) -> bool:

@@ -139,6 +139,8 @@ class CheckingLearner(LibraryLearner):
         if has_decrees:
             self.take_decrees()
         history = self.history
+        if slot in history.results and history.results[slot].commands != identify(value):
+            self.forget_history_after(slot - 1)  # it came with a backup, and goes further than the backup's log
         if slot in history.results:
             self.check_results(history.results[slot], value)
             if self._expected_state is not None and self._expected_state.slot == slot:
@@ -214,7 +216,10 @@ class CheckingLearner(LibraryLearner):
 
     def on_exit(self, is_clean: bool) -> None:
         self.snapshots.cancel()
-        if not is_clean or self._recovered_slot is None or self.is_outvoted():
+        if not is_clean or self._recovered_slot is None:
+            return
+        if self.is_outvoted():
+            self.forget_disputed()
             return
         self.history.flush()
         if self.applier.is_changing or not self.applier.applied:
@@ -313,8 +318,14 @@ class CheckingLearner(LibraryLearner):
             for proposer in self.learners() if self.config.collapsed else self.config.proposers:
                 self.send(proposer, PLEASE_COMPARE_STATES)
             return False
+        self.forget_disputed()
+        return True
+
+    def forget_disputed(self) -> None:
         agreed_slot = min(self.agreed_slot.get(peer, 0) for peer in self.differences)
-        self.history.forget_after(max(agreed_slot, self._recovered_slot or 0))
+        self.forget_history_after(max(agreed_slot, self._recovered_slot or 0))
+
+    def forget_history_after(self, slot: int) -> None:
+        self.history.forget_after(slot)
         with suppress(OSError):
             self.history.rewrite()
-        return True

@@ -73,15 +73,22 @@ class Nodes(HandCluster):
         running = [node for node in self.nodes if node]
         return next((node.id for node in running if node.agent.answers_clients()), None)
 
-    def call(self, operation, *args):
-        self.seq += 1
+    def open(self, agent, client):
+        return self.execute(agent, Command(client, 0, 0, "open", "")).result
+
+    def execute(self, agent, command):
         self.now_ns += 1
         self.replies.clear()
-        command = Command(CLIENT, self.seq, self.session, "call", operation, msgspec.msgpack.encode(args))
-        self.request(self.leader(), command)
+        self.request(agent, command)
         self.quiet()
-        self.pass_time(0)
+        self.pass_time(0)  # on a busy machine, a node may have paused before the command
         (reply,) = self.replies
+        return reply
+
+    def call(self, operation, *args):
+        self.seq += 1
+        command = Command(CLIENT, self.seq, self.session, "call", operation, msgspec.msgpack.encode(args))
+        reply = self.execute(self.leader(), command)
         assert reply.status == OK
         encoded, *_ = reply.result
         return FAILED if encoded is None else msgspec.msgpack.decode(encoded)

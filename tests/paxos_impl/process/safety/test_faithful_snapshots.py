@@ -9,6 +9,7 @@ import threading
 import time
 import uuid
 from collections import defaultdict
+from datetime import datetime
 from decimal import Decimal
 
 import pytest
@@ -83,6 +84,35 @@ def test_dictionary_must_keep_its_order():
     sorting = edited(Box, snapshot=lambda self: dict(sorted(self.content.items())))
     assert "another order" in examine(sorting, content={"b": 1, "a": 2}).fault
     assert examine(sorting, content={"a": 2, "b": 1}).fault == ""
+
+
+def test_index_may_be_rebuilt_in_another_order():
+    def restore(self, snapshot):
+        self.content = snapshot
+        self.index = {name: place for place, name in enumerate(snapshot)}
+
+    indexed = edited(Box, restore=restore)
+    assert examine(indexed, content=["a", "b"], index={"b": 1, "a": 0}).fault == ""
+    assert "Box.index['b']" in examine(indexed, content=["a", "b"], index={"b": 2, "a": 0}).fault
+
+
+def test_state_in_a_default_of_the_class_is_compared():
+    assert "Decimal" in examine(edited(Box, __init__=lambda self: None, content=[Decimal(1)])).fault
+
+
+def test_typed_state_is_faithful():
+    class Typed(StateMachine):
+        prices: dict[Point, Decimal] = {}  # noqa: RUF012
+        seen: set[uuid.UUID] = set()  # noqa: RUF012
+        times: tuple[datetime, ...] = ()
+        ratio: float = 0
+
+        def clear(self) -> None:
+            self.seen.clear()
+
+    prices = {Point(2): Decimal("1.50"), Point(1): Decimal(0)}
+    times = tuple(map(datetime.fromisoformat, ["2020-01-01", "2020-01-01T00:00Z", "2020-01-01T00:00+02:00"]))
+    assert examine(Typed, prices=prices, seen={uuid.UUID(int=1)}, times=times).fault == ""
 
 
 def test_state_inside_an_opaque_object_is_compared_through_its_snapshot():

@@ -136,6 +136,18 @@ def test_peer_with_another_class_stops():
         nodes.run(KeyValueStore, 2)
 
 
+def test_history_beyond_a_restored_log_is_dropped():
+    original = Nodes(Till)
+    original.call("add", 5)
+    restored = Nodes(Till)
+    restored.kill(*ALL)
+    restored.disks[0].append(FILE_NAME, original.disks[0].read(FILE_NAME))
+    for total in (1, 2):
+        restored.run(Till, *ALL)
+        assert restored.call("add", 1) == total
+        restored.kill(*ALL)
+
+
 def run_until_all_have_stopped(nodes):
     while any(nodes.nodes):
         with pytest.raises(ResultsDiffer) as stopped:
@@ -187,12 +199,9 @@ def test_session_is_released_only_when_every_member_knows_how():
     state = nodes.learner(0).machine
     close = Command(CLIENT, 1, nodes.session, "close", "")
     state.level = 0
-    nodes.request(0, close)
-    nodes.quiet()
-    assert nodes.replies[-1].status == MALFORMED
+    assert nodes.execute(0, close).status == MALFORMED
     state.level = 1
-    nodes.request(0, close)
-    nodes.quiet()
+    nodes.execute(0, close)
     assert not state.sessions
 
 
