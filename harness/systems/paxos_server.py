@@ -17,6 +17,13 @@ TIMEOUT_S = 1.5
 ACTION_TIMEOUT_S = 5.0
 
 
+def snapshots_keep_the_state(run: Any) -> Iterable[object]:
+    """No node finds that a snapshot would restore another state. It would keep serving, so clients cannot tell."""
+    for line, match in run.grep(r"a snapshot would lose data: .*"):
+        return [run.violation(match[0], line)]
+    return []
+
+
 class PaxosServer(System):
     name = "paxos_server"
     about = "the TCP server of paxos_impl, without knowledge of its insides"
@@ -29,6 +36,7 @@ class PaxosServer(System):
         "installed": "installed a peer's",
     }
     bug_line = "ResultsDiffer|ProtocolViolation|HistoryDiffers|DirectoryRefused"
+    checkers = (snapshots_keep_the_state,)
     actions = ("backup", "remove_member", "add_member")
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:

@@ -23,10 +23,10 @@ from paxos_impl.agent import Config
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.library.set_shuffler import with_shuffled_sets
-from paxos_impl.operating.desk import operated
-from paxos_impl.operating.status import Status
 from paxos_impl.process.admin.console import LocalConsole
+from paxos_impl.process.admin.desk import operated
 from paxos_impl.process.admin.link import QueueLink
+from paxos_impl.process.admin.status import Status
 from paxos_impl.process.agent_process import AgentProcess
 from paxos_impl.process.agent_reports import AgentReports, ReportingMonitor
 from paxos_impl.process.clients.blocking import Client

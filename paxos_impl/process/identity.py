@@ -102,6 +102,13 @@ def begin_incarnation(directory: Path, identity: Identity) -> int:
     return identity.incarnation
 
 
+def skip_incarnations(directory: Path, identity: Identity, last: int) -> None:
+    """Let the next start follow that incarnation, as a node that has forgotten everything before it."""
+    (directory / f"marker-{last + 1}").touch()
+    sync_directory(directory)
+    identity.incarnation = last
+
+
 def _create(directory: Path, cluster: str, agent: str, agents: list[str], rejoin: bool) -> Identity:
     make_directory(directory)
     others = sorted(path.name for path in directory.iterdir() if path.name not in _ALLOWED_IN_NEW_DIRECTORY)

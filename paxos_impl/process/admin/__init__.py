@@ -1,1 +1,1 @@
-"""The tools of an operator: status, backups, restores and changes of members."""
+"""The tools of an operator. ``desk`` and ``backup_server`` run in a node; ``console`` asks them over a ``link``."""

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import SetupError
-from paxos_impl.operating.contents import Contents
+from paxos_impl.process.admin.contents import Contents
 from paxos_impl.process.identity import sync_directory
 
 _KIND = b"paxos_impl backup "

@@ -6,18 +6,18 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import msgspec
 
 from paxos_impl.errors import NotExecuted, SetupError
-from paxos_impl.messages import BUSY, MALFORMED, OK, Reply
-from paxos_impl.operating.backups import Page
-from paxos_impl.operating.contents import Contents
-from paxos_impl.operating.desk import BACKUP, PAGE, STATUS
-from paxos_impl.operating.status import Finding, Report, Status, leader_among, summarise
+from paxos_impl.messages import BUSY, MALFORMED, OK, Reply, Value
 from paxos_impl.process.admin.backup_file import write_backup
+from paxos_impl.process.admin.backup_server import Page
+from paxos_impl.process.admin.contents import Contents
+from paxos_impl.process.admin.desk import BACKUP, PAGE, STATUS
 from paxos_impl.process.admin.link import Link
+from paxos_impl.process.admin.status import Finding, Report, Status, leader_among, summarise
 
 PAUSE_S = 0.05
 OLD_RELEASE = "it runs an older release of the library; upgrade it"
@@ -137,8 +137,8 @@ def _download(link: Link) -> Contents:
     while (reply := link.ask(BACKUP)).status == BUSY:
         time.sleep(PAUSE_S)
     contents = result_of(reply, Contents)
-    pieces = []
-    values: list[Any] = []
+    pieces: list[bytes] = []
+    values: list[Value] = []
     while True:
         link.extend()
         page = result_of(link.ask(PAGE), Page)

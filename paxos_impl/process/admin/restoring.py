@@ -10,10 +10,11 @@ from pathlib import Path
 from paxos_impl.errors import SetupError
 from paxos_impl.log import Checkpoint, checkpoint_name, frame_in_pieces
 from paxos_impl.marker import FIRST_MARKER
-from paxos_impl.operating.contents import first_checkpoint
 from paxos_impl.process.admin.backup_file import read_backup
+from paxos_impl.process.admin.contents import first_checkpoint
 from paxos_impl.process.files import DirectoryFiles
 from paxos_impl.process.identity import LOCAL_CLUSTER, DirectoryLock, Identity, make_directory, write_identity
+from paxos_impl.process.safety.history import FILE_NAME as HISTORY_NAME
 from paxos_impl.process.tcp.addresses import parse_address, parse_addresses
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
 from paxos_impl.process.tcp.roster import position_of
@@ -57,7 +58,7 @@ def restore(
             if any(path.name != "lost+found" for path in root.iterdir()):
                 raise SetupError(f"{root} is not empty, and a restore overwrites nothing; use a new directory")
             for path in paths.values():
-                _write_files(path, checkpoint)
+                _write_files(path, checkpoint, contents.history)
             # Identities come last: a node refuses files without one, so an interrupted restore is never used.
             for name, path in paths.items():
                 disk = secrets.token_hex(8)
@@ -67,13 +68,17 @@ def restore(
     return contents.slot
 
 
-def _write_files(directory: Path, checkpoint: Checkpoint) -> None:
+def _write_files(directory: Path, checkpoint: Checkpoint, history: bytes) -> None:
     make_directory(directory)
-    name = checkpoint_name(1)
+    pieces_by_name: dict[str, Iterable[bytes]] = {
+        checkpoint_name(1): frame_in_pieces(checkpoint),
+        HISTORY_NAME: [history],
+        FIRST_MARKER: [],
+    }
     with closing(DirectoryFiles(directory)) as files:
-        files.create(name)
-        for piece in frame_in_pieces(checkpoint):
-            files.append(name, piece)
-        files.sync(name)
-        files.create(FIRST_MARKER)
+        for name, pieces in pieces_by_name.items():
+            files.create(name)
+            for piece in pieces:
+                files.append(name, piece)
+            files.sync(name)
         files.sync_directory()

@@ -10,13 +10,17 @@ from contextlib import ExitStack, closing
 from itertools import combinations
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from paxos_impl.errors import SetupError
 from paxos_impl.learning.chosen import read_chosen
 from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, Log, StorageFault, VoteRecord
 from paxos_impl.messages import Ballot, Value
-from paxos_impl.operating.contents import Contents
 from paxos_impl.process.admin.backup_file import write_backup
+from paxos_impl.process.admin.contents import Contents
 from paxos_impl.process.identity import FILE_NAME, LOCAL_CLUSTER, DirectoryLock, Identity, are_strangers, read_identity
+from paxos_impl.process.safety.history import History
+from paxos_impl.process.safety.replay import ReadOnlyFiles
 
 PathName = str | os.PathLike[str]
 
@@ -35,13 +39,14 @@ def backup_directory(directory: PathName | Iterable[PathName], file: PathName) -
             for path in {*identities, *clusters}:
                 locks.enter_context(closing(DirectoryLock(path)))
             logs = [_read_log(path) for path in identities]
+            history = max(map(_read_history, identities), key=lambda one: max(one.results, default=0))
     except OSError as error:
         raise SetupError(f"cannot read {error.filename}: {error.strerror}") from error
     founders = len(next(iter(identities.values())).agents)
     contents = _merge(founders, logs)
     if not contents.slot:
         raise SetupError(f"there are no commands in {', '.join(map(str, given))}; use another node's directory")
-    write_backup(Path(file), contents)
+    write_backup(Path(file), replace(contents, history=history.excerpt(contents.slot)))
     return contents.slot
 
 
@@ -70,10 +75,16 @@ def _find_nodes(directories: list[Path]) -> dict[Path, Identity]:
 
 def _read_log(directory: Path) -> tuple[Checkpoint, list[AnyRecord]]:
     try:
-        return Log(_UnchangedFiles(directory)).recover()
+        return Log(ReadOnlyFiles(directory)).recover()
     except StorageFault as error:
         what, _, _ = str(error).partition(";")
         raise SetupError(f"in {directory}, {what}; use only the other nodes' directories") from error
+
+
+def _read_history(directory: Path) -> History:
+    history = History(ReadOnlyFiles(directory))
+    history.read()
+    return history
 
 
 def _merge(founders: int, logs: list[tuple[Checkpoint, list[AnyRecord]]]) -> Contents:
@@ -93,25 +104,3 @@ def _merge(founders: int, logs: list[tuple[Checkpoint, list[AnyRecord]]]) -> Con
     while (slot := newest.slot + len(values) + 1) in by_slot:
         values.append(by_slot[slot])
     return Contents(founders, newest.slot, newest.state, values)
-
-
-class _UnchangedFiles:
-    """Implements ``Files`` for one recovery of a log, whose repairs never reach the directory."""
-
-    def __init__(self, directory: Path) -> None:
-        self._directory = directory
-        self._names = sorted(path.name for path in directory.iterdir())
-
-    def names(self) -> list[str]:
-        return list(self._names)
-
-    def read(self, name: str) -> bytes:
-        return (self._directory / name).read_bytes()
-
-    def remove(self, name: str) -> None:
-        self._names.remove(name)
-
-    def _ignore(self, *args: object, **kwargs: object) -> None:
-        pass
-
-    create = append = truncate = rename = sync = sync_directory = _ignore

@@ -136,6 +136,15 @@ class History:
         self.unwritten.clear()
         self._appended_bytes = 0
 
+    def excerpt(self, last_slot: int) -> bytes:
+        """A short file that checks a replay up to this slot, for a backup."""
+        entries: list[Entry] = [self.owner] if self.owner else []
+        for by_slot in (self.results, self.states):
+            latest = max((slot for slot in by_slot if slot <= last_slot), default=None)
+            if latest is not None:
+                entries.append(by_slot[latest])
+        return _lines(entries)
+
     def write_parting(self, slot: int, version: int, image: bytes) -> None:
         self._replace(PARTING_NAME, _frame(_PARTING_HEAD.pack(slot, version) + image))
 

@@ -9,10 +9,10 @@ from ssl import SSLContext
 
 from paxos_impl.errors import NotExecuted, OutcomeUnknown, SetupError
 from paxos_impl.messages import BUSY, MALFORMED, NO_NODE, OK, UNKNOWN_SLOT
-from paxos_impl.operating.desk import DIGEST, ENROL
-from paxos_impl.operating.status import Finding, summarise
 from paxos_impl.process.admin.console import PAUSE_S, Console, refuse_old_release, report_of, result_of
+from paxos_impl.process.admin.desk import DIGEST, ENROL
 from paxos_impl.process.admin.link import ANSWER_S, Link
+from paxos_impl.process.admin.status import Finding, summarise
 from paxos_impl.process.tcp.addresses import parse_address, parse_addresses
 from paxos_impl.process.tcp.admin_link import TcpLink
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER

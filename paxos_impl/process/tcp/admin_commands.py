@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import CallError, SetupError
-from paxos_impl.operating.status import Status
 from paxos_impl.process.admin.restoring import restore
 from paxos_impl.process.admin.salvage import backup_directory
+from paxos_impl.process.admin.status import Status
 from paxos_impl.process.tcp.admin import TIMEOUT_S, Admin
 from paxos_impl.process.tcp.options import (
     EXIT_FAILED,
@@ -47,7 +47,9 @@ def make_parser(command: str) -> argparse.ArgumentParser:
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument("--addresses", metavar="HOST:PORT,...", help="one or more nodes of the cluster")
     if command == "backup":
-        source.add_argument("--directory", action="append", type=Path, help="a stopped node's; repeat it for each one")
+        source.add_argument(
+            "--directory", action="append", type=Path, metavar="PATH", help="a stopped node's; repeat it for each one"
+        )
         add("file", type=Path, help="where to write the backup")
     elif command == "status":
         add("--json", action="store_true", help="print one JSON object")

@@ -29,8 +29,24 @@ class DirectoryRefused(StorageFault):
     """The peers know that this node's directory is not the one that it should have."""
 
 
+class ClockBehind(StorageFault):
+    """This new directory has numbered its starts from a clock that is behind. The node must start again, above them."""
+
+    def __init__(self, incarnation: int) -> None:
+        super().__init__("the lost directory was made later than this one, by the clock; starting again")
+        self.incarnation = incarnation
+        """The last one of the lost directory."""
+
+
 class Admission:
-    def __init__(self, node: int, addresses: list[Address], identity: Identity, directory: Path) -> None:
+    def __init__(
+        self,
+        node: int,
+        addresses: list[Address],
+        identity: Identity,
+        directory: Path,
+        class_names: tuple[str, ...] = (),
+    ) -> None:
         self.node = node
         self.founders = len(identity.agents)
         self.addresses = [str(address) for address in addresses]
@@ -41,6 +57,7 @@ class Admission:
         self.position_at_start = NO_POSITION
         self._identity = identity
         self._directory = directory
+        self._class_names = class_names
         self._members = hashlib.sha256(",".join(self.addresses[: self.founders]).encode()).hexdigest()[:16]
         self._met_before = set(identity.peer_disks)
         self._positions: dict[int, LogPosition] = {}
@@ -66,6 +83,7 @@ class Admission:
             starts=identity.starts,
             position=self.position_at_start,
             has_moved=identity.addresses not in ([], self.addresses),
+            class_names=self._class_names,
             sighting=self._sighting_of(receiver),
         )
 
@@ -114,6 +132,9 @@ class Admission:
             return "the sides belong to different clusters, or were given different lists of addresses"
         if hello.sender == self.node or not 0 <= hello.sender < max(self.founders, len(hello.addresses)):
             return f"a node claims the number {hello.sender}, which is taken or does not exist"
+        if hello.class_names and set(hello.class_names).isdisjoint(self._class_names):
+            names = " and ".join(repr(name[:80]) for name in (hello.class_names[0], *self._class_names[:1]))
+            return f"the sides run different classes, {names}; a renamed class needs former_names"
         try:
             for address in hello.addresses:
                 parse_address(address)
@@ -138,6 +159,8 @@ class Admission:
             is_credible = not is_stranger or (own.sighting is None and not hello.has_moved)
             if their_fault or not is_credible:
                 return self._note_foreigner(hello.sender)
+            if own.rejoined and not self._met_before and hello.sighting and hello.sighting.disk != own.disk:
+                raise ClockBehind(hello.sighting.incarnation)
             self._stop_for_good(f"r{hello.sender} knows that {self._with_remedy(self.node, own_fault)}")
         is_emptied = hello.sighting is None
         if their_fault and (is_emptied or not is_stranger):
@@ -218,7 +241,7 @@ def _fault_of(hello: Hello, seen: Sighting | None) -> str:
         if not hello.rejoined:
             return _NEW_DIRECTORY
         if hello.starts and hello.incarnation <= seen.incarnation:
-            return "has had a newer directory than this one (or its clock was set back)"
+            return "has had a newer directory than this one"
         return ""
     has_missed_start = hello.starts.get(seen.incarnation, seen.start) != seen.start
     has_restarted = hello.incarnation > seen.incarnation

@@ -4,25 +4,33 @@ import os
 import random
 import socket
 import time
-from collections.abc import Callable, Iterable
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
 from ssl import SSLContext
-from typing import NoReturn
+from typing import NoReturn, cast
 
 from msgspec.structs import replace
 
 from paxos_impl.errors import NodeFailed, SetupError
-from paxos_impl.operating.desk import operated
+from paxos_impl.process.admin.desk import operated
 from paxos_impl.process.agent_process import run_node
-from paxos_impl.process.identity import DirectoryLock, begin_incarnation, make_directory, open_identity, read_identity
+from paxos_impl.process.identity import (
+    DirectoryLock,
+    begin_incarnation,
+    make_directory,
+    open_identity,
+    read_identity,
+    skip_incarnations,
+)
 from paxos_impl.process.monitor import Monitor
+from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import check_directory
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
 from paxos_impl.process.tcp.admin import Newcomer
-from paxos_impl.process.tcp.admission import Admission
+from paxos_impl.process.tcp.admission import Admission, ClockBehind
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
 from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
 from paxos_impl.process.tcp.roster import Roster, position_of, roster_at_restart
@@ -81,31 +89,41 @@ def serve(
     where = parse_address(listen) if listen else own
     with ExitStack() as cleanup:
         listener = cleanup.enter_context(_listen(where))
-        try:
+        with _using(path):
             make_directory(path)
             cleanup.enter_context(closing(DirectoryLock(path)))
             identity = open_identity(path, cluster, name, founders, rejoin or join)
             check_directory(parts, config, path)
-            identity.addresses = identity.addresses or roster.addresses
-            if identity.origin is None and not identity.starts:
-                identity.incarnation = time.time_ns() // 1_000_000  # above that of a directory from a second ago
-            incarnation = begin_incarnation(path, identity)
-        except OSError as error:
-            raise SetupError(f"cannot use the directory {path}: {error}") from error
-        admission = Admission(node, everyone, identity, path)
-        wiring = Wiring(admission)
-        monitor = _ServerMonitor(name, where, wiring.on_ready)
-        network = cleanup.enter_context(closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl)))
-        parts = operated(parts, partial(wiring.connect, network))
-        run_node(config, incarnation, path, network, monitor, random.Random().random, parts)
-    raise NodeFailed(f"{name} has stopped: {monitor.error}") from monitor.error
+        identity.addresses = identity.addresses or roster.addresses
+        if identity.origin is None and not identity.starts:
+            # In milliseconds, the starts of a replaced directory cannot catch up with those of this one.
+            identity.incarnation = time.time_ns() // 1_000_000
+        while True:
+            with _using(path):
+                incarnation = begin_incarnation(path, identity)
+            admission = Admission(node, everyone, identity, path, cast("Program", parts.store).code.names)
+            wiring = Wiring(admission)
+            monitor = _ServerMonitor(name, where, wiring.on_ready)
+            with closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl)) as network:
+                wired = operated(parts, partial(wiring.connect, network))
+                run_node(config, incarnation, path, network, monitor, random.Random().random, wired)
+            if not isinstance(monitor.error, ClockBehind):
+                raise NodeFailed(f"{name} has stopped: {monitor.error}") from monitor.error
+            with _using(path):
+                skip_incarnations(path, identity, monitor.error.incarnation)
+
+
+@contextmanager
+def _using(directory: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise SetupError(f"cannot use the directory {directory}: {error}") from error
 
 
 def _find_roster(own: str, given: list[str], directory: Path, newcomer: Newcomer | None) -> Roster:
-    try:
+    with _using(directory):
         identity = read_identity(directory)
-    except OSError as error:
-        raise SetupError(f"cannot use the directory {directory}: {error}") from error
     if newcomer is None:
         return roster_at_restart(identity, given) if identity else Roster(len(given), given)
     if identity and identity.addresses:

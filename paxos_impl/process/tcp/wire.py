@@ -5,7 +5,8 @@ list of messages. Nothing is unpickled: frames are decoded only into the types n
 """
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import Any
 
 import msgspec
 
@@ -64,6 +65,8 @@ class Hello(msgspec.Struct, frozen=True, omit_defaults=True, tag="paxos-hello"):
     """Where the log ended when the node started."""
     has_moved: bool = False
     """The directory was last used with other addresses, and no peer has accepted it since."""
+    class_names: tuple[str, ...] = ()
+    """The state machine's name, and its former ones."""
     sighting: Sighting | None = None
     """The sender's sighting of the receiver."""
 
@@ -76,7 +79,7 @@ class Refusal(msgspec.Struct, frozen=True, tag="paxos-refusal"):
 
 _encode = msgspec.msgpack.Encoder().encode
 decode_hello = msgspec.msgpack.Decoder(Hello | Refusal).decode
-decode_messages = msgspec.msgpack.Decoder(list[AnyMessage | LogPosition]).decode
+decode_messages: Callable[[bytes], list[Any]] = msgspec.msgpack.Decoder(list[AnyMessage | LogPosition]).decode
 decode_requests = msgspec.msgpack.Decoder(list[Request | ChangeMembers]).decode
 decode_replies = msgspec.msgpack.Decoder(list[Reply]).decode
 

@@ -7,7 +7,7 @@ from msgspec.structs import force_setattr
 from paxos_impl.agent import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.messages import MALFORMED, NOT_LEADER, OK, Command
-from paxos_impl.operating.desk import ENROL, Desk
+from paxos_impl.process.admin.desk import ENROL, Desk
 from paxos_impl.process.tcp.admission import Admission
 from paxos_impl.process.tcp.node_network import NodeNetwork
 from paxos_impl.process.tcp.roster import Roster

@@ -146,6 +146,18 @@ def test_emptied_node_stops_and_stays_stopped(servers, node):
 
 
 @pytest.mark.slow
+def test_node_rejoins_although_its_clock_was_set_back(servers, monkeypatch):
+    for now_ns in (2 * 10**18, 10**18):
+        monkeypatch.setattr("time.time_ns", lambda now_ns=now_ns: now_ns)
+        servers.kill(1)
+        shutil.rmtree("data/1")
+        servers.start(1, "--rejoin")
+        servers.await_health()
+    servers.kill(0)
+    assert servers.call("read", "k") == "v"
+
+
+@pytest.mark.slow
 def test_commands_of_the_guide_work(servers):
     text = GUIDE.read_text().replace("\\\n", " ")
     text = re.sub(r"127\.0\.0\.1:700(\d)", lambda found: servers.addresses[int(found[1])], text)

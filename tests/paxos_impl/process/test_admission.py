@@ -14,11 +14,11 @@ from paxos_impl.process.tcp.wire import LogPosition, Refusal
 NAMES = ["r0", "r1", "r2"]
 
 
-def start(node, directory, rejoin_at=0, log_end=0, host="a"):
+def start(node, directory, rejoin_at=0, log_end=0, host="a", classes=()):
     identity = open_identity(directory, "paxos", NAMES[node], NAMES, rejoin=bool(rejoin_at))
     identity.incarnation = rejoin_at or identity.incarnation
     begin_incarnation(directory, identity)
-    admission = Admission(node, [Address(host, port) for port in (1, 2, 3)], identity, directory)
+    admission = Admission(node, [Address(host, port) for port in (1, 2, 3)], identity, directory, classes)
     admission.position_at_start = LogPosition(0, log_end)
     return admission
 
@@ -102,6 +102,12 @@ def test_directory_from_other_addresses_does_not_stop_a_new_cluster(tmp_path, me
 def test_whole_cluster_can_move_to_other_addresses(tmp_path):
     found(tmp_path)
     assert not any(node.hello.has_moved for node in found(tmp_path, host="b"))
+
+
+def test_peer_needs_a_class_name_in_common(tmp_path, meet):
+    ledger = start(0, tmp_path / "r0", classes=("Ledger",))
+    assert meet(ledger, start(1, tmp_path / "r1", classes=("Book",))) == "refused"
+    assert meet(ledger, start(1, tmp_path / "r1", classes=("Book", "Ledger"))) == "accepted"
 
 
 def test_refusal_of_an_older_release_stops_an_emptied_node(tmp_path):

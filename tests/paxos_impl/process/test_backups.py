@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from paxos_impl import Cluster, NotExecuted, Settings, SetupError, StateMachine, backup_directory, restore
 from paxos_impl.log import Log, VoteRecord
 from paxos_impl.messages import Command
-from paxos_impl.operating.contents import Contents
 from paxos_impl.process.admin.backup_file import read_backup, write_backup
+from paxos_impl.process.admin.contents import Contents
 from paxos_impl.process.files import DirectoryFiles
 from paxos_impl.process.identity import open_identity
 from tests.processes import wait_until
@@ -59,6 +59,24 @@ def test_backups_hold_every_acknowledged_command_but_not_the_members(tmp_path, s
         restore(tmp_path / backup, tmp_path / f"from-{backup}", nodes=1)
         with Cluster(Notes, 1, tmp_path / f"from-{backup}") as cluster:
             assert cluster.client(PATIENCE_S).call("add", "new") == notes + 1
+
+
+@pytest.mark.slow
+def test_changed_code_cannot_replay_a_backup(tmp_path):
+    class Changed(Notes):
+        former_names = ("Notes",)
+
+        def add(self, note: str) -> int:
+            return -super().add(note)
+
+    with Cluster(Notes, 1, tmp_path / "old") as cluster:
+        cluster.client(PATIENCE_S).call("add", "first")
+        cluster.backup(tmp_path / "live")
+    backup_directory(tmp_path / "old", tmp_path / "stopped")
+    for backup in ("live", "stopped"):
+        restore(tmp_path / backup, tmp_path / f"from-{backup}", nodes=1)
+        with pytest.raises(SetupError, match="other results"):
+            Cluster(Changed, 1, tmp_path / f"from-{backup}")
 
 
 @pytest.mark.slow

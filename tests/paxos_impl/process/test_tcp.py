@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from benchmarks.peers import free_ports
-from paxos_impl import NotExecuted, SetupError, connect
+from paxos_impl import Admin, NotExecuted, SetupError, connect
 from paxos_impl.messages import Accept, Command, Request
 from paxos_impl.process.identity import open_identity
 from paxos_impl.process.tcp import node_network, wire
@@ -306,6 +306,7 @@ def test_tls_admits_only_clients_with_a_certificate_of_the_authority(tmp_path):
         with connect(servers.addresses, ssl=context_with(trusted), timeout_s=PATIENCE_S) as client:
             assert client.call("add", "x" * 100_000) == 1
             assert client.call("values") == ["x" * 100_000]
+        assert Admin(servers.addresses, ssl=context_with(trusted)).backup(tmp_path / "backup") > 0
         for context in (None, context_with(other)):
             with connect(servers.addresses, ssl=context, timeout_s=0.5) as client, pytest.raises(NotExecuted):
                 client.call("add", 2)

@@ -7,16 +7,15 @@ refuses it like any unknown command, and so still shows whether it leads.
 from collections.abc import Callable
 from typing import Any
 
-from paxos_impl.agent import Agent, Component, Context
-from paxos_impl.learner import Learner
-from paxos_impl.library.stores import KeyValueCallStore
+from paxos_impl.agent import Agent, Component, Context, Handler
 from paxos_impl.messages import MALFORMED, OK, Command, Reply, Request
-from paxos_impl.operating.backups import BackupServer
-from paxos_impl.operating.status import Report
 from paxos_impl.parts import Parts
+from paxos_impl.process.admin.backup_server import BackupServer
+from paxos_impl.process.admin.status import Report
+from paxos_impl.process.safety.learners import LibraryLearner
+from paxos_impl.process.safety.replica import LibraryReplica
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.leadership import LEADING
-from paxos_impl.replica import Replica
 
 INQUIRY = "operator"
 STATUS = "status"
@@ -33,18 +32,18 @@ class Desk(Component):
         super().__init__(agent.context)
         self.agent = agent
         self.proposer = agent if isinstance(agent, Proposer) else None
-        self.learner = agent if isinstance(agent, Learner) else None
+        self.learner = agent if isinstance(agent, LibraryLearner) else None
         self.topics: dict[str, Callable[[Command], tuple[str, Any]]] = {
             STATUS: lambda _: (OK, self.report()),
             DIGEST: lambda _: (OK, self.digest()),
         }
         """Topic -> the function that returns the status and the result of the reply."""
-        if isinstance(agent, Replica):
+        if isinstance(agent, LibraryReplica):
             self.proposer = agent.proposer
             self.learner = agent.learner
             backups = BackupServer(agent)
             self.topics |= {BACKUP: backups.begin, PAGE: backups.next_page}
-        self._on_command = agent.handlers.get(Request, lambda *_: None)
+        self._on_command: Handler = agent.handlers.get(Request, lambda *_: None)
         agent.handlers[Request] = self.on_request
 
     def on_request(self, source: int, message: Request) -> None:
@@ -75,19 +74,19 @@ class Desk(Component):
         """A user's snapshot may encode one state in several ways, so only the results of such a machine are covered."""
         if self.learner is None:
             return None
-        if isinstance(self.learner.machine.store, KeyValueCallStore):
+        if self.learner.code.is_built_in:
             return self.learner.state_digest()
         return self.learner.applier.outcomes
 
     def problems(self) -> list[str]:
-        problems = []
+        problems = self.learner.problems() if self.learner else []
         admitted_since = self.local.members().latest.get(self.node) if self.config.collapsed else 0
         marker = self.context.marker
         if admitted_since is not None and marker is not None:
             if admitted_since > marker.since:
                 problems.append("its directory has been replaced by a newer one; empty it, and let the node rejoin")
             elif self.context.forgot:
-                problems.append(f"it does not vote until a majority readmits it, because {self.context.forgot}")
+                problems.append(f"does not vote until a majority readmits it, because {self.context.forgot}")
         return problems
 
 

@@ -27,7 +27,7 @@ class Contents(msgspec.Struct, frozen=True):
     snapshot: bytes
     values: list[Value]
     """Those of the slots after ``snapshot_slot``."""
-    record: bytes = b""
+    history: bytes = b""
     """Which class has executed these commands, and with which results. Empty if that is not known."""
 
     @property

@@ -85,6 +85,6 @@ def _describe(finding: Finding, leads: bool, is_member: bool, newest_slot: int) 
     problems = list(report.problems)
     lag = None if report.applied is None else newest_slot - report.applied
     if lag is not None and lag > LAG_SLOTS_MAX:
-        problems.append(f"it is {lag:,} slots behind")
+        problems.append(f"is {lag:,} slots behind")
     role: Literal["leader", "follower"] = "leader" if leads else "follower"
     return NodeStatus(finding.name, finding.address, role, is_member, report.applied, lag, problems)

@@ -13,9 +13,9 @@ import msgspec
 
 from paxos_impl.agent import Component
 from paxos_impl.messages import BUSY, EXPIRED, NOT_LEADER, OK, Ballot, Command, Value, page_of_values
-from paxos_impl.operating.contents import Contents
+from paxos_impl.process.admin.contents import Contents
+from paxos_impl.process.safety.replica import LibraryReplica
 from paxos_impl.proposing.leadership import LEADING
-from paxos_impl.replica import Replica
 
 PAGE_BYTES = 1 << 18
 TRANSFERS_MAX = 8
@@ -42,7 +42,7 @@ class _Transfer:
 
 
 class BackupServer(Component):
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: LibraryReplica) -> None:
         super().__init__(replica.context)
         self.proposer = replica.proposer
         self.learner = replica.learner
@@ -67,7 +67,8 @@ class BackupServer(Component):
         transfer.snapshot = memoryview(snapshots.data)
         transfer.next_slot = snapshots.slot + 1
         transfer.values = {slot: decided[slot] for slot in range(transfer.next_slot, self.learner.applied_slot() + 1)}
-        return OK, Contents(len(self.config.acceptors), snapshots.slot, b"", [])
+        history = self.learner.history.excerpt(self.learner.applied_slot())
+        return OK, Contents(len(self.config.acceptors), snapshots.slot, b"", [], history)
 
     def is_confirmed_after(self, beat: int) -> bool:
         followers = self.proposer.followers
