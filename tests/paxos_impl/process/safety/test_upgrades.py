@@ -50,6 +50,50 @@ def test_killed_followers_do_not_outvote_the_leader_that_refuses(operation):
     assert nodes.call("add") == 5
 
 
+def test_result_is_recorded_before_its_answer_even_if_no_examination_is_due():
+    nodes = Nodes(Till)
+    nodes.learner(0).snapshots.rested_ns = 1000 * SECOND_NS
+    for amount in (0, 0, 5):
+        nodes.call("add", amount)
+    nodes.kill(*ALL)
+    with pytest.raises(HistoryDiffers, match="other results"):
+        nodes.run(Doubling, 0)
+
+
+def strand_a_command(nodes, draw):
+    """Send a command, and lose its messages at a random stage. Returns whether it was acknowledged."""
+    nodes.seq += 1
+    nodes.replies.clear()
+    command = Command(CLIENT, nodes.seq, nodes.session, "call", "tip", b"\x91\x01")
+    nodes.request(nodes.leader(), command, sync=draw.random() < 0.5)
+    for _ in range(draw.randrange(6)):
+        nodes.deliver(target=draw.choice([*ALL, None]))
+    nodes.lose()
+    return bool(nodes.replies)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(6))
+def test_compatible_code_is_never_refused_and_loses_nothing(seed, monkeypatch):
+    draw = random.Random(seed)
+    monkeypatch.setattr(slices, "monotonic_ns", itertools.count(step=SECOND_NS // 50).__next__)
+    machine = draw.choice([Till, Till, edited(Till, restore=lambda self, snapshot: None)])
+    nodes = Nodes(machine, snapshot_every=draw.choice([3, 5000]))
+    total = 0
+    for _ in range(20):
+        possible = [total + 2] if strand_a_command(nodes, draw) else [total + 1, total + 2]
+        victims = draw.sample(ALL, draw.randint(1, 3))
+        for node in victims:
+            ends = [nodes.stop, nodes.kill, nodes.power_cut]
+            draw.choice([*ends, nodes.lose_disk] if len(victims) == 1 else ends)(node)
+        if draw.random() < 0.3:
+            machine = edited(machine, code_version=machine.code_version + 1)
+        nodes.run(machine, *victims)
+        nodes.pass_time(2 * SECOND_NS)
+        total = nodes.call("add", 1)
+        assert total in possible
+
+
 def test_harmless_edit_starts_after_a_kill():
     def add_attribute(self):
         self.total = 0
