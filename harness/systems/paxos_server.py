@@ -29,7 +29,12 @@ class PaxosServer(System):
     about = "the TCP server of paxos_impl, without knowledge of its insides"
     machine: ClassVar[type[StateMachine]] = KeyValueStore
     isolated = True
-    settings: ClassVar[dict[str, tuple[str, ...]]] = {"snapshot_every": OneOf("20", "200", "5000")}
+    settings: ClassVar[dict[str, tuple[str, ...]]] = {
+        "snapshot_every": OneOf("20", "200", "5000"),
+        "kept_members": ("0", "3"),
+    }
+    """``kept_members`` nodes are never removed. Keep 3 for the faults ``wipe`` and ``corrupt``, because a smaller
+    cluster loses its majority with one disk."""
     log_events: ClassVar[dict[str, str]] = {
         "elected": "is now the leader",
         "snapshot": "took a snapshot",
@@ -68,6 +73,8 @@ class PaxosServer(System):
             restore(folder / "backup", folder / "restored", nodes=1)
 
     def remove_member(self, node: Node, cluster: Cluster) -> None:
+        if node.number < int(self.chosen.get("kept_members", "0")):  # a subclass may have other settings
+            raise Refused(f"{node.name} is one of the kept members")
         _admin(cluster).remove(f"{node.address}:{PORT}")
 
     def add_member(self, node: Node, cluster: Cluster) -> None:

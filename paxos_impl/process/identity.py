@@ -36,7 +36,7 @@ class Identity(msgspec.Struct):
     peer_disks: dict[str, str] = {}
     version: int = 1
     origin: str | None = ""
-    """Names the restore that made the cluster; empty if none did. None until a node that rejoins has met a peer."""
+    """Names the restore that made the cluster; empty if none did. None until a node that joins has met a peer."""
     addresses: list[str] = []
     """The roster (``tcp/roster.py``)."""
     starts: dict[int, str] = {}
@@ -121,9 +121,8 @@ def _create(directory: Path, cluster: str, agent: str, agents: list[str], rejoin
     sync_directory(directory)
     # The count of starts was lost with the directory. The clock gives a number above all earlier ones.
     incarnation = int(time.time()) if rejoin else 0
-    identity = Identity(
-        cluster, agent, agents, secrets.token_hex(8), rejoin, incarnation, origin=None if rejoin else ""
-    )
+    origin = "" if agent in agents and not rejoin else None
+    identity = Identity(cluster, agent, agents, secrets.token_hex(8), rejoin, incarnation, origin=origin)
     write_identity(directory, identity)
     return identity
 

@@ -110,14 +110,17 @@ class Admission:
     def on_position(self, peer: int, position: LogPosition) -> None:
         self._positions[peer] = position
 
-    def enrol(self, address: str) -> None:
-        """Append a new address to the roster. Raises SetupError or StorageFault."""
+    def has_met(self, peer: int) -> bool:
+        return self._sighting_of(peer) is not None
+
+    def enrol(self, address: str) -> int:
+        """Append an address to the roster if it is new, and return its number. Raises SetupError or StorageFault."""
         address = str(parse_address(address))
-        if address in self.addresses:
-            return
-        if not fits_greeting([*self.addresses, address]):
-            raise SetupError("the cluster has had too many addresses; reuse that of a removed node")
-        self._save([*self.addresses, address])
+        if address not in self.addresses:
+            if not fits_greeting([*self.addresses, address]):
+                raise SetupError("the cluster has had too many addresses; reuse that of a removed node")
+            self._save([*self.addresses, address])
+        return self.addresses.index(address)
 
     # -- verdicts -----------------------------------------------------------------------------------------------------
 
@@ -178,7 +181,7 @@ class Admission:
         return _FOREIGN
 
     def _with_remedy(self, node: int, fault: str) -> str:
-        option = "--rejoin" if node < self.founders else "--join"
+        option = "--rejoin" if node < self.founders else "--join --rejoin"
         return f"r{node} {fault}; start it with its latest directory, or with an empty one and {option}"
 
     def _stop_for_good(self, reason: str) -> NoReturn:

@@ -18,6 +18,11 @@ ROSTER_BYTES_MAX = 2500
 class Roster(msgspec.Struct, frozen=True):
     founders: int
     addresses: list[str]
+    has_served: bool = False
+    """For a newcomer: whether its number was in use before, so that it counts as a node that has lost its data.
+
+    Such a node cannot be part of the majority that admits it.
+    """
 
 
 def fits_greeting(addresses: Sequence[str]) -> bool:

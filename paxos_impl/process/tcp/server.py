@@ -92,7 +92,7 @@ def serve(
         with _using(path):
             make_directory(path)
             cleanup.enter_context(closing(DirectoryLock(path)))
-            identity = open_identity(path, cluster, name, founders, rejoin or join)
+            identity = open_identity(path, cluster, name, founders, rejoin or roster.has_served)
             check_directory(parts, config, path)
         identity.addresses = identity.addresses or roster.addresses
         if identity.origin is None and not identity.starts:

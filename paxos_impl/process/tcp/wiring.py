@@ -53,7 +53,9 @@ class Wiring:
         if not self._desk.leads():
             return NOT_LEADER, "it is no longer the leader"
         try:
-            self._admission.enrol(str(command.value))
+            node = self._admission.enrol(str(command.value))
         except SetupError as error:
             return MALFORMED, str(error)
-        return OK, Roster(self._admission.founders, self._admission.addresses)
+        admission = self._admission
+        is_member = any(node in members for members in self._desk.local.members().since(0))
+        return OK, Roster(admission.founders, admission.addresses, has_served=is_member or admission.has_met(node))

@@ -112,6 +112,24 @@ def test_all_founders_can_be_replaced(servers):
     servers.kill(*newcomers)
     restore("backup", "alone", servers.addresses[0], servers.addresses[:1])
     servers.start(0, "--directory=alone", f"--addresses={servers.addresses[0]}")
+    servers.start(1, "--directory=second", "--join")
+    servers.admin.add(servers.addresses[1])
+    servers.admin.remove("r0")
+    servers.kill(0)
+    assert servers.call("read", "k") == "v"
+
+
+@pytest.mark.slow
+def test_dead_node_is_replaced_and_its_successor_can_lose_its_directory(servers):
+    servers.kill(0)
+    servers.start(3, "--join")
+    servers.admin.add("r3")
+    servers.admin.remove("r0")
+    servers.kill(3)
+    shutil.rmtree("data/3")
+    servers.start(3, "--join")
+    servers.await_health()
+    servers.kill(1)
     assert servers.call("read", "k") == "v"
 
 
