@@ -80,13 +80,12 @@ class Desk(Component):
 
     def problems(self) -> list[str]:
         problems = self.learner.problems() if self.learner else []
-        admitted_since = self.local.members().latest.get(self.node) if self.config.collapsed else 0
+        admitted_since = self.local.members().latest.get(self.node, 0) if self.config.collapsed else 0
         marker = self.context.marker
-        if admitted_since is not None and marker is not None:
-            if admitted_since > marker.since:
-                problems.append("its directory has been replaced by a newer one; empty it, and let the node rejoin")
-            elif self.context.forgot:
-                problems.append(f"does not vote until a majority readmits it, because {self.context.forgot}")
+        if marker is not None and admitted_since > marker.since:
+            problems.append("its directory has been replaced by a newer one; empty it, and let the node rejoin")
+        elif self.context.forgot:  # even if it has not learned yet that it is a member
+            problems.append(f"does not vote until a majority readmits it, because {self.context.forgot}")
         return problems
 
 
