@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection
 
 from harness.checkers.blackbox.disk_faults import REACTION_NS, DiskFault, damages
-from harness.checkers.blackbox.facts import first_write_ns, node_of, note, restarts, starts, verifications
+from harness.checkers.blackbox.facts import first_write_ns, node_of, note, removals, restarts, starts, verifications
 from harness.checkers.case import Case
 from harness.systems.declared import QUORUM_NOTE
 from nemesis.damage import was_replaced
@@ -53,12 +53,24 @@ def may_stop(case: Case, name: str, time_ns: int, last_words: str) -> bool:
 def damaged_majority(case: Case, time_ns: int) -> list[str]:
     """The nodes that were first damaged together in such numbers that the system need not recover; usually empty."""
     faults = {node: damages(case, node, time_ns) for node in case.roster.names}
-    moments_ns = sorted({fault.begin_ns for of_node in faults.values() for fault in of_node})
-    for moment_ns in moments_ns:
+    moments_ns = {fault.begin_ns for of_node in faults.values() for fault in of_node}
+    if moments_ns:  # an action may remove one of the intact nodes
+        actions = (row for row in case.faults if row.kind == "action" and row.edge == "begin")
+        moments_ns.update(row.time_ns for row in actions if row.time_ns <= time_ns)
+    for moment_ns in sorted(moments_ns):
         damaged = [node for node, of_node in faults.items() if _lacks_data(case, node, of_node, moment_ns)]
-        if not can_spare(case, damaged):
+        if damaged and (not can_spare(case, damaged) or _are_half_of_members(case, damaged, moment_ns)):
             return damaged
     return []
+
+
+def _are_half_of_members(case: Case, damaged: Collection[str], time_ns: int) -> bool:
+    """Whether actions have shrunk the cluster so far that it cannot spare these nodes."""
+    for (since_ns, until_ns), removed in removals(case):
+        members = set(case.roster.names) - removed
+        if since_ns <= time_ns <= until_ns and 2 * len(members.intersection(damaged)) >= len(members):
+            return True
+    return False
 
 
 def can_spare(case: Case, away: Collection[str]) -> bool:

@@ -7,12 +7,14 @@ All times here are on the record's clock.
 """
 
 import math
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import msgspec
 
 from harness.checkers.case import Case
 from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.periods import Period
 from harness.runs.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from harness.workloads.answers import is_unreadable
@@ -55,6 +57,15 @@ def verifications(case: Case) -> list[FaultEvent]:
     These are the plan's ``verify`` steps, and the check after the final heal.
     """
     return [row for row in case.faults if row.kind == VERIFY and "outcome" in row.evidence]
+
+
+def removals(case: Case) -> Iterator[tuple[Period, frozenset[str]]]:
+    """The nodes that one verification lists as removed may have been so from the previous one until the next."""
+    rows = [row for row in verifications(case) if "took_ns" in row.evidence]
+    times_ns = [case.started_ns, *(row.time_ns for row in rows), case.ended_ns]
+    for row, previous_ns, next_ns in zip(rows, times_ns, times_ns[2:], strict=False):
+        if removed := row.evidence.get("removed"):
+            yield (previous_ns, next_ns), frozenset(removed)
 
 
 def declared(case: Case) -> Declared:

@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from harness.checkers.blackbox.damaged_disks import can_spare, lasting_damage
-from harness.checkers.blackbox.facts import declared, node_of, note, notes, restarts, verifications
+from harness.checkers.blackbox.facts import declared, node_of, note, notes, removals, restarts
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
@@ -112,16 +112,8 @@ def _troubles(case: Case) -> Iterator[_Trouble]:
     for node in case.roster.names:
         if damage := lasting_damage(case, node, case.ended_ns):
             yield _Trouble((damage.begin_ns, case.ended_ns), frozenset({node}), damage.kind)
-    yield from _removals(case)
-
-
-def _removals(case: Case) -> Iterator[_Trouble]:
-    """A node that one verification lists as removed may have been so from the previous one until the next."""
-    rows = [row for row in verifications(case) if "took_ns" in row.evidence]
-    times_ns = [case.started_ns, *(row.time_ns for row in rows), case.ended_ns]
-    for row, previous_ns, next_ns in zip(rows, times_ns, times_ns[2:], strict=False):
-        if removed := row.evidence.get("removed"):
-            yield _Trouble((previous_ns, next_ns), frozenset(removed), row.kind)
+    for period, nodes in removals(case):
+        yield _Trouble(period, nodes, "action")
 
 
 def _period_of(case: Case, fault: InjectedFault) -> Period:

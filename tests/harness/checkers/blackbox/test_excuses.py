@@ -215,6 +215,13 @@ def nodes_that_were_replaced_in_turn_are_no_damaged_majority(run, second_at):
     run.note(20.9, "settled", every_client_progressed=False)
 
 
+@edge("outage/damaged-majority", "recovery/no-progress", {"n1": "remove"}, {"n2": "remove"})
+def removed_node_does_not_count_towards_the_majority(run, removed):
+    verification(run, 1.5, removed=removed)
+    wipe(run, 2, "n2")
+    run.note(20.9, "settled", every_client_progressed=False)
+
+
 @edge("exit/failed-start", "crash/cannot-restart", 0, 100)
 def later_start_must_work_on_the_same_files(run, lost_bytes, text="bad record"):
     run.fault("kill", 1, 2, "n2")
