@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from harness.systems.hooks import roles_of
-from harness.systems.system import Cluster, System
+from harness.systems.system import Cluster, System, defines_digest
 from nemesis import storage
 from nemesis.faults import KINDS
 from nemesis.faults.clients import MAX_VALUE_BYTES
@@ -42,7 +42,7 @@ def declared_by(system: System) -> Declared:
         log_events=dict(system.log_events),
         expected_errors=system.expected_errors,
         checkers=tuple(checker_name(checker) for checker in system.checkers),
-        digest=type(system).digest is not System.digest,
+        digest=defines_digest(system),
         read_only_after=tuple(system.read_only_after),
     )
 

@@ -33,6 +33,13 @@ LEARNER = "http://127.0.0.1:2390"
 LARGE_VALUE_BYTES = 1_000_000
 SEGMENT_BYTES = 64_000_000
 """etcd starts a new log segment at ``SEGMENT_BYTES``."""
+TUNING = {
+    "kept_logs": "max-wals",
+    "compaction_batch": "experimental-compaction-batch-limit",
+    "catch_up_entries": "experimental-snapshot-catchup-entries",
+    "pre_vote": "pre-vote",
+}
+"""Setting -> its option. They are passed as variables, which a release that lacks the option ignores."""
 _idle: dict[str, Gateway] = {}
 """The connections of finished status polls, by address."""
 
@@ -52,6 +59,10 @@ class Etcd(System):
         "snapshot_count": Between(10, 500, default=100_000),
         "padding": Between(300, 3000, default=0),
         "retention": OneOf("all", "1s"),
+        "kept_logs": OneOf(5, 1),
+        "compaction_batch": Between(10, 1000),
+        "catch_up_entries": Between(5, 100, default=5000),
+        "pre_vote": OneOf("usual", "true", "false"),
     }
     """``padding`` is the number of spaces after each value, so that a log record spans several sectors and a power
     cut can tear it. ``retention`` is the history that automatic compaction keeps."""
@@ -94,6 +105,15 @@ class Etcd(System):
         if self.setting("retention") != "all":
             command.append(f"--auto-compaction-retention={self.setting('retention')}")
         return command
+
+    def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
+        command_line = " ".join(map(str, [*self.command(node, cluster), *self.arguments]))
+        variables = {}
+        for name, option in TUNING.items():
+            is_changed = name in self.chosen and self.setting(name) != self.settings[name][0]
+            if is_changed and f"-{option}" not in command_line:  # etcd refuses to get an option in both ways
+                variables["ETCD_" + option.upper().replace("-", "_")] = self.setting(name)
+        return variables
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         ttl_ms = self.workload_setting("ttl_ms")

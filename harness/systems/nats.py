@@ -8,15 +8,17 @@ from __future__ import annotations
 import base64
 import json
 import secrets
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple
 
+from harness.systems.planned_load import operator_hook
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.systems.tcp_client import TcpClient
 
 CLIENTS = 4222
 PEERS = 6222
+MONITOR = 8222
 STREAM = "registers"
 LOG_STREAM = "logs"
 BATCH = 50
@@ -62,6 +64,8 @@ class Nats(System):
         ]
         if len(cluster.nodes) > 1:
             config.append(f'cluster {{ name: "c", listen: "{node.address}:{PEERS}", routes: [ {routes} ] }}')
+        if self._planned_load.has_operator:
+            config.append(f'http: "{node.address}:{MONITOR}"')
         return {"nats.conf": "\n".join(config) + "\n"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
@@ -79,6 +83,37 @@ class Nats(System):
     def step_down(self, node: Node, cluster: Cluster) -> None:
         with closing(self.connect(node, cluster)) as client:
             client._request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
+
+    @operator_hook
+    def leader(self, cluster: Cluster) -> str | None:
+        """The leader of the stream that the workload uses."""
+        for node in cluster.nodes:
+            with suppress(OSError, ValueError):
+                streams = _streams_at(node, timeout_s=0.5)
+                stream = streams.get(LOG_STREAM) or streams.get(STREAM, {})
+                if stream.get("cluster", {}).get("leader") == node.name:
+                    return node.name
+        return None
+
+    @operator_hook
+    def digest(self, node: Node, cluster: Cluster) -> object:
+        """Count the node's own messages. Only a stream's leader would return their contents."""
+        states = {name: stream["state"] for name, stream in sorted(_streams_at(node).items())}
+        return "; ".join(f"{name}: {state['messages']} up to {state['last_seq']}" for name, state in states.items())
+
+
+class _Monitor(TcpClient):
+    def get(self, path: str) -> Any:
+        self._socket.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+        _headers, _, body = self._file.read().partition(b"\r\n\r\n")
+        return json.loads(body)
+
+
+def _streams_at(node: Node, timeout_s: float = 5.0) -> dict[str, Any]:
+    """What the node itself knows about each stream, by name."""
+    with closing(_Monitor(node.address, MONITOR, timeout_s)) as monitor:
+        accounts = monitor.get("/jsz?accounts=true&streams=true").get("account_details", ())
+    return {stream["name"]: stream for account in accounts for stream in account.get("stream_detail", ())}
 
 
 class _Message(NamedTuple):
@@ -112,6 +147,9 @@ class Client(TcpClient):
     def write(self, key: str, value: str) -> None:
         """Return once the stream has acknowledged the write."""
         self._request(f"{STREAM}.{key}", value)
+
+    def delete(self, key: str) -> None:
+        self._request(f"$JS.API.STREAM.PURGE.{STREAM}", {"filter": f"{STREAM}.{key}"})
 
     def read(self, key: str) -> str | None:
         found = self._request(f"$JS.API.STREAM.MSG.GET.{STREAM}", {"last_by_subj": f"{STREAM}.{key}"})

@@ -1,9 +1,23 @@
 """ovsdb-server, the database of Open vSwitch, as a Raft cluster. Only a read that also writes is linearizable."""
 
+from __future__ import annotations
+
 import json
 import socket
+import zlib
+from contextlib import closing, suppress
+from typing import Any, ClassVar
 
-from harness.systems.system import System
+from harness.systems.planned_load import operator_hook
+from harness.systems.system import Cluster, Node, System, leading_node
+
+CLIENTS = 6640
+PEERS = 6643
+CONTROL = "/tmp/control"
+"""The socket for ``ovs-appctl``. Each node has its own /tmp."""
+TABLE = {"isRoot": True, "indexes": [["k"]], "columns": {"k": {"type": "string"}, "v": {"type": "string"}}}
+SCHEMA = {"name": "db", "version": "1.0.0", "tables": {"kv": TABLE}}
+Step = dict[str, Any]
 
 
 class Ovsdb(System):
@@ -11,61 +25,155 @@ class Ovsdb(System):
     about = "database of Open vSwitch in C (Raft)"
     missing = "apt install openvswitch-switch"
     isolated = True
-    log_events = {"elected": "elected leader"}  # noqa: RUF012
-    settings = {"reads": ("writing", "local"), "disk_errors": ("yes", "no")}  # noqa: RUF012
+    log_events: ClassVar[dict[str, str]] = {"elected": "elected leader"}
+    settings: ClassVar[dict[str, tuple[str, ...]]] = {"reads": ("writing", "local"), "disk_errors": ("yes", "no")}
     version_command = ("ovsdb-server", "--version")
-    agreement = {"leader of term": r"term (?P<key>\d+): elected leader"}  # noqa: RUF012
+    agreement: ClassVar[dict[str, str]] = {"leader of term": r"term (?P<key>\d+): elected leader"}
+    actions = ("compact", "convert", "change_timer")
 
     @property
-    def excluded_faults(self):  # type: ignore[override]
+    def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]
         """Either fault can damage its log; see docs/reference/hunt.md."""
         return ("sync_error", "disk_full") if self.setting("disk_errors") == "no" else ()
 
-    def files(self, node, cluster):
-        table = {"isRoot": True, "indexes": [["k"]], "columns": {"k": {"type": "string"}, "v": {"type": "string"}}}
-        return {"schema": json.dumps({"name": "db", "version": "1.0.0", "tables": {"kv": table}})}
+    def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
+        return {"schema": json.dumps(SCHEMA)}
 
-    def prepare(self, node, cluster):
-        own = f"tcp:{node.address}:6643"
-        first = f"tcp:{cluster.nodes[0].address}:6643"
+    def prepare(self, node: Node, cluster: Cluster) -> list[list[str]]:
+        join = ["ovsdb-tool", "join-cluster", "db", "db", _peer_address(node)]
+        if node.replaces and self._planned_load.has_operator:
+            return [join + [_peer_address(other) for other in cluster.nodes if other != node]]
         if node.number == 0:
-            return [["ovsdb-tool", "create-cluster", "db", "schema", own]]
-        return [["ovsdb-tool", "join-cluster", "db", "db", own, first]]
+            return [["ovsdb-tool", "create-cluster", "db", "schema", _peer_address(node)]]
+        return [[*join, _peer_address(cluster.nodes[0])]]
 
-    def command(self, node, cluster):
-        return ["ovsdb-server", "-vsyslog:off", "--unixctl=none", "--remote=ptcp:6640", "./db"]
+    def command(self, node: Node, cluster: Cluster) -> list[str]:
+        control = CONTROL if self._planned_load.has_operator else "none"
+        return ["ovsdb-server", "-vsyslog:off", f"--unixctl={control}", f"--remote=ptcp:{CLIENTS}", "./db"]
 
-    def connect(self, node, cluster) -> "Client":
-        return Client(socket.create_connection((node.address, 6640), 5), self.setting("reads") == "writing")
+    def connect(self, node: Node, cluster: Cluster) -> Client:
+        connection = socket.create_connection((node.address, CLIENTS), 5)
+        return Client(connection, self.setting("reads") == "writing", reassembles=self._planned_load.has_operator)
+
+    @operator_hook
+    def leader(self, cluster: Cluster) -> str | None:
+        query = {"op": "select", "table": "Database", "where": [["name", "==", "db"]], "columns": ["leader"]}
+        for node in cluster.nodes:
+            with suppress(OSError):
+                (selected,) = _call(node, "transact", "_Server", query, timeout_s=0.3)
+                if selected["rows"] == [{"leader": True}]:
+                    return node.name
+        return None
+
+    @operator_hook
+    def digest(self, node: Node, cluster: Cluster) -> object:
+        query = {"op": "select", "table": "kv", "where": [], "columns": ["_uuid", "k", "v"]}
+        (selected,) = _call(node, "transact", "db", query)
+        rows = sorted((row["k"], row["v"], row["_uuid"]) for row in selected["rows"])
+        return f"{len(rows)} rows, {zlib.crc32(repr(rows).encode()):08x}"
+
+    @operator_hook
+    def replace(self, node: Node, cluster: Cluster) -> None:
+        """Remove the old server. The new one asks to join when it starts."""
+        leader = leading_node(self, cluster)
+        if f" at {_peer_address(node)})" in self._control(leader, "cluster/status", "db"):
+            self._control(leader, "cluster/kick", "db", _peer_address(node))
+            raise OSError(f"{node.name} is still a member")
+        with closing(self.connect(leader, cluster)) as client:
+            client.write("barrier", "")  # once this is committed, so is the removal
+
+    def compact(self, node: Node, cluster: Cluster) -> None:
+        self._control(node, "ovsdb-server/compact", "db")
+
+    def convert(self, node: Node, cluster: Cluster) -> None:
+        """Convert the database online, to the same schema."""
+        _call(node, "convert", "db", SCHEMA)
+
+    def change_timer(self, node: Node, cluster: Cluster) -> None:
+        timer_ms = 800 + 100 * node.number
+        self._control(leading_node(self, cluster), "cluster/change-election-timer", "db", str(timer_ms))
+
+    def _control(self, node: Node, *command: str) -> str:
+        self._planned_load.require_operator()
+        done = node.exec(["ovs-appctl", f"--target={CONTROL}", *command], timeout_s=5.0)
+        if done.returncode:
+            raise OSError(done.stderr.strip())
+        return done.stdout
 
 
 class Client:
-    def __init__(self, connection, writing):
+    def __init__(self, connection: socket.socket, writing: bool, *, reassembles: bool = True) -> None:
+        """Without ``reassembles``, an answer that arrives in pieces is an error, as older plans expect."""
         self._connection = connection
         self._reads_write = writing
-        self.close = connection.close
+        self._reassembles = reassembles
+        self._received = ""
 
-    def read(self, key):
-        steps = [{"op": "select", "where": [["k", "==", key]]}]
+    def close(self) -> None:
+        self._connection.close()
+
+    def read(self, key: str) -> str | None:
+        steps: list[Step] = [{"op": "select", "where": [["k", "==", key]]}]
         if self._reads_write:  # a write sends the transaction through the Raft log
             steps += _write_steps("barrier", "")
         selected, *_ = self._transact(steps)
         rows = selected.get("rows")
         return rows[0]["v"] if rows else None
 
-    def write(self, key, value):
+    def write(self, key: str, value: str) -> None:
         self._transact(_write_steps(key, value))
 
-    def _transact(self, steps):
+    def delete(self, key: str) -> None:
+        """Without the write, a server that has not received the row yet would answer by itself."""
+        self._transact([_delete_step(key), *_write_steps("barrier", "")])
+
+    def _transact(self, steps: list[Step]) -> Any:
         """Run the steps in one transaction, and return the result of each."""
-        params = ["db", *({"table": "kv"} | step for step in steps)]
-        self._connection.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())
-        answer = self._connection.recv(65536)
-        results = json.loads(answer)["result"]  # a partial answer raises, so the outcome is unknown
+        results = self._call("transact", "db", *({"table": "kv"} | step for step in steps))
         if any("error" in result for result in results):
             raise OSError(results)
         return results
 
+    def _call(self, method: str, *params: object) -> Any:
+        self._send({"id": 1, "method": method, "params": params})
+        if not self._reassembles:
+            return json.loads(self._connection.recv(65536))["result"]
+        message = self._receive()
+        while message.get("method") == "echo":  # the server probes idle connections
+            self._send({"id": message["id"], "result": message["params"], "error": None})
+            message = self._receive()
+        if message.get("error"):
+            raise OSError(message["error"])
+        return message["result"]
 
-def _write_steps(key, value):
-    return [{"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}}]
+    def _send(self, message: object) -> None:
+        self._connection.sendall(json.dumps(message).encode())
+
+    def _receive(self) -> Any:
+        """Return the next message. Nothing but their syntax separates them."""
+        while True:
+            with suppress(ValueError):
+                message, end = json.JSONDecoder().raw_decode(self._received)
+                self._received = self._received[end:]
+                return message
+            piece = self._connection.recv(1 << 20)
+            if not piece:
+                raise ConnectionError("the server closed the connection")
+            self._received += piece.decode()
+
+
+def _call(node: Node, method: str, *params: object, timeout_s: float = 5.0) -> Any:
+    with socket.create_connection((node.address, CLIENTS), timeout_s) as connection:
+        return Client(connection, writing=False)._call(method, *params)
+
+
+def _peer_address(node: Node) -> str:
+    return f"tcp:{node.address}:{PEERS}"
+
+
+def _delete_step(key: str) -> Step:
+    return {"op": "delete", "where": [["k", "==", key]]}
+
+
+def _write_steps(key: str, value: str) -> list[Step]:
+    return [_delete_step(key), {"op": "insert", "row": {"k": key, "v": value}}]

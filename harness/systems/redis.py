@@ -6,6 +6,8 @@ import secrets
 from contextlib import closing, suppress
 from typing import Any, ClassVar
 
+from harness.systems.planned_load import operator_hook
+from harness.systems.settings import Between, OneOf
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.systems.tcp_client import TcpClient
 
@@ -21,6 +23,28 @@ CAS = """local held = redis.call('get', KEYS[1])
 if held == ARGV[1] or (not held and ARGV[3] == '1') then redis.call('set', KEYS[1], ARGV[2]) return 1 end
 return {held}"""
 RELEASE = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0"
+DIGEST = """local keys, digest = redis.call('keys', '*'), ''
+table.sort(keys)
+for _, key in ipairs(keys) do
+  local kind, values = redis.call('type', key).ok, {}
+  if kind == 'string' then values = {redis.call('get', key)} end
+  if kind == 'list' then values = redis.call('lrange', key, 0, -1) end
+  if kind == 'set' then values = redis.call('smembers', key) table.sort(values) end
+  digest = redis.sha1hex(digest .. cjson.encode({key, values}))
+end
+return #keys .. ' keys, ' .. digest:sub(1, 8)"""
+TUNING = {
+    "rewrite_bytes": "auto-aof-rewrite-min-size",
+    "rewrite_as_snapshot": "aof-use-rdb-preamble",
+    "backlog_bytes": "repl-backlog-size",
+    "diskless_sync": "repl-diskless-sync",
+}
+"""Setting -> its directive."""
+OPERATED = (
+    "stop-writes-on-bgsave-error no",  # else a failed snapshot stops all writes until the next one
+    "repl-ping-replica-period 1",
+    "repl-timeout 5",  # else a replica keeps a dead link for a minute
+)
 REPEATS_SINCE = 6
 """The major version since which redis-py retries commands by default."""
 
@@ -32,12 +56,17 @@ class Redis(System):
     missing = "apt install redis-server redis-sentinel"
     log_events: ClassVar[dict[str, str]] = {"failover": r"\+switch-master"}
     storage_promises = ("ordered_appends",)  # it refuses an append-only file that has a gap
+    actions = ("snapshot", "compact_log")
     version_command = ("redis-server", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "failover": ("sentinel", "none"),
         "reads": ("master", "replica", "last"),
         "log": ("no", "everysec", "always", "replicas"),
         "client": ("plain", "redis-py"),
+        "rewrite_bytes": Between(2000, 200_000, default=64 << 20),
+        "rewrite_as_snapshot": OneOf("yes", "no"),
+        "backlog_bytes": Between(16 << 10, 1 << 20),
+        "diskless_sync": OneOf("yes", "no"),
     }
     """``failover=none``: the first node is always the master.
 
@@ -66,6 +95,9 @@ class Redis(System):
             log = "no" if node == first else "always"
         if log != "no":
             server += ["appendonly yes", f"appendfsync {log}"]
+        server += [f"{directive} {self.setting(name)}" for name, directive in TUNING.items() if name in self.chosen]
+        if self._planned_load.has_operator:
+            server += OPERATED
         sentinel = [
             f"bind {node.address}",
             f"port {SENTINEL}",
@@ -96,6 +128,18 @@ class Redis(System):
             synced = "master_link_status:down" not in connection.ask("info", "replication")
             return synced and super().ready(node, cluster)
 
+    def snapshot(self, node: Node, cluster: Cluster) -> None:
+        _ask(node, "bgsave")
+
+    def compact_log(self, node: Node, cluster: Cluster) -> None:
+        _ask(node, "bgrewriteaof")
+
+    @operator_hook
+    def digest(self, node: Node, cluster: Cluster) -> object:
+        if "master_link_status:down" in _ask(node, "info", "replication"):
+            raise ConnectionError("the replica has no link to its master")
+        return _ask(node, "eval", DIGEST, "0")
+
     def leader(self, cluster: Cluster) -> str | None:
         if self.setting("failover") == "none":
             return cluster.nodes[0].name
@@ -105,6 +149,11 @@ class Redis(System):
                 answers.append(_master(node, timeout_s=0.5))
         names = {node.address: node.name for node in cluster.nodes}
         return names.get(max(answers, key=answers.count)) if answers else None
+
+
+def _ask(node: Node, *words: str) -> Any:
+    with closing(Connection(node.address, PORT)) as connection:
+        return connection.ask(*words)
 
 
 def _master(node: Node, timeout_s: float = 5.0) -> str:
@@ -149,6 +198,9 @@ class Client:
 
     def write(self, key: str, value: str) -> None:
         self._connection.ask("set", key, value)
+
+    def delete(self, key: str) -> None:
+        self._connection.ask("del", key)
 
     def cas(self, key: str, expected: str | None, new: str) -> tuple[bool, str | None]:
         expects_missing = "1" if expected is None else "0"

@@ -408,8 +408,26 @@ def has_cluster_client(system: System) -> bool:
 
 
 def replaces_nodes(system: System) -> bool:
-    return type(system).replace is not System.replace
+    return _defines(system, "replace")
 
 
 def defines_leader(system: System) -> bool:
-    return type(system).leader is not System.leader
+    return _defines(system, "leader")
+
+
+def defines_digest(system: System) -> bool:
+    return _defines(system, "digest")
+
+
+def _defines(system: System, name: str) -> bool:
+    hook = getattr(type(system), name)
+    return hook is not getattr(System, name) and system._planned_load.calls(hook)
+
+
+def leading_node(system: System, cluster: Cluster) -> Node:
+    """The node that ``leader`` names. Raises ConnectionError if there is none."""
+    name = system.leader(cluster)
+    for node in cluster.nodes:
+        if node.name == name:
+            return node
+    raise ConnectionError("the cluster has no leader")
