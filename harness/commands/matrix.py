@@ -6,7 +6,7 @@ A *trial* searches for one bug with one strategy, until a run finds ("kills") it
 * ``--power`` runs them for rival strategies too, and compares these (``_compare``);
 * ``--confirm`` runs them, and repeats each kill on real processes (``_confirm``);
 * ``--gate`` checks that the recorded kills still happen (``_gate``);
-* ``--systems`` searches for known bugs of real systems instead (``matrix_systems``).
+* ``--systems`` searches for known bugs of real systems instead (``matrix_systems``, ``matrix_releases``).
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ SECTIONS = {
     "Bugs": "--ids --mutants",
     "Search": "--strategy --budget --trials --jobs --state",
     "Other measurements": "--gate --deep --power --confirm --tries",
-    "Known bugs of real systems": "--systems --for --again --no-shrink",
+    "Known bugs of real systems": "--systems --for --again --no-shrink --releases --revision --set-aside",
 }
 EXAMPLES = {
     "Measure how fast two planted bugs are found.": "torture matrix --ids A08,P01 --trials 5",
@@ -148,6 +148,17 @@ EXAMPLES = {
     "A later call can do it.",
 )
 @click.option(
+    "--releases",
+    is_flag=True,
+    help=(
+        "With --systems: install published releases, run one campaign on each, and count the fixed bugs that it finds. "
+        "--ids then names releases, or `newest`; --budget is in processor seconds for each (default: 600); and --again "
+        "scores the kept campaigns again."
+    ),
+)
+@click.option("--revision", metavar="COMMIT", help="With --releases: measure this version of the harness.")
+@click.option("--set-aside", is_flag=True, help="With --releases: also score and show the bugs that are set aside.")
+@click.option(
     "--power", is_flag=True, help="Compare the default strategy with a Jepsen-style nemesis (statistical power)."
 )
 @click.option("--confirm", is_flag=True, help="Shrink each failing plan, and run it in lockstep and in real time.")
@@ -175,7 +186,13 @@ def command(**given: Any) -> int:
     from paxos_impl.mutants.registry import pinned_sources
 
     real_systems = given.pop("systems")
-    only_with("--systems", real_systems, "time_limit", "again", "no_shrink")
+    only_with("--systems", real_systems, "time_limit", "again", "no_shrink", "releases")
+    releases = given.pop("releases")
+    only_with("--releases", releases, "revision", "set_aside")
+    if releases:
+        from harness.commands.matrix_releases import matrix_releases
+
+        return matrix_releases(given)
     if real_systems:
         return _systems(**given)
     options = Options(**{name: given[name] for name in Options.__struct_fields__})

@@ -49,12 +49,17 @@ def matrix_systems(
         recorded = State(read_rows(), read_lines(file))
         outcome = measure(rows, recorded, file, trials or TRIALS, progress, jobs, seconds, shrink)
         if write:
-            DOCUMENT.parent.mkdir(parents=True, exist_ok=True)
-            DOCUMENT.write_text(document(read_rows(), recorded), encoding="utf-8")
+            write_page(file)
     if as_json:
         return emit_result(outcome.exit_code, outcome)
     _print(outcome)
     return outcome.exit_code
+
+
+def write_page(file: Path) -> None:
+    rows = read_rows()
+    DOCUMENT.parent.mkdir(parents=True, exist_ok=True)
+    DOCUMENT.write_text(document(rows, State(rows, read_lines(file))), encoding="utf-8")
 
 
 def _chosen(ids: str | None) -> Sequence[Row]:

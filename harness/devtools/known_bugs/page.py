@@ -4,22 +4,26 @@ import re
 from collections.abc import Iterator, Sequence
 from statistics import median
 
+from harness.devtools.known_bugs.releases.tables import sections as release_sections
 from harness.devtools.known_bugs.rows import Row
-from harness.devtools.known_bugs.state import Smallest, State, Trial
+from harness.devtools.known_bugs.state import NOT_MEASURED, Smallest, State, Trial
 from harness.devtools.markdown import markdown_table
 
 FAULT_NUMBER = re.compile(r"^#\d+ ")
 """A fault's index in its plan, which this page does not show."""
 MAX_FAULTS_SHOWN = 5
 """If a plan is not minimal and has more faults than this, the page gives only their number."""
-NOT_MEASURED = "not measured"
-INTRODUCTION = """\
+TITLE = """\
 # Bugs in real systems
 
-Each row names a system, its settings and a workload.
-The [default search](../internals/search.md) chooses the faults and their times.
-This page is generated from `harness/devtools/known_bugs/rows.toml` and `docs/real-bugs.jsonl`; do not edit it.
-To measure:
+This page shows what the [default search](../internals/search.md) finds in other people's programs.
+It is generated from the tables in `harness/devtools/known_bugs/` and from `docs/real-bugs.jsonl`; do not edit it.
+"""
+INTRODUCTION = """\
+## Failures of installed systems
+
+Each row of the remaining tables names a system, its settings and a workload. The search chooses the faults and their times.
+These rows were written with the failure in view, so they show what the harness can reproduce, not what it finds unaided.
 
 ```sh
 torture matrix --systems --write --trials 1 --for 30m     # the rows without a result; run it again to continue
@@ -29,8 +33,7 @@ torture matrix --systems --write --ids ID --again         # replace the results 
 * A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to ten runs in real time.
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
-* A row is *not measured* if the record has no trial of the current search for it.
-  Trials are kept when the search is only adjusted, so the same seed may take another time today.
+* *Measured by* is the version of the harness. A later one may take another time, or miss the failure.
 """
 SECTIONS = (
     (
@@ -52,21 +55,21 @@ SECTIONS = (
 
 
 def document(rows: Sequence[Row], state: State) -> str:
-    blocks = [INTRODUCTION]
+    blocks = [TITLE, *release_sections(state.scores), INTRODUCTION]
     for title, kinds, about in SECTIONS:
         listed = [row for row in rows if row.kind in kinds]
         if listed:
             table = markdown_table(
-                ("row", "system", "symptom", "settings", "processor time", "found in trials"),
+                ("row", "system", "symptom", "settings", "processor time", "found in trials", "measured by"),
                 (_bug_cells(row, state) for row in listed),
             )
-            blocks += [f"## {title}", f"{about} {_totals(listed, state)}", table]
+            blocks += [f"### {title}", f"{about} {_totals(listed, state)}", table]
     controls = markdown_table(
-        ("control", "system", "expected", "runs", "minutes of load", "alarms"),
+        ("control", "system", "expected", "runs", "minutes of load", "alarms", "measured by"),
         (_control_cells(row, state) for row in rows if row.kind == "control" and not row.broken_by),
     )
     about = "These should pass, so an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count."
-    blocks += ["## Controls", about, controls, "## Details"]
+    blocks += ["### Controls", about, controls, "## Details"]
     for row in rows:
         details = "\n".join(f"* {line.rstrip('.')}." for line in _details(row, state.smallest.get(row.id)))
         blocks += [f"### {row.id}", details, f"```console\n$ {row.command}\n```"]
@@ -125,6 +128,7 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         settings,
         time,
         f"{len(finds)} of {len(trials)}" if trials else "",
+        _measured_by(trials),
     )
 
 
@@ -134,7 +138,11 @@ def _control_cells(row: Row, state: State) -> tuple[object, ...]:
     minutes = round(sum(trial.load_s for trial in trials) / 60)
     alarms = sum(trial.verdict == "FAIL" for trial in trials)
     figures = (runs, minutes, alarms) if trials else (NOT_MEASURED, "", "")
-    return f"[{row.id}](#{row.id})", _system(row, state), row.promised, *figures
+    return f"[{row.id}](#{row.id})", _system(row, state), row.promised, *figures, _measured_by(trials)
+
+
+def _measured_by(trials: Sequence[Trial]) -> str:
+    return ", ".join(dict.fromkeys(trial.measured_by for trial in trials))
 
 
 def _details(row: Row, smallest: Smallest | None) -> Iterator[str]:

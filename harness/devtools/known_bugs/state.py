@@ -1,20 +1,25 @@
-"""The record of known bugs, one JSON line for each trial and for each shrunk plan.
+"""The record of known bugs, one JSON line for each trial, each shrunk plan and each score of a release.
 
-A line counts only while its row has the same command and ``SEARCH`` the same value.
-Otherwise the row is "not measured".
+A result names the version of the harness that measured it. A trial counts only while its row has the same command.
 """
 
 import re
 from collections.abc import Iterable
+from importlib import metadata
 from pathlib import Path
 
 import msgspec
 
 from harness.devtools.known_bugs.rows import Row
 from harness.runs.record import state_file
+from harness.runs.record.own_commit import own_commit
 
-SEARCH = 2
-"""The version of the default search. Increase it when a change makes the recorded times meaningless."""
+NOT_MEASURED = "not measured"
+
+
+def own_version() -> str:
+    """The commit of the running harness, or else its release."""
+    return own_commit() or metadata.version("paxos-torture")
 
 
 class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
@@ -33,9 +38,9 @@ class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
     runs: int = 1
     cpu_s: float | None = None
     """The processor time of all ``runs``, including their checks."""
-    search: int = 1
     defaults_missed_s: float | None = None
     """For a row with ``try_defaults``: the processor time spent without finding it, before its options were used."""
+    measured_by: str = "unknown"
 
 
 class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
@@ -64,26 +69,73 @@ class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
         return "one fault" if count else "no fault"
 
 
+class BugResult(msgspec.Struct, omit_defaults=True):
+    found_s: float | None = None
+    """The campaign's processor time at the first find."""
+    seed: int | None = None
+    rule: str = ""
+    refuted: int = 0
+    """How many runs had the symptom on the fixed release too."""
+    fixed_fails_otherwise: bool = False
+    """Whether the retest ended in another failure, which may have hidden the symptom."""
+
+
+class Unmatched(msgspec.Struct):
+    """A symptom that is no listed bug, and the first run that had it."""
+
+    title: str
+    seed: int
+    found_s: float
+    runs: int = 0
+
+
+class Score(msgspec.Struct, frozen=True, tag="score"):
+    """What one campaign has found in a release. A later score of the same side replaces it."""
+
+    row: str
+    """The id of the release."""
+    settings: tuple[str, ...]
+    measured_by: str
+    code: str
+    """A hash of that version's source."""
+    strategy: str
+    budget_s: int
+    verdicts: dict[str, int]
+    """How many runs ended within the budget, by verdict."""
+    bugs: dict[str, BugResult]
+    unmatched: tuple[Unmatched, ...]
+
+    @property
+    def side(self) -> tuple[str, str]:
+        return self.code, self.strategy
+
+
+Line = Trial | Smallest | Score
+
+
 class State:
     """The lines that count, by row id. A shrunk plan counts only if it failed again."""
 
-    def __init__(self, rows: Iterable[Row], lines: Iterable[Trial | Smallest]) -> None:
+    def __init__(self, rows: Iterable[Row], lines: Iterable[Line]) -> None:
         commands = {row.id: row.command for row in rows}
         self.trials: dict[str, list[Trial]] = {id_: [] for id_ in commands}
         self.smallest: dict[str, Smallest] = {}
+        self.scores: list[Score] = []
         for line in lines:
-            if commands.get(line.row) == line.command:
+            if isinstance(line, Score):
+                self.scores.append(line)
+            elif commands.get(line.row) == line.command:
                 self.add(line)
 
     def add(self, line: Trial | Smallest) -> None:
-        if isinstance(line, Trial) and line.search == SEARCH:
+        if isinstance(line, Trial):
             self.trials[line.row].append(line)
-        elif isinstance(line, Smallest) and self.trials[line.row] and line.shown:
+        elif self.trials[line.row] and line.shown:
             self.smallest[line.row] = line
 
 
-def read_lines(path: Path) -> list[Trial | Smallest]:
-    return state_file.read(path, Trial | Smallest, "a result of `torture matrix --systems`")
+def read_lines(path: Path) -> list[Line]:
+    return state_file.read(path, Line, "a result of `torture matrix --systems`")
 
 
 def forget(path: Path, rows: Iterable[Row]) -> None:

@@ -18,8 +18,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.campaigns.memory import CampaignMemory, learned_in, remembering
+from harness.devtools.known_bugs.releases.catalogue import Bug
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL, Row
-from harness.devtools.known_bugs.state import SEARCH, Smallest, Trial
+from harness.devtools.known_bugs.state import Smallest, Trial, own_version
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.shrinking.shrinker import BUDGET as VIRTUAL_BUDGET
@@ -109,7 +110,7 @@ def search(
     load_s = 0.0
     memory = CampaignMemory()
     for runs, seed in enumerate(seeds, 1):
-        _check_deadline(deadline)
+        check_deadline(deadline)
         with remembering(memory.packed()):
             done = execute(plan_for(row.asked(seed)), store, backend=_backend(row), adaptive=True, report=False)
         memory.add(learned_in(done.directory), seed)
@@ -130,7 +131,7 @@ def search(
             break
         shutil.rmtree(done.directory)
     trial = Trial(row.id, row.command, version, number, results.verdict, round(load_s, 1))
-    trial = replace(trial, strategy=DEFAULT_STRATEGY, search=SEARCH, runs=runs, cpu_s=round(cpu_s, 1))
+    trial = replace(trial, strategy=DEFAULT_STRATEGY, measured_by=own_version(), runs=runs, cpu_s=round(cpu_s, 1))
     if first is not None:
         found_s = round(seen_ns(results, first) / 1e9, 1)
         trial = replace(trial, found_s=found_s, rule=first.rule, sentence=first.sentence)
@@ -155,7 +156,7 @@ def _processor_s() -> float:
     return times.user + times.system + times.children_user + times.children_system
 
 
-def _check_deadline(deadline: float) -> None:
+def check_deadline(deadline: float) -> None:
     if time.monotonic() >= deadline:
         raise OutOfTime
 
@@ -164,7 +165,7 @@ def _backend(row: Row) -> str:
     return "virtual" if row.in_virtual_time else "boxes"
 
 
-def found(row: Row, results: Results, run: Path) -> list[Violation]:
+def found(row: Row | Bug, results: Results, run: Path) -> list[Violation]:
     """The violations that are this row's failure, and not another bug of the same system."""
     outputs = (path.read_text("utf-8", "replace") for path in (run / "logs").glob("n*.log"))
     if row.logged and not any(re.search(row.logged, output) for output in outputs):
@@ -192,7 +193,7 @@ def find_smallest(
 
     Raises OutOfTime if ``deadline`` cuts the shrink short.
     """
-    _check_deadline(deadline)
+    check_deadline(deadline)
     with tempfile.TemporaryDirectory(prefix="torture-smallest-") as folder:
         if run is None:
             _, run = run_trial(row, seed, version="", store=Path(folder), deadline=deadline)
@@ -221,7 +222,7 @@ def find_smallest(
         )
         result = shrinker.shrink(recorded)
     if result.stopped:
-        _check_deadline(deadline)
+        check_deadline(deadline)
     if result.rule is None:
         return None
     return Smallest(

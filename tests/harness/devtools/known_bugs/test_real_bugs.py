@@ -14,7 +14,7 @@ from harness.devtools.known_bugs import matrix
 from harness.devtools.known_bugs import trial as trials
 from harness.devtools.known_bugs.page import document
 from harness.devtools.known_bugs.rows import Row, read_rows
-from harness.devtools.known_bugs.state import SEARCH, Smallest, State, Trial, forget, read_lines
+from harness.devtools.known_bugs.state import Smallest, State, Trial, forget, read_lines
 from harness.devtools.known_bugs.trial import OutOfTime, found
 from harness.errors import UserError
 from harness.runs.record.results import CheckResult, Verdict, Violation
@@ -29,7 +29,7 @@ CONTROL = Row(id="control", kind="control", system="redis", workload="register",
 
 
 def trial(row: Row, seed: int = 1, **fields: Any) -> Trial:
-    defaults = {"verdict": "PASS", "load_s": 60.0, "search": SEARCH, "cpu_s": fields.get("found_s") or 30.0}
+    defaults = {"verdict": "PASS", "load_s": 60.0, "cpu_s": fields.get("found_s") or 30.0}
     return Trial(row.id, row.command, "7.0", seed, **(defaults | fields))
 
 
@@ -221,7 +221,7 @@ def test_stored_trials_are_discarded_if_the_definition_of_a_bug_changes(tmp_path
 def test_page_gives_the_median_processor_time_and_the_shrunk_plan() -> None:
     smallest = Smallest("bug", BUG.command, "rule", "lost", ("#0 at 1 s: kill all",), False, 2, 3, True)
     lines = [trial(BUG, 1, found_s=4.0), trial(BUG, 2, found_s=6.0), trial(BUG, 3), smallest]
-    assert cells(BUG, *lines)[1:] == ["redis 7.0", "nothing", "defaults", "5 s (real-time runs)", "2 of 3"]
+    assert cells(BUG, *lines)[1:6] == ["redis 7.0", "nothing", "defaults", "5 s (real-time runs)", "2 of 3"]
     assert "at 1 s: kill all (failed again in 2 of 3 runs)" in document([BUG], State([BUG], lines))
 
 
@@ -243,9 +243,9 @@ def test_control_system_is_skipped_if_it_has_a_known_bug_itself(results: dict[st
     assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
 
 
-def test_results_of_an_older_search_version_are_shown_as_not_measured() -> None:
-    smallest = Smallest("bug", BUG.command, "rule", "lost", (), True, 3, 3, True)
-    assert cells(BUG, trial(BUG, found_s=1.0, search=SEARCH - 1), smallest)[4:] == ["not measured", ""]
+def test_page_names_the_versions_that_measured_a_row() -> None:
+    assert cells(BUG, trial(BUG, 1, measured_by="0.3.0"), trial(BUG, 2, measured_by="abc"))[-1] == "0.3.0, abc"
+    assert cells(BUG)[4:] == ["not measured", "", ""]
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,143 @@
+"""Shows the scores, on the page ``docs/reference/real-bugs.md`` and in the terminal."""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from harness.devtools.known_bugs.releases.catalogue import Bug, bugs_in_view, bugs_set_aside, read_releases
+from harness.devtools.known_bugs.state import NOT_MEASURED, Score
+from harness.devtools.markdown import markdown_table
+from harness.runs.system_plan import DEFAULT_STRATEGY
+from reports.wording import count
+
+SOON_S = 120
+INTRODUCTION = """\
+## Fixed bugs in published releases
+
+```sh
+torture matrix --systems --releases --write                      # ten processor minutes for each release
+torture matrix --systems --releases --revision 59b63bc1          # another version of the harness
+torture matrix --systems --releases --strategy fast_uniform      # plain random faults
+torture matrix --systems --releases --ids etcd-3.4.3 --budget 120 --state store/try.jsonl
+```
+
+The bugs were chosen from changelogs and issues. Each release gets one campaign for all its bugs, with the bundled system file
+and the safest configuration that the program documents. It neither shrinks nor explains.
+The command unpacks the releases into `build/releases/`, for which it needs pip, micromamba and Debian's apt.
+It keeps the campaigns in `store/releases/`, and continues them after an interrupt or with a larger `--budget`.
+
+A bug is *found* if a failed run has its symptom, and a retest of that run on the fixed release does not.
+The time is the campaign's processor time at the end of that run.
+Of several bugs that look alike, a failure counts for one.
+
+The retest is only two runs of a plan that is not shrunk. Its faults may miss their sites in the fixed release, which has many
+other fixes too. So a find says *likely* if another bug could have the same symptom, or if the fixed release failed
+in any retest. Read such a run before you rely on it.
+
+If a *written plan* triggers a bug that is not found, the harness has the necessary faults,
+and its search or its checks fall short.
+`harness/devtools/known_bugs/releases/bugs.toml` has each bug's symptom, plan and evidence. Most symptoms are predictions.
+"""
+
+ScoresBySide = dict[str, dict[str, Score]]
+"""The name of a side -> release id -> its latest score."""
+
+
+def sections(scores: Iterable[Score]) -> list[str]:
+    """The blocks of the page. It names a bug that is set aside only once that has a score."""
+    sides = _by_side(scores)
+    scored = {id_ for side in sides.values() for score in side.values() for id_ in score.bugs}
+    set_aside = bugs_set_aside()
+    blocks = [INTRODUCTION, *_bug_blocks(bugs_in_view(), sides), "### Bugs set aside"]
+    blocks.append(
+        f"{len(set_aside)} more bugs were set aside at random, to show whether the search works on bugs that it was not "
+        "developed with. `--set-aside` scores them too, from the same campaigns."
+    )
+    if revealed := [bug for bug in set_aside if bug.id in scored]:
+        blocks += _bug_blocks(revealed, sides)
+    about = (
+        "A failure that matches no listed bug is another bug, a documented limitation or a false alarm. "
+        "`--ids newest` searches the newest release of each program for those."
+    )
+    blocks += ["### Other failures", about]
+    if sides:
+        columns = ("release", "settings", "measured by", "runs", "other failures")
+        blocks.append(markdown_table(columns, _campaign_rows(sides)))
+    return blocks
+
+
+def summary(bugs: Sequence[Bug], scores: Sequence[Score]) -> Iterator[str]:
+    """The lines for the terminal."""
+    for score in scores:
+        yield f"{score.row}: {_runs(score)}"
+        for bug in bugs:
+            if bug.id in score.bugs:
+                seed = score.bugs[bug.id].seed
+                which_run = "" if seed is None else f" (seed {seed})"
+                yield f"  {bug.id}: {_result(bug, score)}{which_run}"
+        for other in score.unmatched:
+            yield f"  no listed bug: {other.title} ({count(other.runs, 'run')}, first seed {other.seed})"
+
+
+def totals(bugs: Sequence[Bug], scores: Iterable[Score]) -> str:
+    measured = [(bug, score) for score in scores for bug in bugs if bug.id in score.bugs]
+    times_s = [time_s for bug, score in measured if (time_s := score.bugs[bug.id].found_s) is not None]
+    likely = sum(_is_only_likely(bug, score) for bug, score in measured)
+    soon = sum(time_s <= SOON_S for time_s in times_s)
+    return f"found {len(times_s)} of {len(measured)} measured ({likely} only likely), {soon} within {SOON_S} s"
+
+
+def _by_side(scores: Iterable[Score]) -> ScoresBySide:
+    names: dict[tuple[str, str], str] = {}
+    sides: ScoresBySide = {}
+    for score in scores:
+        if score.side not in names:
+            name = score.measured_by
+            if score.strategy != DEFAULT_STRATEGY:
+                name += f" with `{score.strategy}`"
+            if name in sides:  # the same commit with other edits
+                name += f" (source {score.code})"
+            names[score.side] = name
+        sides.setdefault(names[score.side], {})[score.row] = score
+    return sides
+
+
+def _bug_blocks(bugs: Sequence[Bug], sides: ScoresBySide) -> list[str]:
+    releases = read_releases()
+    rows = []
+    for bug in bugs:
+        versions = f"{releases[bug.buggy].version}, {releases[bug.fixed].version}"
+        results = (_result(bug, side.get(bug.buggy)) for side in sides.values())
+        rows.append((f"[{bug.id}]({bug.link})", versions, bug.defect, bug.triggered, *results))
+    lines = [f"* {name}: {totals(bugs, side.values())}." for name, side in sides.items()]
+    table = markdown_table(("bug", "buggy, fixed", "defect", "written plan", *sides), rows)
+    return ["\n".join(lines) or "No score is recorded.", table]
+
+
+def _result(bug: Bug, score: Score | None) -> str:
+    if score is None or bug.id not in score.bugs:
+        return NOT_MEASURED
+    result = score.bugs[bug.id]
+    if result.found_s is None:
+        remark = "; the fixed release has the symptom too" if result.refuted else ""
+        return f"not in {score.budget_s} s{remark}"
+    remark = ", likely" if _is_only_likely(bug, score) else ""
+    return f"{result.found_s:.0f} s{remark}"
+
+
+def _is_only_likely(bug: Bug, score: Score) -> bool:
+    result = score.bugs[bug.id]
+    return result.found_s is not None and bool(bug.tell_apart or result.refuted or result.fixed_fails_otherwise)
+
+
+def _runs(score: Score) -> str:
+    verdicts = ", ".join(f"{runs} {verdict}" for verdict, runs in sorted(score.verdicts.items()))
+    return f"{verdicts or 'no run'} in {score.budget_s} s"
+
+
+def _campaign_rows(sides: ScoresBySide) -> Iterator[tuple[str, ...]]:
+    for release in read_releases().values():
+        label = f"{release.id} (newest)" if release.newest else release.id
+        for name, side in sides.items():
+            if score := side.get(release.id):
+                # A title quotes the program's output, which must not become markup.
+                others = "; ".join(f"`{other.title.replace('`', '')}` ({other.runs})" for other in score.unmatched)
+                yield label, ", ".join(score.settings) or "defaults", name, _runs(score), others or "none"
