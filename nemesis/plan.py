@@ -29,6 +29,7 @@ _OMITTED_IF_UNUSED = (
     *("system", "costs", "storm", "reproducer", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
     "leader_from_logs",
+    "workload.extras",
 )
 _UNUSED_VALUES = {"cluster.reads": "log", "workload.generation": 1}
 """Any other field is unused while it is empty."""

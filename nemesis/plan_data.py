@@ -201,6 +201,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     From 4 on, verifications also probe a node that a slow operator action has brought back. From 5 on, those
     between faults also probe a replaced node, and one that refuses what its peers serve; the final ones always do.
     """
+    extras: tuple[Literal["delete", "watch", "lease"], ...] = ()
+    """With `system`: what the load adds to a register workload without options, if the client supports it."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -111,8 +111,26 @@ class Case:
 
     @cached_property
     def calls(self) -> list[Call]:
-        """Operations of clients in the order of their invocations."""
-        return list(self.call_of.values())
+        """Operations of clients in the order of their invocations, without those of ``side_loads``."""
+        side_loads = self.side_loads
+        return [call for call in self.call_of.values() if call.key not in side_loads]
+
+    @cached_property
+    def side_loads(self) -> dict[str, dict[str, Any]]:
+        """Key -> the ``model`` and ``init`` of the watches or the lease that ran beside the workload.
+
+        They say nothing about availability: a node may serve a watch without a quorum, and must refuse a taken lease.
+        """
+        if not self.plan.system:
+            return {}
+        return next((dict(row.evidence.get("side_loads", {})) for row in self.notes("workload")), {})
+
+    @cached_property
+    def main_operations(self) -> list[Operation]:
+        """``operations`` without those of ``side_loads``."""
+        if not self.side_loads:
+            return self.operations
+        return [row for row in self.operations if row.key not in self.side_loads]
 
     @cached_property
     def call_of(self) -> dict[OperationName, Call]:

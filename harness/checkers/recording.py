@@ -79,6 +79,8 @@ class Op(msgspec.Struct, frozen=True, gc=False):
             return f"{call}: {expected} → {new}{self._cas_mismatch()}"
         if self.f == "write":
             return f"{call} = {value}"
+        if self.f == "delete" and self.value is None:
+            return call
         if self.f == "txn" and self.type == "ok":
             return f"{call} {result}"
         if self.value is None:

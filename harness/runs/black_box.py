@@ -25,10 +25,12 @@ from harness.runs.scheduling import check_targets, unavailable_kinds
 from harness.runs.start_order import ServiceHost, StartOrder
 from harness.systems import declared
 from harness.systems.container import image_digests
+from harness.systems.extras import with_extras
 from harness.systems.hooks import has_hook, images_of, undoing_actions
 from harness.systems.requirements import check_server_version, check_workload_settings
 from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
+from harness.workloads.extras import side_loads_of
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
@@ -177,7 +179,8 @@ class BlackBoxProcedure:
         declarations = declared.declared_by(system)
         invariants = (declarations.agreement, declarations.never_decreases, declarations.never_decreases_until_restart)
         checks_itself = any((*invariants, declarations.digest, system.checkers))
-        return choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
+        chosen = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
+        return with_extras(chosen, load.extras, system, offered)
 
     def _adopt_workload(self, name: str, offered: set[str]) -> None:
         """Set the time that the workload's final reads get to converge, and record what the checkers need to know."""
@@ -205,6 +208,8 @@ class BlackBoxProcedure:
             "failover_s": self._system.failover_s,
             "start_date": getattr(self._backend, "start_date", ""),
         }
+        if side_loads := side_loads_of(workload):
+            facts["side_loads"] = {key: {"model": side.model, "init": side.init} for key, side in side_loads.items()}
         self._run.note("workload", (), facts)
 
     def should_end_early(self) -> bool:

@@ -21,6 +21,7 @@ from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, defines_leader, offers, set_planned_load
 from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, with_options
+from harness.workloads.extras import drawn_extras
 from nemesis import storage
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
@@ -197,6 +198,8 @@ def plan_for(asked: PlanOptions) -> Plan:
     used = resolve.system_used(plan)
     system = load(used)
     plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
+    if not used.workload:
+        plan = replace(plan, workload=replace(plan.workload, extras=drawn_extras(seed)))
     if asked.virtual:
         plan = replace(plan, virtual=_virtual(plan, system))
     validate(plan)

@@ -48,6 +48,7 @@ class Etcd(System):
     name = "etcd"
     about = "replicated key-value store in Go (Raft)"
     isolated = True
+    complete_watches = True
     missing = "apt install etcd-server"
     agreement: ClassVar[dict[str, str]] = {"leader of term": r"elected leader (?P<value>\w+) at term (?P<key>\d+)"}
     never_decreases_until_restart: ClassVar[dict[str, str]] = {"term": r"became \w+ at term (?P<value>\d+)"}
@@ -117,12 +118,14 @@ class Etcd(System):
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         ttl_ms = self.workload_setting("ttl_ms")
+        load = self._planned_load
+        watchers_stay = "watch" in load.extras or load.generation < 3  # older plans must send the same bytes
         return Client(
             node.address,
             serializable=self.setting("reads") == "serializable",
             padding=int(self.setting("padding")),
             ttl_s=math.ceil(ttl_ms / 1000) if ttl_ms else LEASE_TTL_S,
-            watches_require_leader=self._planned_load.generation >= 3,  # older plans must send the same bytes
+            watches_require_leader=not watchers_stay,
         )
 
     def replace(self, node: Node, cluster: Cluster) -> None:

@@ -21,6 +21,7 @@ class PlannedLoad(NamedTuple):
     workload: str = ""
     """As NAME@OPTIONS."""
     generation: int = 1
+    extras: tuple[str, ...] = ()
 
     @property
     def has_operator(self) -> bool:
@@ -40,6 +41,9 @@ class PlannedLoad(NamedTuple):
         """
         workload, _, options = self.workload.partition("@")
         value = WORKLOADS[workload].settings.get(name) if workload in WORKLOADS else None
+        may_have_lease = "+lease" in options or "lease" in self.extras
+        if value is None and may_have_lease:
+            value = WORKLOADS["lease"].settings.get(name)
         for option in options.split(","):
             option_name, _, number = (part.strip() for part in option.partition("="))
             if option_name == name and number.isdecimal():

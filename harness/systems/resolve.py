@@ -42,7 +42,7 @@ def system_of(plan: Plan) -> System:
     """The system of a black-box plan. Raises SystemMistake."""
     used = system_used(plan)
     system = load(used)
-    set_planned_load(system, PlannedLoad(used.workload, plan.workload.generation))
+    set_planned_load(system, PlannedLoad(used.workload, plan.workload.generation, plan.workload.extras))
     return system
 
 

@@ -201,6 +201,8 @@ class System:
     One of ``linearizable``, ``sequential``, ``read-after-write``, ``session`` or ``eventual``. For transactions, an
     isolation level such as ``snapshot-isolation``.
     """
+    complete_watches: bool = False
+    """Set it if your client's ``watch`` delivers every change. Otherwise the default load lets it skip all but the last."""
     quiet_s: float = 0.0
     """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
     final_reads_once: bool = False

@@ -12,6 +12,7 @@ from typing import Any
 from harness import consistency_levels
 from harness.errors import UserError
 from harness.own_files import file_of, is_own_file, load_class, name_of
+from harness.workloads import extras
 from harness.workloads.bank import Bank
 from harness.workloads.counter import Counting, SignedCounting, StaleCounting
 from harness.workloads.decisions import Decisions
@@ -61,6 +62,7 @@ WORKLOADS: dict[str, type[Workload]] = {
         WriteOnly,
     )
 }
+TAKE_EXTRAS = (Registers.name, PlainRegisters.name)
 
 
 def find_workload(name: str) -> type[Workload]:
@@ -186,7 +188,8 @@ def _configured(workload: type[Workload], words: list[str]) -> type[Workload]:
     changes: dict[str, Any] = {"settings": dict(workload.settings)}
     sample = workload(lambda: 0.0, "", 1)  # draw, writer, clients; some workloads set their weights only in __init__
     mixable = list(sample.weights)
-    for word in words:
+    extra_words = [word for word in words if word.strip().startswith(extras.PREFIX)]
+    for word in (word for word in words if word not in extra_words):
         name, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
             changes["level"] = _level(workload, name)
@@ -204,4 +207,22 @@ def _configured(workload: type[Workload], words: list[str]) -> type[Workload]:
             raise UserError(f"workload {workload.name}, setting {word!r}: {settings}; {mix}")
     if "mix" in changes and not any(changes["mix"].values()):
         raise UserError(f"workload {workload.name}: the mix is empty; give one function a positive share")
+    configured = type(workload.__name__, (workload,), changes)
+    for word in extra_words:
+        configured = _with_extra(configured, word.strip().removeprefix(extras.PREFIX))
+    return configured
+
+
+def _with_extra(workload: type[Workload], name: str) -> type[Workload]:
+    if workload.name not in TAKE_EXTRAS or workload.level in consistency_levels.WEAK:
+        raise UserError(f"workload {workload.name}: +{name} needs a linearizable {' or '.join(TAKE_EXTRAS)}")
+    if name not in extras.NEEDS:
+        known = ", ".join(extras.PREFIX + extra for extra in extras.NEEDS)
+        raise UserError(f"workload {workload.name}: unknown extra +{name}; there are {known}")
+    changes: dict[str, Any] = {
+        "extra_names": (*workload.extra_names, name),
+        "needs": (*workload.needs, *extras.NEEDS[name]),
+    }
+    if name == "delete":
+        changes["model"] = Registers.model  # that of plain registers has no delete
     return type(workload.__name__, (workload,), changes)

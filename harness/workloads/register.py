@@ -30,6 +30,8 @@ PADDING = "x"
 """With a letter, a large value stays one word, which the sites of log lines mask."""
 MEAN_PROBE_AGE = 6
 """The mean age, in acknowledged writes, of the key that a pinned reader reads when it does not read the newest."""
+DELETES_PER_WRITE = 0.08
+"""With the extra ``delete``. That removes about a third of the keys; the others still show a lost write at the end."""
 
 
 class _Write(NamedTuple):
@@ -71,8 +73,14 @@ class Registers(Workload):
         """The last written key at each ``probe`` call. These are spread evenly over time, even during a write surge."""
         self._values: dict[str, dict[Any, _Write]] = {}
         """Key -> acknowledged value -> its write."""
+        self._deleters: set[int] = set()
+        """The clients whose next request is a delete. They have just written, so it is likely to be served."""
 
     def next(self, client: int) -> Request:
+        if client in self._deleters and not self.is_verifying:
+            self._deleters.remove(client)
+            if delete := self._next_delete():
+                return delete
         slot = int(self.draw() * self._slots)
         function = self.function()
         key = self._live.get(slot) or self._start_key(slot, number=slot)
@@ -85,6 +93,17 @@ class Registers(Workload):
         if function == "write":
             return Request("write", key, (self.unique(),))
         return Request("cas", key, (self._seen.get(key), self.unique()))
+
+    def _next_delete(self) -> Request | None:
+        """Delete a retired key of any age, so that its value may be in the log, in a snapshot or in both."""
+        in_use = set(self._live.values())
+        retired = [key for key in self._values if key not in in_use]
+        if not retired:
+            return None
+        age = int((len(retired) + 1) ** self.draw())  # log-uniform, from 1
+        key = retired[-age]
+        del self._values[key]
+        return Request("delete", key)
 
     def unique(self) -> str:
         return super().unique().ljust(self.padded_bytes, PADDING)
@@ -129,6 +148,11 @@ class Registers(Workload):
             self._seen[request.key] = answer
         elif request.f == "write":
             self._record_write(request)
+            if "delete" in self.extra_names and self.draw() < DELETES_PER_WRITE:
+                self._deleters.add(client)
+        elif request.f == "delete" and "delete" in self.extra_names:
+            self._values.pop(request.key, None)
+            self._changed_keys.append(request.key)
         else:
             # A compare-and-set returns whether it swapped, optionally followed by the value that it found.
             is_sequence = request.f == "cas" and isinstance(answer, list | tuple) and answer

@@ -29,6 +29,7 @@ METHODS = {
     "write": "write(key, value)",
     "cas": "cas(key, expected, new) returns True if it replaced the expected value; "
     "else False, or (False, value found)",
+    "delete": "delete(key) leaves a register without a value",
     "append": "append(key, value)",
     "add": "add(key, value) adds to a set",
     "members": "members(key) returns all elements of a set",
@@ -118,6 +119,8 @@ class Workload:
     """Whether clients compete for something, such as a lock. A refusal then counts as an answer."""
     has_finale: ClassVar[bool] = False
     """Whether it defines ``finale``."""
+    extra_names: ClassVar[tuple[str, ...]] = ()
+    """Set by options such as ``register@+delete``; see ``extras.py``."""
     generation = 1
     """The plan's ``workload.generation``."""
     padded_bytes = 0

@@ -101,7 +101,8 @@ class KeyHistory(ABC):
     is_container: ClassVar[bool]
 
     def __init__(self, found: Sequence[Access]) -> None:
-        writes = [access for access in found if access.writes]
+        self.deletes = [access for access in found if _is_delete(access)]
+        writes = [access for access in found if access.writes and not _is_delete(access)]
         self.writes = {write.value: write for write in writes}
         self.reads = [access for access in found if not access.writes]
         self.usable = len(self.writes) == len(writes) and all(write.f in _KNOWN for write in writes)
@@ -116,7 +117,8 @@ class KeyHistory(ABC):
         newer = max(acknowledged or missed, key=_end_ns)
         value = self._missed_value(read, newer)
         last_seen = max(self._better_informed(value, missed), key=_end_ns, default=None)
-        return Miss(read, newer, value, self.writes.get(value), last_seen)
+        origin = newer if _is_delete(newer) else self.writes.get(value)
+        return Miss(read, newer, value, origin, last_seen)
 
     def caught_up(self, miss: Miss) -> bool:
         """Whether the node that missed the value returned it later."""
@@ -164,10 +166,11 @@ class RegisterHistory(KeyHistory):
         return bool(read.value == value)
 
     def _missed_by(self, read: Access) -> list[Access]:
-        with_values = (access for access in self._ended_before(read) if access.value is not None)
-        others = [access for access in with_values if access.value != read.value]
+        changed = (access for access in self._ended_before(read) if access.value is not None or _is_delete(access))
+        others = [access for access in changed if access.value != read.value]
         if read.value is None:
-            return others
+            may_be_deleted = any(delete.op.start_ns <= read.op.time_ns for delete in self.deletes)
+            return [] if may_be_deleted else others
         # Another value is newer if it came after the returned one was established, or replaced it.
         same = (access.op.time_ns for access in self._answered if access.value == read.value)
         established_ns = min(same, default=read.op.time_ns)
@@ -191,6 +194,7 @@ class ContainerHistory(KeyHistory):
 
     def __init__(self, found: Sequence[Access]) -> None:
         super().__init__(found)
+        self.usable &= not self.deletes
         self.usable &= all(isinstance(read.value, tuple | frozenset | None) for read in self.reads)
 
     def shows(self, read: Access, value: Any) -> bool:
@@ -219,6 +223,10 @@ def key_history(found: Sequence[Access]) -> KeyHistory:
     """The history of the key to which all these accesses go."""
     is_container = any(access.f in APPENDING_FUNCTIONS for access in found)
     return ContainerHistory(found) if is_container else RegisterHistory(found)
+
+
+def _is_delete(access: Access) -> bool:
+    return access.f == "delete" and access.value is None
 
 
 def _end_ns(access: Access) -> int:

@@ -392,7 +392,7 @@ def _describe_op(op: Op) -> str:
     what = f"`{shortened(str(op), 120)}`"
     if op.type != "ok":
         return f"{what} {'failed' if op.type == 'fail' else 'got no answer'} at {seconds(op.time_ns)}"
-    verb = "acknowledged" if _writes(op) and op.value is not None else "answered"
+    verb = "acknowledged" if op.f == "delete" or (_writes(op) and op.value is not None) else "answered"
     return f"{op.node or 'a node'} {verb} {what} at {seconds(op.time_ns)}"
 
 

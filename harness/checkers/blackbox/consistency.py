@@ -1,5 +1,8 @@
 """Check the history against the model that its workload names."""
 
+from copy import copy
+from typing import Any
+
 from msgspec.structs import replace
 
 from harness.checkers.blackbox.convergence import divergences
@@ -7,7 +10,7 @@ from harness.checkers.blackbox.facts import final_rounds_ns, note, unreadable_an
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.choice import make_model
-from harness.checkers.linearizability.history import NEVER
+from harness.checkers.linearizability.history import NEVER, History
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.recorded.linearizable import check_history
@@ -24,6 +27,32 @@ def check(case: Case) -> CheckResult | None:
         return None
     history = history_of(case.operations)
     history.final_from = final_reads_ns(case)
+    side_results = {key: _check_side_load(case, key, _take_key(history, key)) for key in case.side_loads}
+    result = _check_workload(case, workload, history)
+    for checked in (result, *side_results.values()):
+        if checked.verdict is Verdict.FAIL:
+            return checked
+    # A lease that never changed hands proves nothing, but takes nothing from the workload's verdict either.
+    summaries = [f"{key}: {checked.summary}" for key, checked in side_results.items()]
+    return replace(result, summary="; ".join([result.summary, *summaries]))
+
+
+def _take_key(history: History, key: str) -> History:
+    """Remove the key's operations from the history, and return them."""
+    taken = copy(history)
+    taken.ops = [op for op in history.ops if op.key == key]
+    taken.failed = [op for op in history.failed if op.key == key]
+    history.ops = [op for op in history.ops if op.key != key]
+    history.failed = [op for op in history.failed if op.key != key]
+    return taken
+
+
+def _check_side_load(case: Case, key: str, history: History) -> CheckResult:
+    side_load = case.side_loads[key]
+    return check_history(case, history, make_model(side_load["model"], side_load["init"]))
+
+
+def _check_workload(case: Case, workload: dict[str, Any], history: History) -> CheckResult:
     model = located_name(workload["model"], case.plan)
     result = check_history(case, history, make_model(model, workload["init"], workload.get("level")))
     if result.verdict is Verdict.FAIL:

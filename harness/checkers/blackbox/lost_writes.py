@@ -2,7 +2,7 @@
 
 Linearizability implies this, but this check lists each lost write. Every value is written once, so a value that is read
 identifies its write. A write is lost if a node's last read of its key returns the value of another write that had ended
-before this write began. Writes with an unknown outcome and deleted keys are left to the linearizability check. For
+before this write began. A delete writes "no value". Writes with an unknown outcome are left to the linearizability check. For
 queues see ``lost_from_queues.py``. At the consistency levels that ignore real time, any write to a register may be the
 one that remains.
 
@@ -224,13 +224,13 @@ def written_value(call: Call) -> Any:
 
 
 def _is_comparable(calls: Sequence[Call], read: Call) -> bool:
-    """Whether the read shows which writes to its key survived. A sum does not, nor does a key with removals."""
+    """Whether the read shows which writes to its key survived. A sum does not, nor does a set with removals."""
     if read.f == "poll":
         return True
     if any(call.f in APPENDING_FUNCTIONS for call in _acknowledged_before(calls, read)):
         only_grows = all(call.f in ("read", *APPENDING_FUNCTIONS) for call in calls)
         return only_grows and isinstance(read.result, list | tuple | None)
-    return not any(call.f == "delete" for call in calls)
+    return not any(call.f == "delete" and call.value is not None for call in calls)  # it leaves a tombstone
 
 
 def _acknowledged_before(calls: Sequence[Call], read: Call) -> Iterator[Call]:
@@ -262,12 +262,19 @@ def _missing_from_set_or_list(writes: list[Call], read: Call) -> list[Call]:
 
 def _missing_from_register(writes: list[Call], read: Call, calls: Sequence[Call]) -> list[Call]:
     """The writes that began after the surviving value was acknowledged, and so should have replaced it."""
+    deletes = [call for call in calls if call.f == "delete" and call.type != "fail"]
     if read.result is None:
-        return writes
+        deleted_ns = max(map(_latest_effect_ns, deletes), default=-math.inf)
+        return [call for call in writes if call.call_ns > deleted_ns]
     survivor = next((call for call in calls if written_value(call) == read.result), None)
     if survivor is None or survivor.type != "ok" or survivor.ret_ns is None:
         return []  # an unacknowledged write may have taken effect after all others
-    return [call for call in writes if call.call_ns > survivor.ret_ns]
+    changes = writes + [call for call in deletes if _latest_effect_ns(call) < read.call_ns]
+    return [call for call in changes if call.call_ns > survivor.ret_ns]
+
+
+def _latest_effect_ns(call: Call) -> float:
+    return call.ret_ns if call.type == "ok" and call.ret_ns is not None else math.inf
 
 
 def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_loss: bool) -> Violation:
@@ -283,7 +290,9 @@ def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_
     found = "nothing" if read.result is None else f"{read.result!r}"
     if isinstance(read.result, list | tuple) and len(read.result) > MAX_VALUES_SHOWN:
         found = f"{len(read.result)} others"
-    write = f"{change.f} {change.key} {written_value(change)!r}"
+    write = f"{change.f} {change.key}"
+    if change.f != "delete":
+        write += f" {written_value(change)!r}"
     return Violation(
         "durability/lost-write",
         f"{write} was acknowledged {when} and is gone: a final read{node} found {found}",

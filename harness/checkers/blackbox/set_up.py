@@ -66,7 +66,7 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
     if case.calls and not any(call.type == "ok" for call in case.calls):
         yield _describe_failures("operations", case.calls)
     by_function: dict[str, list[Call]] = {}
-    for call in case.calls:
+    for call in case.call_of.values():
         by_function.setdefault(call.f, []).append(call)
     for function, calls in by_function.items():
         if len(calls) >= MIN_FAILURES and not any(call.type == "ok" for call in calls):

@@ -23,8 +23,8 @@ def stuck_operations(case: Case, verification: FaultEvent) -> Iterable[Violation
     ended_ns = verification.time_ns
     began_ns = ended_ns - verification.evidence["took_ns"]
     period = f"from {seconds(began_ns - case.started_ns)} to {seconds(ended_ns - case.started_ns)}"
-    calls = [call for call in case.calls if call.call_ns <= ended_ns]
-    anything_works = any(call.type == "ok" and call.call_ns >= began_ns for call in calls)
+    calls = [call for call in case.call_of.values() if call.call_ns <= ended_ns]
+    anything_works = any(call.type == "ok" and began_ns <= call.call_ns <= ended_ns for call in case.calls)
     rule = "recovery/operation-stuck" if anything_works else "recovery/no-progress"
 
     for kind, nodes in _missing_nodes_by_kind(verification).items():

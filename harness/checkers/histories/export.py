@@ -106,7 +106,7 @@ def export_run(directory: Path, target: Path) -> None:
     excused = {(call.process, call.seq) for call in case.calls if call.index in case.excused}
     history = [
         msgspec.structs.replace(op, type="info") if op.type == "ok" and (op.process, op.seq) in excused else op
-        for op in case.operations
+        for op in case.main_operations
         if op.f != LOCAL_READ
     ]
     metadata = _metadata(case)

@@ -196,7 +196,10 @@ def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | Non
         if symptom is None or is_similar(symptom, own):
             plan = load_plan(directory / "plan.json")
             case = Case(RecordedRun(directory), plan)
-            return Subject(violation, own, Recording(case), results, plan, tuple(declared(case).log_events.values()))
+            run = Recording(case)
+            if any(fields.get("key") in list(case.side_loads) for fields in violation.operations):
+                run.history = [run.operation(call) for call in case.call_of.values()]
+            return Subject(violation, own, run, results, plan, tuple(declared(case).log_events.values()))
     return None
 
 

@@ -35,6 +35,7 @@ from harness.runs.record.rows import TIMED_OUT, Operation
 from harness.runs.record.unstarted import Unstarted
 from harness.systems.hooks import client_nodes
 from harness.systems.system import Cluster, System, has_cluster_client
+from harness.workloads.extras import side_loads_of
 from harness.workloads.workload import Request, Workload
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
@@ -68,9 +69,13 @@ class BlackBoxClients:
         self.cluster = cluster
         self.workload = workload
         workload.generation = plan.workload.generation
-        self.caller = Caller(system, cluster, self.nodes, workload)
+        self.side_loads = {
+            key: side(stream(f"{plan.seed}/side load/{key}"), "s") for key, side in side_loads_of(workload).items()
+        }
+        """Key -> the workload that its requests belong to; ``side_loads.py`` sends them."""
+        self.caller = Caller(system, cluster, self.nodes, workload, self.side_loads)
         self._roaming_count = plan.workload.clients
-        self.ledger = Ledger(workload, self.numbers, self._roaming_count, record)
+        self.ledger = Ledger(workload, self.numbers, self._roaming_count, record, self.side_loads)
         self.lock = threading.Lock()
         """Guards the workload and the ledger. Never held during a call of a client."""
 
@@ -142,6 +147,9 @@ class BlackBoxClients:
         if not self._released.is_set():
             self._schedule.restart(time.monotonic_ns())
             self._released.set()
+
+    def await_release(self) -> None:
+        self._released.wait()
 
     def pause(self, node: int) -> None:
         """Each client of that node stops after its next successful operation.

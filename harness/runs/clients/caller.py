@@ -4,7 +4,7 @@
 may happen later.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from decimal import Decimal
 from typing import Any
@@ -24,22 +24,31 @@ NO_CONNECTION = "no connection"
 class Caller:
     """Shared by all client threads. It connects a client on first use, and sets its ``declined`` after an error."""
 
-    def __init__(self, system: System, cluster: Cluster, nodes: Sequence[Node], workload: Workload) -> None:
+    def __init__(
+        self,
+        system: System,
+        cluster: Cluster,
+        nodes: Sequence[Node],
+        workload: Workload,
+        side_loads: Mapping[str, Workload] | None = None,
+    ) -> None:
         self.system = system
         self.cluster = cluster
         self.nodes = nodes
         self.workload = workload
+        self._side_loads = side_loads or {}
         self._follower_errors = FollowerErrors()
 
     def call(self, client: Client, request: Request) -> Outcome:
         """Anything that the user's code raises is an outcome, even ``SystemExit``."""
         node = self.nodes[client.node_index % len(self.nodes)]
+        workload = self._side_loads.get(str(request.key), self.workload)
         raised = None
         try:
             if client.connection is None:
                 client.connection = awaited(self.system.connect(node, self.cluster))
             answer = recordable(awaited(ask(client.connection, request)))
-            return Outcome("ok", answer=self.workload.convert(request, answer))
+            return Outcome("ok", answer=workload.convert(request, answer))
         except UnreadableAnswer as error:
             client.declined = False
             return Outcome("info", describe_exception(error))
@@ -50,7 +59,7 @@ class Caller:
                 return Outcome("fail", f"{NO_CONNECTION}: {describe_exception(error)}")
             return Outcome("fail" if isinstance(error, Refused) else "info", describe_exception(error))
         finally:
-            if client.index != NOT_IN_LOAD and client.connection is not None:
+            if client.index != NOT_IN_LOAD and client.connection is not None and workload is self.workload:
                 self._follower_errors.learn(node.number, request.f, raised)
             raised = None  # a cycle through its traceback would keep the sockets of a failed connect() open
 

@@ -22,11 +22,15 @@ class Courier:
         A request with an unknown outcome is never repeated, because it would then be in the history twice.
         """
         for _ in self._clients.numbers:
-            outcome = self._clients.ask(self._probe(), request, time.monotonic_ns())
-            if outcome.type != "ok":
-                self.move_on()
+            outcome = self.ask_once(request)
             if outcome.type != "fail":
                 break
+        return outcome
+
+    def ask_once(self, request: Request) -> Outcome:
+        outcome = self._clients.ask(self._probe(), request, time.monotonic_ns())
+        if outcome.type != "ok":
+            self.move_on()
         return outcome
 
     def move_on(self) -> None:

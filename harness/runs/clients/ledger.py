@@ -3,7 +3,7 @@
 The caller (``black_box.py``, which explains the clients' roles) holds the clients' lock while it records.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from msgspec.structs import replace
@@ -23,9 +23,16 @@ OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
 
 class Ledger:
     def __init__(
-        self, workload: Workload, node_numbers: list[int], roaming_clients: int, record: Callable[[Operation], None]
+        self,
+        workload: Workload,
+        node_numbers: list[int],
+        roaming_clients: int,
+        record: Callable[[Operation], None],
+        side_loads: Mapping[str, Workload] | None = None,
     ) -> None:
         self._workload = workload
+        self._side_loads = side_loads or {}
+        """By key. Their operations are recorded but not counted: a node may serve a watch without a quorum."""
         self._node_numbers = node_numbers
         self._record = record
         self._processes = 0
@@ -63,10 +70,11 @@ class Ledger:
         client.seq += 1
         client.request = request
         client.began_ns = now_ns
-        kind = kind_of(request.function, request.value)
-        self.methods[kind] = request.f
-        self.last_invoked[kind] = self.counts["invoke"]
-        self.counts["invoke"] += 1
+        if str(request.key) not in self._side_loads:
+            kind = kind_of(request.function, request.value)
+            self.methods[kind] = request.f
+            self.last_invoked[kind] = self.counts["invoke"]
+            self.counts["invoke"] += 1
         self._record(self._row(client, request, "invoke", now_ns, intended_ns=min(intended_ns, now_ns)))
 
     def complete(self, client: Client, outcome: Outcome, now_ns: int) -> None:
@@ -75,9 +83,22 @@ class Ledger:
         assert request is not None
         began_ns = client.began_ns
         client.began_ns = 0
+        side_load = self._side_loads.get(str(request.key))
+        if side_load is None:
+            outcome = self._learn(client, request, outcome, began_ns, now_ns)
+        elif client.index != NOT_IN_LOAD:
+            outcome = self._inform(side_load, client, request, outcome)
+
+        row = self._row(client, request, outcome.type, now_ns, error=outcome.error)
+        self._record(_with_answer(row, outcome.answer) if outcome.type == "ok" else row)
+        if outcome.type == "info":  # it may still take effect, and a process has only one operation in flight
+            client.process = self.new_process()
+
+    def _learn(self, client: Client, request: Request, outcome: Outcome, began_ns: int, now_ns: int) -> Outcome:
+        """Count an operation of the main load. Returns the outcome to record."""
         if client.index != NOT_IN_LOAD:
             self._count_progress(client, request, outcome, latency_ns=now_ns - began_ns)
-            outcome = self._inform_workload(client, request, outcome)
+            outcome = self._inform(self._workload, client, request, outcome)
 
         succeeded = outcome.type == "ok"
         if client.role != "stream":  # an old subscription does not show that the node would accept a new one
@@ -86,12 +107,8 @@ class Ledger:
             kind = kind_of(request.function, request.value)
             self.service.observe(kind, node, succeeded, declined, began_ns, now_ns, outcome.error)
             self.shards.observe(request.key, node, succeeded, declined, now_ns)
-
-        row = self._row(client, request, outcome.type, now_ns, error=outcome.error)
         self.counts[outcome.type] += 1
-        self._record(_with_answer(row, outcome.answer) if succeeded else row)
-        if outcome.type == "info":  # it may still take effect, and a process has only one operation in flight
-            client.process = self.new_process()
+        return outcome
 
     def _count_progress(self, client: Client, request: Request, outcome: Outcome, latency_ns: int) -> None:
         found_lock_taken = outcome.type == "fail" and self._workload.contended and client.declined
@@ -105,14 +122,14 @@ class Ledger:
         capped_ns = min(latency_ns, 2 * self.mean_latency_ns + 1e6)
         self.mean_latency_ns += (capped_ns - self.mean_latency_ns) / 16
 
-    def _inform_workload(self, client: Client, request: Request, outcome: Outcome) -> Outcome:
+    def _inform(self, workload: Workload, client: Client, request: Request, outcome: Outcome) -> Outcome:
         """Returns the outcome to record, which is ``info`` if the workload cannot use the answer."""
         if outcome.type == "fail":
-            self._workload.refused(client.index, request)
+            workload.refused(client.index, request)
         elif outcome.type == "ok":
             answer = outcome.answer
             try:
-                self._workload.answered(client.index, request, answer)
+                workload.answered(client.index, request, answer)
             except (TypeError, ValueError, LookupError, AttributeError) as raised:
                 why = f"the workload cannot use the answer {answer!r:.60} to {request.f} ({describe_exception(raised)})"
                 return Outcome("info", describe_exception(UnreadableAnswer(why)))

@@ -20,6 +20,7 @@ from harness.runs.clients.final_reads import FinalReads
 from harness.runs.clients.finale import FINALE_IS_OVER, Finale
 from harness.runs.clients.operator_hooks import Actions, Restarts
 from harness.runs.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
+from harness.runs.clients.side_loads import start_side_loads
 from harness.runs.clients.size_trials import SizeTrials
 from harness.runs.clients.streams import start_streams
 from harness.runs.clients.survey import start_survey
@@ -80,6 +81,7 @@ class _Load:
                 self._clients.start()
                 start_survey(self._clients)
                 self._verifier.streams = start_streams(self._clients)
+                start_side_loads(self._clients)
             case ["mark"]:
                 self._clients.mark()
             case ["finale"]:

@@ -25,6 +25,7 @@ IDLE_S = 0.4
 """The pause after a watch that delivered nothing."""
 RETRY_S = 0.1
 LONGEST_RETRY_S = 1.0
+SKIP_SHARE = 0.5
 CHECK_S = 0.02
 BACKOFF = 0.2
 """A verification looks again after this share of the time for which it has waited."""
@@ -80,6 +81,7 @@ class _Stream:
             self._wake.clear()
             if not self.is_open:
                 self._disconnect(client)
+                self._sometimes_skip_ahead()
             asked_ns = time.monotonic_ns()
             outcome = self._clients.ask(client, Request(WATCH, STREAM_KEY, (self.version,)), asked_ns)
             if client.timed_out:
@@ -96,6 +98,12 @@ class _Stream:
             self._wake.wait(pause_s)
         client.replaced = True
         close(client.connection)
+
+    def _sometimes_skip_ahead(self) -> None:
+        """A side load has no watchers that move. So act like one that arrives from a node that is further ahead."""
+        watches = self._clients.side_loads.get(STREAM_KEY)
+        if isinstance(watches, Watches) and watches.draw() < SKIP_SHARE:
+            self.version = max(self.version, watches.newest(STREAM_KEY))
 
     def _advance(self, answer: object) -> bool:
         """Take in the answer to a watch, and return whether it moved the stream on."""
@@ -173,6 +181,9 @@ class Streams:
 
 def start_streams(clients: BlackBoxClients) -> Streams | None:
     """Returns None if the workload has no standing watchers."""
+    side_load = clients.side_loads.get(STREAM_KEY)
+    if isinstance(side_load, Watches):
+        return Streams(clients, side_load)
     workload = clients.workload
     if isinstance(workload, Watches) and workload.has_streams:
         return Streams(clients, workload)

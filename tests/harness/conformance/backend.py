@@ -13,7 +13,17 @@ from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.entry import BackendEntry
 from harness.checkers.verdict import assemble
 from harness.runs.black_box import BlackBoxProcedure
-from harness.runs.clients import black_box, courier, final_reads, finale, processes, streams, survey, verifier
+from harness.runs.clients import (
+    black_box,
+    courier,
+    final_reads,
+    finale,
+    processes,
+    side_loads,
+    streams,
+    survey,
+    verifier,
+)
 from harness.runs.clients.external import NotConnected
 from harness.runs.record.rows import RowWriter
 from harness.runs.run import Run
@@ -157,7 +167,7 @@ def run(row, store_class, directory, monkeypatch, *, power_cut, seed=1, rate=60,
     )
     with closing(EventLoop()) as loop, closing(RowWriter(directory / "faults" / "nemesis.rows")) as faults:
         backend = Backend(loop, store_class(row, loop.time.monotonic), plan, directory)
-        for module in (black_box, final_reads, finale, streams, survey, verifier):
+        for module in (black_box, final_reads, finale, side_loads, streams, survey, verifier):
             monkeypatch.setattr(module, "time", loop.time)
             monkeypatch.setattr(module, "threading", loop.threading)
         for module in (courier, lease):
