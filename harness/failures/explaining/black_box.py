@@ -17,6 +17,7 @@ from harness.failures.explaining.differences import describe_differences
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
 from harness.failures.explaining.faults import FaultLines, suspects, without_harmless_restarts
+from harness.failures.explaining.leftovers import add_leftovers
 from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_proof, add_states, add_triggers
 from harness.failures.explaining.replayer import Replayer, is_exact
@@ -28,6 +29,7 @@ from harness.failures.explaining.stuck import examine_outage
 from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of
 from harness.failures.explaining.trail import follow_values
 from harness.failures.explaining.trials import tested
+from harness.failures.explaining.undone_changes import add_undone_change
 from harness.failures.explaining.waiting import add_waiting
 from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
@@ -44,6 +46,7 @@ USUAL_LINES = 20
 """An explanation is longer than usual only if the failure depends on each of its lines directly."""
 MAX_SUMMARY = 4
 MAX_NOTES = 4
+NO_ORDER = "linearizability/no-state-left"
 
 
 def explain_black_box(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
@@ -149,18 +152,29 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
     subject = scene.subject
     roots = Clues(notes=list(notes))
     add_proof(subject, roots)
+    roots.summary += _reason_of_own_model(subject)
     if subject.differences or subject.violation.rule == STATES_DIFFER:
         roots.summary += describe_differences(subject.differences)
         examine_links(scene, subject.until_ns, roots)
+    add_undone_change(scene, roots)
     is_lost = follow_values(scene, roots)
     if not is_lost:  # otherwise it does not matter how the answer came about
         add_states(subject, roots)
         add_triggers(scene, roots)
     add_crash(scene, roots)
+    add_leftovers(scene, roots)
     if subject.is_outage:
         examine_outage(scene, roots)
         examine_links(scene, subject.stuck_ns, roots)
     return roots
+
+
+def _reason_of_own_model(subject: Subject) -> list[str]:
+    """The headline says only that no order fits, unless the operations show a known anomaly."""
+    violation = subject.violation
+    if violation.rule != NO_ORDER or len(subject.operations) > 1:
+        return []
+    return [f"The model says: {reason.rstrip('.')}." for reason in violation.because[-1:]]
 
 
 def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:

@@ -94,9 +94,15 @@ class Trail:
         for line in self._first_log_lines():
             self._clues.lines.append(self._scene.clue(STRONG if line.node in wrong_nodes else POSSIBLE, line))
         self._follow_acknowledgement()
-        if self._changes and not self._subject.is_outage:
+        if self._changes and not self._subject.is_outage and not self._is_returned_intact():
             self._clues.summary.append(self._summary())
             self._clues.knows_copies = True
+
+    def _is_returned_intact(self) -> bool:
+        """Whether the wrong answer lists the value, and no disk has lost it. Its syncs then explain nothing."""
+        answer = self._subject.answer
+        is_listed = answer is not None and isinstance(answer.result, list | tuple) and self._value in answer.result
+        return is_listed and not any(map(self._was_destroyed, self._holders()))
 
     def is_lost_everywhere(self) -> bool:
         holders = self._holders()

@@ -9,12 +9,14 @@ from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences, differences_in
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.faults import suspects
+from harness.failures.explaining.leftovers import add_leftovers
 from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_triggers
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.selection import SHOWN_WEIGHT, select
 from harness.failures.explaining.subject import Subject
 from harness.failures.explaining.trail import follow_values
+from harness.failures.explaining.undone_changes import add_undone_change
 from harness.failures.explaining.walk import walk
 from harness.runs.record.explanation import Event
 from harness.runs.record.log_lines import LogLine
@@ -241,3 +243,39 @@ def test_same_event_is_folded_and_the_rest_is_kept_for_the_report():
 def test_direct_dependences_are_shown_beyond_the_usual_length():
     clues = [Clue(DIRECT, Event(number * 1000 * MS, "", f"fault {number}", "fault")) for number in range(5)]
     assert len(select(clues, usual=2, most=30).shown) == 5
+
+
+def leftovers_after(*between, target="db"):
+    observations = [
+        on_disk(50, FileCall, "write", "db", size=9, asked=9),
+        on_disk(100, FileCall, "create", "db.tmp"),
+        on_disk(110, FileCall, "write", "db.tmp", size=9, asked=9),
+        on_disk(200, Lifecycle, "end"),
+        on_disk(300, Lifecycle, "start"),
+        *between,
+        on_disk(500, FileCall, "write", "db.tmp", size=4, asked=4, file_size=9),
+        on_disk(600, FileCall, "rename", "db.tmp", target),
+    ]
+    clues = Clues()
+    add_leftovers(scene_of(observations), clues)
+    return [clue.event.time_ns // MS for clue in clues.lines]
+
+
+def test_reused_leftover_is_shown_but_no_emptied_file_or_rotated_log():
+    assert sorted(leftovers_after()) == [110, 200, 500, 600]
+    assert not leftovers_after(on_disk(400, FileCall, "truncate", "db.tmp", file_size=9))
+    assert not leftovers_after(on_disk(400, FileCall, "remove", "db.tmp"))
+    assert not leftovers_after(target="db.1")
+
+
+def test_undone_delete_is_found_by_its_key():
+    def times_shown(record):
+        read = op("read", "n1", 900, result="v0001")
+        write = on_disk(102, FileCall, "write", "log", offset=10, size=8, asked=8, file_size=10, content=record)
+        power_cut = on_disk(800, FileUndone, "power", "log", "log", 18, 10, ((10, 8),))
+        clues = Clues()
+        add_undone_change(scene_of([write, power_cut], history=[op("delete", "n1", 100), read], answer=read), clues)
+        return sorted(clue.event.time_ns // MS for clue in clues.lines)
+
+    assert times_shown(b"del r1;") == [102, 105, 800]
+    assert not times_shown(b"del r12;")
