@@ -74,6 +74,7 @@ class Campaign(msgspec.Struct, frozen=True):
     undecided: tuple[Cluster, ...] = ()
     mismatches: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()
+    advice: str = ""
     coverage_points: dict[str, str] = {}
     processor_s: float = 0.0
     findings: tuple[Finding, ...] = ()

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from harness.campaigns.advice import gaps_of
 from harness.campaigns.build import Build, current_build
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.coordinator import Coordinator, Progress, Work
@@ -227,7 +228,7 @@ def _open_ledger(
     history = History([store.inherit(finding) for finding in unknown], build)
     for finding in filter(history.fails, history.findings):
         triage.inherit(finding, partial(on_todays_system, today=today))
-    ledger = Ledger(system, runner, state, store, memory, triage, history, build)
+    ledger = Ledger(system, runner, state, store, memory, triage, history, build, gaps_of(today))
     ledger.commit()
     if not state.is_saved:
         raise UserError(f"cannot write {'; '.join(store.unwritten)}; free some space, or choose another --store")

@@ -3,11 +3,12 @@
 import datetime
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import msgspec
 from msgspec.structs import replace
 
+from harness.campaigns.advice import Gaps, advice
 from harness.campaigns.build import BUILD, Build
 from harness.campaigns.history import History
 from harness.campaigns.memory import CampaignMemory
@@ -39,6 +40,7 @@ class Ledger:
     triage: Triage
     history: History
     build: Build
+    gaps: Gaps = field(default_factory=Gaps)
 
     def __post_init__(self) -> None:
         self.mismatches: list[str] = []
@@ -161,6 +163,7 @@ class Ledger:
             not_tried=state.not_tried or (),
             refused_calls=tuple(sorted(state.refused_calls)),
             by_strategy=list(state.strategy_totals.values()),
+            advice=advice(self.gaps, self.memory.sites) if phase == FINISHED else "",
         )
 
     def _clusters(self, counts: Counter[str]) -> list[FailureCluster]:

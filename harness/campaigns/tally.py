@@ -103,6 +103,8 @@ class CampaignResult(msgspec.Struct):
     """The kinds of fault, and variants such as ``power/torn``, that took effect in no run."""
     refused_calls: tuple[str, ...] = ()
     """The programs' calls that the harness refused or ignored in some run."""
+    advice: str = ""
+    """The one hook or setting that would help the search most, and the measurement behind that."""
 
     @property
     def verdict(self) -> Verdict:

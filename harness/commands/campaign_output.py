@@ -96,6 +96,8 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     untested = (f"not tested: {gap}" for gap in result.untested)
     for line in (*_determinism(result), *_coverage(result), *coverage_lines(Path(result.directory)), *untested):
         print_note(line)
+    if result.advice:
+        print_note(f"to find more: {result.advice}")
     for reason, number in result.voided.items():
         print_note(f"{count(number, 'run')} did not count: {reason}")
     if result.changed_files:

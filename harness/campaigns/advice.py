@@ -1,0 +1,90 @@
+"""Names the one hook or setting whose absence has limited a campaign most.
+
+Each rule needs a gap in the system file, and a measurement that shows that the gap has mattered. The first rule that
+applies wins: code that never ran comes before faults that were not aimed, and those before damage that may be unseen.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from harness.errors import UserError
+from harness.systems.resolve import is_bundled, system_of
+from harness.systems.settings import Between
+from harness.systems.system import defines_digest, defines_leader, offers, replaces_nodes
+from nemesis.plan import Plan
+from nemesis.sites import FILE
+from nemesis.storm.effects import STATE_WORDS, never_seen
+from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
+from nemesis.storm.memory import Memory
+from reports.wording import count
+
+MIN_EPISODES = 10
+"""A shorter campaign has measured too little."""
+
+
+class Gaps(NamedTuple):
+    """What a system file lacks, although it could have it."""
+
+    threshold: bool = False
+    snapshot_action: bool = False
+    replace: bool = False
+    leader: bool = False
+    digest: bool = False
+    delete: bool = False
+
+
+def gaps_of(plan: Plan) -> Gaps:
+    """There are none in a system that the user has not written."""
+    if plan.system is None or is_bundled(plan):
+        return Gaps()
+    try:
+        system = system_of(plan)
+    except UserError:  # the runs report it
+        return Gaps()
+    is_replicated = plan.cluster.nodes > 1
+    fails_over = is_replicated and system.failover_s > 0
+    methods = offers(system)
+    takes_extras = not plan.system.workload and system.consistency == "linearizable"
+    return Gaps(
+        threshold=not any(isinstance(values, Between) for values in system.settings.values()),
+        snapshot_action=not any(STATE_WORDS.search(action) for action in system.actions),
+        replace=fails_over and not replaces_nodes(system) and "wipe" not in system.excluded_faults,
+        leader=fails_over and not defines_leader(system) and "elected" not in system.log_events,
+        digest=is_replicated and not defines_digest(system),
+        delete=takes_extras and "write" in methods and "delete" not in methods,
+    )
+
+
+def advice(gaps: Gaps, memory: Memory) -> str:
+    """One sentence, or "" if nothing applies."""
+    if memory.episodes < MIN_EPISODES or not any(gaps):
+        return ""
+    return next(_applicable(gaps, memory), "")
+
+
+def _applicable(gaps: Gaps, memory: Memory) -> Iterator[str]:
+    episodes = count(memory.episodes, "episode")
+    missed = never_seen(memory)
+    no_snapshot = any(effect.startswith(PERIODIC_WORK.effect) for effect in missed)
+    no_transfer = any(effect.startswith(STATE_TRANSFER.effect) for effect in missed)
+    file_strikes = sum(sum(kinds.values()) for site, kinds in memory.strikes.items() if site.startswith(FILE))
+    at_files = f"{count(file_strikes, 'fault')} struck at file operations"
+
+    if no_snapshot and gaps.threshold and gaps.snapshot_action:
+        yield (
+            "if your program takes snapshots, put its threshold in `settings`, as `Between(10, 500)`; "
+            f"{episodes} saw none, even under a surge of writes"
+        )
+    if no_transfer and gaps.replace:
+        yield f"define `replace()`, so that an empty node must fetch the state; {episodes} saw no state transfer"
+    if (no_snapshot or no_transfer) and gaps.snapshot_action:
+        unseen = "snapshot" if no_snapshot else "state transfer"
+        yield f"list a method `snapshot` in `actions`, if an operator can ask for one; {episodes} saw no {unseen}"
+    if gaps.leader:
+        yield f"define `leader()`, if your system has one; {episodes} had to guess which node leads"
+    if file_strikes and gaps.digest:
+        yield f"define `digest()`; {at_files}, but only reads could show that a node's own copy had diverged"
+    if gaps.replace:
+        yield f"define `replace()`, if a member can be replaced; none of {episodes} tested that"
+    if file_strikes and gaps.delete:
+        yield f"give your client `delete(key)`; {at_files}, but no deleted data could come back"

@@ -1,0 +1,42 @@
+"""A campaign asks for one hook, and only if the system lacks it and a measurement speaks for it."""
+
+from harness.campaigns.advice import Gaps, advice, gaps_of
+from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.storm.memory import Memory
+
+STRUCK = Memory(episodes=40, strikes={"file:sync log": {"power": 7}, "log:started": {"kill": 3}})
+SYSTEM = """
+from harness import System
+
+class Store(System):
+    def command(self, node, cluster):
+        return ["true"]
+
+    def connect(self, node, cluster):
+        return object()
+"""
+
+
+def test_advice_moves_on_as_the_user_follows_it(tmp_path):
+    file = tmp_path / "store.py"
+    text = SYSTEM
+
+    def advised():
+        file.write_text(text)
+        return advice(gaps_of(plan_for(PlanOptions(str(file), seed=1))), STRUCK)
+
+    for hook, parameters in (("leader", "cluster"), ("digest", "node, cluster"), ("replace", "node, cluster")):
+        assert f"`{hook}()`" in advised()
+        text += f"\n    def {hook}(self, {parameters}):\n        return None\n"
+    assert not advised()
+
+
+def test_advice_needs_a_measurement():
+    assert "7 faults" in advice(Gaps(digest=True), STRUCK)
+    assert not advice(Gaps(digest=True), Memory(episodes=40))
+    assert not advice(Gaps(leader=True), Memory(episodes=2))
+    assert not advice(Gaps(threshold=True, snapshot_action=True), STRUCK)
+
+
+def test_bundled_system_gets_no_advice():
+    assert not any(gaps_of(plan_for(PlanOptions("redis", seed=1))))
