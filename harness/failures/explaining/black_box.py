@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from harness.backends.registry import recorded_backend
 from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.anomalies.naming import MAY_BE_LOST
+from harness.checkers.recording import shortened
 from harness.errors import UserError
 from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.crashes import add_crash
@@ -152,7 +153,7 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
     subject = scene.subject
     roots = Clues(notes=list(notes))
     add_proof(subject, roots)
-    roots.summary += _reason_of_own_model(subject)
+    roots.summary += _reason_of_model(subject)
     if subject.differences or subject.violation.rule == STATES_DIFFER:
         roots.summary += describe_differences(subject.differences)
         examine_links(scene, subject.until_ns, roots)
@@ -169,12 +170,12 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
     return roots
 
 
-def _reason_of_own_model(subject: Subject) -> list[str]:
+def _reason_of_model(subject: Subject) -> list[str]:
     """The headline says only that no order fits, unless the operations show a known anomaly."""
     violation = subject.violation
     if violation.rule != NO_ORDER or len(subject.operations) > 1:
         return []
-    return [f"The model says: {reason.rstrip('.')}." for reason in violation.because[-1:]]
+    return [f"By the model, {shortened(reason).rstrip('.')}." for reason in violation.because[:1]]
 
 
 def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:

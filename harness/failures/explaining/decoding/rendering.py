@@ -18,6 +18,7 @@ MAX_SEARCHED_ITEMS = 2000
 SMALL_CHARACTERS = 45
 """So short a part is shown at any depth."""
 _PADDING = re.compile(r"([^\d\s])\1{15,}")
+_UUID = re.compile(r"\b([0-9a-f]{4})[0-9a-f]{4}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b")
 _BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4}){2,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 
 
@@ -53,6 +54,8 @@ def render(values: Sequence[Any], mask: Mask, limit: int, wanted: Collection[str
     text = ""
     for detail in _DETAILS:
         text = mask.text(_Renderer(mask, detail, wanted).sequence(values))
+        if len(text) > limit:  # their first digits tell them apart, and the other fields say more
+            text = _UUID.sub(r"\1…", text)
         if len(text) <= limit:
             return text
     return text[: limit - 1] + "…"

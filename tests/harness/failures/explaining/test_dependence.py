@@ -279,3 +279,11 @@ def test_undone_delete_is_found_by_its_key():
 
     assert times_shown(b"del r1;") == [102, 105, 800]
     assert not times_shown(b"del r12;")
+
+
+def test_uuids_give_way_to_the_other_fields():
+    servers = {name: f"{name * 8}-5aa2-48f8-bd7f-69b6e7603774" for name in "abcde"}
+    reply = message(1, "n1", "n2", method="join_reply", params=[servers | {"success": False}])
+    quote = scene_of([reply]).payloads.quoted(reply)
+    assert "success:false" in quote
+    assert "bbbb" in quote
