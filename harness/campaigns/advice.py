@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.errors import UserError
-from harness.systems.resolve import is_bundled, system_of
+from harness.systems.resolve import is_bundled, named_system, system_of
 from harness.systems.settings import Between
 from harness.systems.system import defines_digest, defines_leader, offers, replaces_nodes
 from nemesis.plan import Plan
@@ -35,7 +35,7 @@ class Gaps(NamedTuple):
 
 def gaps_of(plan: Plan) -> Gaps:
     """There are none in a system that the user has not written."""
-    if plan.system is None or is_bundled(plan):
+    if is_bundled(plan):
         return Gaps()
     try:
         system = system_of(plan)
@@ -44,7 +44,7 @@ def gaps_of(plan: Plan) -> Gaps:
     is_replicated = plan.cluster.nodes > 1
     fails_over = is_replicated and system.failover_s > 0
     methods = offers(system)
-    takes_extras = not plan.system.workload and system.consistency == "linearizable"
+    takes_extras = not named_system(plan).workload and system.consistency == "linearizable"
     return Gaps(
         threshold=not any(isinstance(values, Between) for values in system.settings.values()),
         snapshot_action=not any(STATE_WORDS.search(action) for action in system.actions),

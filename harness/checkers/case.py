@@ -121,8 +121,6 @@ class Case:
 
         They say nothing about availability: a node may serve a watch without a quorum, and must refuse a taken lease.
         """
-        if not self.plan.system:
-            return {}
         return next((dict(row.evidence.get("side_loads", {})) for row in self.notes("workload")), {})
 
     @cached_property
