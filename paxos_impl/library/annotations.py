@@ -12,6 +12,8 @@ from paxos_impl.library.values import SCALARS, pack, unpack
 
 _RECORDS = (types.DataclassType, types.StructType, types.TypedDictType)
 _EXACT = (str, int, float, bool, bytes, type(None))
+_CLOCKS = {"now", "utcnow", "today", "time", "time_ns", "monotonic"}
+_RANDOM_SOURCES = {"uuid1", "uuid4", "uuid7", "random", "randint", "urandom", "token_hex", "token_urlsafe"}
 _SUPPORTED = "use dict, list, tuple, set, a dataclass, an enum, Decimal, UUID, a date or a built-in scalar"
 
 
@@ -55,8 +57,18 @@ class Annotation:
             if self.records:
                 _refuse_unknown_fields([decoded], self._type)
         except (msgspec.ValidationError, OverflowError) as error:
-            raise ValueError(f"{self.name} does not fit its annotation: {error}") from None
+            raise ValueError(f"{self.name} does not fit its annotation: {error}{self._name_entry(decoded)}") from None
         return value
+
+    def _name_entry(self, decoded: Any) -> str:
+        """msgspec does not say which entry of a dictionary is at fault."""
+        if isinstance(self._type, types.DictType) and isinstance(decoded, dict):
+            for key, item in decoded.items():
+                try:
+                    msgspec.convert({key: item}, self.hint, builtin_types=(bytes, bytearray))
+                except (msgspec.ValidationError, OverflowError):
+                    return f", in the entry {reprlib.repr({key: item})}"
+        return ""
 
     def check_round_trip(self, value: Any) -> Any:
         """Return the value as it would come back. Raises ValueError if that differs."""
@@ -127,6 +139,15 @@ def _by_name(items: Iterable[Any], struct: Any) -> dict[Any, Any]:
     return {names[place] if place < len(names) else place: item for place, item in enumerate(items)}
 
 
+def _varies(factory: Any) -> bool:
+    """Whether a default factory evidently reads a clock or draws a random value."""
+    if factory is msgspec.NODEFAULT:
+        return False
+    code = getattr(factory, "__code__", None)
+    names = {getattr(factory, "__name__", ""), *(code.co_names if code else ())}
+    return bool(names & _CLOCKS or names & _RANDOM_SOURCES)
+
+
 def _fields(records: list[dict[Any, Any]], kind: Any) -> Iterator[tuple[list[Any], types.Type]]:
     known = {field.encode_name for field in kind.fields}
     if tag_field := getattr(kind, "tag_field", None):
@@ -136,4 +157,8 @@ def _fields(records: list[dict[Any, Any]], kind: Any) -> Iterator[tuple[list[Any
         name = min(map(repr, unknown))
         raise msgspec.ValidationError(f"{kind.cls.__name__} has no field {name}, so its value would be lost")
     for field in kind.fields:
+        if _varies(field.default_factory) and not all(field.encode_name in record for record in records):
+            raise msgspec.ValidationError(
+                f"{kind.cls.__name__}.{field.name} is missing, and each replica would make another default; supply it"
+            )
         yield [record.get(field.encode_name) for record in records], field.type

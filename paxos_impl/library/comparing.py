@@ -20,7 +20,7 @@ OPERATIONS_NAMED = 5
 
 
 class ResultsDiffer(ProtocolViolation):
-    """Replicas got different results from the same commands."""
+    """Replicas got different results, or states, from the same commands."""
 
 
 class ComparingLearner(Learner):
@@ -60,7 +60,7 @@ class ComparingLearner(Learner):
         for peer, checksum in list(self.ahead.items()):
             self.compare(peer, checksum)
         for peer in self.learners():
-            if peer != self.node:
+            if peer != self.node and not self.context.forgot:  # a newcomer must not outvote the members
                 self.send(peer, StateChecksum(self.applier.applied, self.applier.outcomes))
         self.may_stop = False
         if self.is_outvoted():
@@ -110,8 +110,8 @@ class ComparingLearner(Learner):
         others = " and ".join(self.name_of(peer) for peer in sorted(self.differences))
         return (
             f"{self.name_of(self.node)} got other results than {others} {next(iter(self.differences.values()))}. "
-            "Make sure that apply does not use the time, random numbers or the order of a set, "
-            "and that snapshot and restore cover the whole state"
+            "Make sure that all nodes run the same code, and that no command uses the time, random numbers, "
+            "the order of a set, or anything else outside the saved state"
         )
 
 

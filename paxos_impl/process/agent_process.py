@@ -4,7 +4,7 @@ import gc
 import random
 import sys
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, nullcontext
 from multiprocessing.context import ForkProcess
 from pathlib import Path
 
@@ -17,6 +17,8 @@ from paxos_impl.process.host import EventLoop
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.network import Network, QueueNetwork
+from paxos_impl.process.safety.code import Program
+from paxos_impl.process.safety.watchdog import watching_commands
 
 _YOUNG_OBJECTS = 5000
 _NEVER = 2**31 - 1
@@ -32,7 +34,10 @@ def run_node(
     parts: Parts,
 ) -> int:
     """Run an agent in this process, with its log in ``directory``. Returns the exit code."""
-    with closing(DirectoryFiles(directory)) as files:
+    store: object = parts.store
+    runs_users_code = isinstance(store, Program) and not store.code.is_built_in
+    watchdog = watching_commands(monitor.trace) if runs_users_code else nullcontext()
+    with closing(DirectoryFiles(directory)) as files, watchdog:
         node = Node(config, incarnation, files, draw, monitor.trace, parts)
         return EventLoop(node, network, monitor).run()
 

@@ -12,7 +12,7 @@ from paxos_impl.messages import Ballot, Value
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import Monitor
 
-_REPORTED_EVENTS = frozenset({"memory_lost", "rejoined", "snapshot_unfaithful"})
+_REPORTED_EVENTS = frozenset({"memory_lost", "rejoined", "snapshot_unfaithful", "states_differ", "command_hangs"})
 
 
 class ReportingMonitor(Monitor):
@@ -51,7 +51,9 @@ class AgentReports:
         """(agent, incarnation) of the agents that have recovered."""
         self.failures: dict[str, str] = {}
         self.without_vote: set[str] = set()
-        self._snapshot_fault = ""
+        self.slow_commands: dict[str, str] = {}
+        """Agent -> the last command that took it seconds."""
+        self._warnings: dict[str, str] = {}
         self._control = control
         self._names = names
         self._lock = threading.RLock()
@@ -65,6 +67,7 @@ class AgentReports:
     def forget(self, name: str) -> None:
         self.read()
         self.failures.pop(name, None)
+        self.slow_commands.pop(name, None)
         self.without_vote.discard(name)
 
     def describe_failures(self) -> str:
@@ -78,10 +81,11 @@ class AgentReports:
 
     def warn(self) -> None:
         """The agents have printed this already, but a test runner shows only warnings."""
-        fault = self._snapshot_fault
-        self._snapshot_fault = ""
-        if fault:
-            warnings.warn(f"the log was kept, because a snapshot would lose data: {fault}", RuntimeWarning, 3)
+        if self.failures:
+            self._warnings.pop("states_differ", None)
+        while self._warnings:
+            _, text = self._warnings.popitem()
+            warnings.warn(text, RuntimeWarning, 3)
 
     def _handle(self, frame: bytes) -> None:
         agent, incarnation, *_ = COUNTS.unpack_from(frame)
@@ -96,4 +100,8 @@ class AgentReports:
         elif kind == "rejoined":
             self.without_vote.discard(name)
         elif kind == "snapshot_unfaithful":
-            self._snapshot_fault = text
+            self._warnings[kind] = f"the log was kept, because a snapshot would lose data: {text}"
+        elif kind == "states_differ":
+            self._warnings[kind] = f"{name} {text}"
+        elif kind == "command_hangs":
+            self.slow_commands[name] = text

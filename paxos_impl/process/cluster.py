@@ -178,6 +178,11 @@ class Cluster:
         names = list(self._configs)
         try:
             make_directory(self._directory)
+            if node := read_identity(self._directory):
+                raise SetupError(
+                    f"{self._directory} is the directory of the single node {node.agent}; give a Cluster the one that "
+                    "contains its nodes, or convert this one with backup_directory and restore"
+                )
             cleanup.enter_context(closing(DirectoryLock(self._directory)))
             identities = [read_identity(path) for path in sorted(self._directory.iterdir()) if path.is_dir()]
             for identity in filter(None, identities):
@@ -301,6 +306,8 @@ class Cluster:
         if failures := self._reports.describe_failures():
             return failures
         problems = []
+        for name, command in list(self._reports.slow_commands.items())[:1]:
+            problems.append(f"{name} was or is stuck in {command}")
         if dead := [name for name, process in self.processes.items() if not process.is_alive()]:
             problems.append(f"not running: {', '.join(dead)}")
         if without_vote := sorted(self._reports.without_vote):

@@ -14,6 +14,9 @@ LOG_LINES = {
     "Start the replicas that are down, or restart this one: its disk is not corrupted",
     "state_trusted": "the state matches the other replicas again, up to slot {slot}",
     "results_differ": "got other results than {extra}",
+    "states_differ": "{extra}",
+    "command_hangs": "is still executing {extra}. If that never ends, make the command raise an exception for "
+    "these arguments, and restart the nodes",
     "snapshot_unfaithful": "keeps its log, because a snapshot would lose data: {extra}. "
     "Correct the class, or list an attribute that is not state in its transient_attributes",
     "awaits_leader": "was killed and now runs changed code, so it does not lead until {extra[0]} has checked the last "

@@ -153,7 +153,7 @@ class Channel:
         return answers
 
     def _explain_timeout(self) -> str:
-        trouble = self.network.trouble() or "is a majority of the nodes running?"
+        trouble = self.network.trouble() or "is a majority of the nodes running? If so, see their logs"
         return f"no leader answered within {self._config.timeout_ns / 1e9:g} s; {trouble}"
 
     def _note_deadline(self, session: CallSession) -> None:

@@ -24,10 +24,10 @@ class _Different(Exception):
 class Comparison:
     """Compares types, values, the order of dictionaries, and which mutable objects are shared."""
 
-    def __init__(self, live: object, restored: object) -> None:
+    def __init__(self, live: object, restored: object, name: str | None = None) -> None:
         self._live = live
         self._restored = restored
-        self._root: Path = (None, "{}", type(live).__name__)
+        self._root: Path = (None, "{}", type(live).__name__ if name is None else name)
         self._ordered = True
         self._copies = {id(live): (self._root, live, restored)}
         """A live object's id -> where it was first seen. The entry keeps both objects alive, so no id is reused."""
@@ -141,4 +141,4 @@ def _format(path: Path | None) -> str:
     steps.reverse()
     if len(steps) > _STEPS_SHOWN:
         steps[_STEPS_SHOWN - 1 : -1] = ["…"]
-    return "".join(steps)
+    return "".join(steps).removeprefix(".")

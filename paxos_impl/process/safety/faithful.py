@@ -4,15 +4,19 @@ import reprlib
 import zlib
 from collections.abc import Callable
 from contextlib import suppress
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
 
 from paxos_impl.kv import KeyValueStore
+from paxos_impl.library.attributes import attributes_of as declarations_of
 from paxos_impl.library.stores import CallStore, StateMachineError
 from paxos_impl.process.safety.differences import Comparison
 from paxos_impl.process.safety.fingerprints import Fingerprint, sum_attributes, sum_without_order
 from paxos_impl.process.safety.shapes import Shape, attributes_of, is_named_cache, plain_attributes_of, shape_of
+from paxos_impl.process.safety.variables import OuterVariables
+from paxos_impl.state_machine import has_typed_state
 
 _SEARCH_DEPTH = 8
 
@@ -32,30 +36,38 @@ class Examiner:
         self.store = store
         self._make_store = make_store
         self._initial = plain_attributes_of(store.machine)
+        self._is_typed = has_typed_state(type(store.machine))
+        self.variables = OuterVariables(store.machine, make_store)
 
     def examine(self) -> Findings:
         fingerprint = None
         size_bytes = None
         try:
             snapshot, fault = self._try_snapshot()
-            fingerprint = self._fingerprint(snapshot)
+            outer = self._outer_state()
+            unsaved = _unchanged(self.store.machine, self._initial) | outer.keys()
+            fingerprint = self._fingerprint(snapshot, outer)
             if snapshot is not None:
                 size_bytes = sum(map(len, snapshot.values()))
-                fault = self._find_fault(snapshot)
+                try:
+                    fault, unsaved = self._try_restore(snapshot, outer)
+                except StateMachineError as error:
+                    fault = f"{error}{self._name_unencodable()}"
+            fingerprint = _with_unsaved(fingerprint, unsaved - self._named_in_snapshot())
         except Exception as error:  # from a user's __eq__ or __repr__, for example
             fault = f"it cannot be checked: {type(error).__name__}: {error}"
         return Findings(fault.encode(errors="backslashreplace").decode(), fingerprint, size_bytes)
 
     def fingerprint(self) -> Fingerprint:
         snapshot, _ = self._try_snapshot()
-        return self._fingerprint(snapshot)
+        return self._fingerprint(snapshot, self._outer_state())
 
     def checksum(self) -> int:
         """A checksum that is equal on replicas with the same state and code."""
         try:
             return _sum_of(self.store.snapshot())
         except (StateMachineError, msgspec.DecodeError, TypeError, RecursionError):
-            return sum(self._fingerprint(None).attributes.values())
+            return sum(self._fingerprint(None, {}).attributes.values())
 
     def _try_snapshot(self) -> tuple[dict[str, Any] | None, str]:
         try:
@@ -63,28 +75,54 @@ class Examiner:
         except StateMachineError as error:
             return None, f"{error}{self._name_unencodable()}"
 
-    def _fingerprint(self, snapshot: dict[str, Any] | None) -> Fingerprint:
-        machine = self.store.machine
-        attributes = {name: value for name, value in attributes_of(machine).items() if not is_named_cache(name)}
-        checksum = None if snapshot is None else zlib.crc32(b"".join(snapshot.values()))
-        return Fingerprint(sum_attributes(attributes or attributes_of(machine), machine), checksum)
+    def _outer_state(self) -> dict[str, Any]:
+        names = [name for name in self.variables.changed() if not self._is_cache(name.lower().replace(".", "_"))]
+        return self.variables.values(names, self.store.machine)
 
-    def _find_fault(self, snapshot: dict[str, Any]) -> str:
+    def _is_cache(self, name: str) -> bool:
+        """A name excuses only what the author of a hand-written snapshot has left out."""
+        return not self._is_typed and is_named_cache(name)
+
+    def _named_in_snapshot(self) -> set[str]:
+        machine = self.store.machine
+        if self._is_typed:
+            return set(declarations_of(machine.__class__).annotations)
+        code = getattr(machine.snapshot, "__code__", None)
+        return set(code.co_names if code else ())
+
+    def _fingerprint(self, snapshot: dict[str, Any] | None, outer: dict[str, Any]) -> Fingerprint:
+        machine = self.store.machine
+        attributes = {name: value for name, value in attributes_of(machine).items() if not self._is_cache(name)}
+        checksum = None if snapshot is None else zlib.crc32(b"".join(snapshot.values()))
+        return Fingerprint(sum_attributes(outer | (attributes or attributes_of(machine)), machine), checksum)
+
+    def _try_restore(self, snapshot: dict[str, Any], outer: dict[str, Any]) -> tuple[str, set[str]]:
+        """Returns the fault, and the attributes that ``restore`` leaves alone. Raises StateMachineError."""
         live = self.store.machine
-        copy = self._make_store()
-        copy.machine.cluster_version = live.cluster_version
-        copy_initial = plain_attributes_of(copy.machine)
-        try:
+        with self.variables.reset(outer):
+            copy = self._make_store()
+            machine = copy.machine
+            machine.cluster_version = live.cluster_version
+            copy_initial = plain_attributes_of(machine)
+            new = self.variables.values(outer, machine) | attributes_of(machine)
+            new_sums = {name: sum_attributes({name: value}, machine) for name, value in new.items()}
             copy.restore(snapshot)
-        except StateMachineError as error:
-            return f"{error}{self._name_unencodable()}"
+            restored_outer = self.variables.values(outer, machine)
+        restored = restored_outer | attributes_of(machine)
+        kept = [name for name, value in new.items() if restored.get(name) is value]
+        unsaved = {name for name in kept if sum_attributes({name: new[name]}, machine) == new_sums[name]}
+        unsaved |= attributes_of(live).keys() - restored.keys()
+        return self._find_fault(snapshot, copy, copy_initial) or _outer_fault(outer, restored_outer), unsaved
+
+    def _find_fault(self, snapshot: dict[str, Any], copy: CallStore, copy_initial: dict[str, bytes]) -> str:
+        live = self.store.machine
         # What neither a command nor restore has changed, such as a start time, is not state.
         constants = _unchanged(live, self._initial) & _unchanged(copy.machine, copy_initial)
         comparison = Comparison(live, copy.machine)
         either = attributes_of(live) | attributes_of(copy.machine)  # the live one may still use a default of its class
         names = [name for name in either if name not in constants and hasattr(live, name)]
         ordered = _with_order(live, names)
-        compared = [name for name in names if not _is_emptied_cache(copy.machine, name)]
+        compared = [name for name in names if not self._is_cache(name) or getattr(copy.machine, name, None)]
         for name in compared:
             if difference := comparison.difference_in(name, name in ordered):
                 return difference
@@ -119,8 +157,18 @@ def _with_order(machine: Any, names: list[str]) -> list[str]:
     return [name for name in names if code and name in code.co_names] or names
 
 
-def _is_emptied_cache(restored: object, name: str) -> bool:
-    return is_named_cache(name) and not getattr(restored, name, None)
+def _outer_fault(live: dict[str, Any], restored: dict[str, Any]) -> str:
+    comparison = Comparison(SimpleNamespace(**live), SimpleNamespace(**restored), name="")
+    for name in live:
+        if difference := comparison.difference_in(name, ordered=True):
+            return f"commands have changed a class attribute or a global: {difference}"
+    return ""
+
+
+def _with_unsaved(fingerprint: Fingerprint, names: set[str]) -> Fingerprint:
+    prefixes = tuple(name + step for name in names for step in ".[")
+    paths = frozenset(path for path in fingerprint.attributes if path in names or path.startswith(prefixes))
+    return msgspec.structs.replace(fingerprint, unsaved=paths)
 
 
 def _sum_of(snapshot: dict[str, Any]) -> int:

@@ -13,6 +13,7 @@ _SUM_BYTES = 6
 _MODULUS = 1 << 8 * _SUM_BYTES
 _PATH_LENGTH_MAX = 100
 _PATHS_MAX = 200
+_PATHS_SENT = 300
 
 
 class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
@@ -22,12 +23,31 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
     """A path such as ``accounts[].balance`` -> the checksum of all values there."""
     snapshot: int | None
     """The checksum of the snapshot; None if none could be made."""
+    unsaved: frozenset[str] = frozenset()
+    """The paths that ``restore`` left alone. Those of which both states say so, such as a start time, do not count."""
 
     def changed_path(self, later: "Fingerprint") -> str | None:
         """Where the later state differs. Attributes and fields that only the later one has do not count."""
-        if self.snapshot is not None and self.snapshot == later.snapshot:
+        if self._has_snapshot_of(later):
             return None
-        return next((path for path, total in self.attributes.items() if later.attributes.get(path) != total), None)
+        missing = self.attributes.keys() - later.attributes.keys() - self.unsaved
+        return self.differing_path(later) or min(missing, default=None)
+
+    def differing_path(self, other: "Fingerprint") -> str | None:
+        """Where the states differ, among the attributes and fields that both have."""
+        if self._has_snapshot_of(other):
+            return None
+        compared = (self.attributes.keys() & other.attributes.keys()) - (self.unsaved & other.unsaved)
+        return min((path for path in compared if self.attributes[path] != other.attributes[path]), default=None)
+
+    def abridged(self) -> "Fingerprint":
+        """Only the shortest paths, so that it fits in a message."""
+        paths = sorted(self.attributes, key=lambda path: (len(path), path))[:_PATHS_SENT]
+        attributes = {path: self.attributes[path] for path in paths}
+        return Fingerprint(attributes, self.snapshot, self.unsaved.intersection(paths))
+
+    def _has_snapshot_of(self, other: "Fingerprint") -> bool:
+        return self.snapshot is not None and self.snapshot == other.snapshot
 
 
 def sum_attributes(attributes: Mapping[str, Any], owner: object) -> dict[str, int]:
@@ -51,7 +71,7 @@ def sum_without_order(value: Any) -> int:
     return int.from_bytes(_hash(b",".join(sorted(parts))))
 
 
-def _sum_by_path(name: str, root: Any, seen: set[int]) -> dict[str, int]:
+def _sum_by_path(name: str, root: Any, seen: set[int], is_key: bool = False) -> dict[str, int]:
     """Each value is hashed with its *place*, the keys and indexes that lead to it, and added to its path's sum."""
     sums: Counter[str] = Counter()
     pending = [(name, b"", root)]
@@ -66,15 +86,27 @@ def _sum_by_path(name: str, root: Any, seen: set[int]) -> dict[str, int]:
         if is_mutable(value.__class__):
             seen.add(id(value))
         place = _hash(place)
-        if shape is Shape.OBJECT:
+        if shape is Shape.OBJECT or hasattr(value, "_field_defaults"):
+            sums[path] += int.from_bytes(place)
             has_room = len(path) < _PATH_LENGTH_MAX and len(sums) < _PATHS_MAX  # a tree has a path for each node
-            for field, item in attributes_of(value).items():
+            for field, item in _fields(value, is_key).items():
                 pending.append((f"{path}.{field}" if has_room else path, place + content_of(field), item))
         else:
             sums[path] += int.from_bytes(_hash(b"%b#%d" % (place, len(value))))
             inner = f"{path}[]"[:_PATH_LENGTH_MAX]
             pending += [(inner, place + key, item) for key, item in _entries(value, shape, seen)]
     return {path: total % _MODULUS for path, total in sums.items()}
+
+
+def _fields(record: Any, is_key: bool) -> dict[str, Any]:
+    """A key has one sum for all its fields. Those at their default are left out, so that an upgrade can add one."""
+    is_named_tuple = hasattr(type(record), "_field_defaults")
+    fields: dict[str, Any] = record._asdict() if is_named_tuple else attributes_of(record)
+    if not is_key:
+        return fields
+    declared = getattr(record, "__dataclass_fields__", {})
+    defaults = record._field_defaults if is_named_tuple else {name: field.default for name, field in declared.items()}
+    return {name: item for name, item in fields.items() if name not in defaults or item != defaults[name]}
 
 
 def _entries(container: Any, shape: Shape, seen: set[int]) -> list[tuple[bytes, Any]]:
@@ -88,7 +120,7 @@ def _entries(container: Any, shape: Shape, seen: set[int]) -> list[tuple[bytes, 
 def _key_content(key: Any, seen: set[int]) -> bytes:
     if shape_of(key.__class__) is Shape.VALUE:
         return content_of(key)
-    return b"%d" % sum(_sum_by_path("", key, seen).values())
+    return b"%d" % sum(_sum_by_path("", key, seen, is_key=True).values())
 
 
 def _hash(data: bytes) -> bytes:

@@ -3,7 +3,7 @@
 Rules
 * A node that answers clients records a slot's results **before the answers leave**. Others do so within a heartbeat.
 * A slot that is executed again must give the recorded results, and the recorded state.
-* Results on which the replicas disagreed are no history, so repaired code need not repeat them.
+* Results and states on which the replicas disagreed are no history, so repaired code need not repeat them.
 """
 
 from collections.abc import Callable
@@ -11,17 +11,19 @@ from contextlib import suppress
 
 from paxos_impl.agent import Context
 from paxos_impl.library.calls import CALL
-from paxos_impl.library.comparing import ComparingLearner, name_operations
+from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
 from paxos_impl.library.stores import StateMachineError
 from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
-from paxos_impl.messages import Value
+from paxos_impl.messages import Reply, Value
 from paxos_impl.process.safety.code import HistoryDiffers, program_of
 from paxos_impl.process.safety.fingerprints import Fingerprint
 from paxos_impl.process.safety.history import Forecast, History, Owner, Results, State, identify
+from paxos_impl.process.safety.peer_states import PeerStates
 from paxos_impl.process.safety.slices import SlicingApplier
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
 from paxos_impl.process.safety.versions import COMPARE_STATES, PLEASE_COMPARE_STATES, VersionedState
 from paxos_impl.sessions import StateMachine
+from paxos_impl.state_machine import has_typed_commands
 from paxos_impl.tally import QuorumTest, Tally
 
 PARTING_BYTES_MAX = 4 << 20
@@ -86,6 +88,10 @@ class LibraryLearner(ComparingLearner):
             found.append(f"runs changed code, and waits for {self.name_of(self.awaited_leader)} to check it")
         return found
 
+    def is_confirmed(self, slot: int) -> bool:
+        """Whether this node, which has copied the log up to this slot, has built the same state as the members."""
+        return True
+
     def finish_slot(self) -> None:
         """Call this before reading the whole state, which is only valid between two slots."""
 
@@ -99,18 +105,29 @@ class CheckingLearner(LibraryLearner):
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
         self.snapshots.on_fingerprint = self.record_state
+        self.peers = PeerStates(context, self.learners, self.on_other_state)
+        self.handlers[Reply] = self.on_state_report
         self._uses: dict[str, int] = {}
         self._familiar = {""}
         """The operations whose first uses have been examined."""
         self._expected_state: State | None = None
         self._recovered_slot: int | None = None
+        self._newly_recorded: set[int] = set()
+        """The replayed slots whose state no earlier incarnation had recorded."""
         self._may_compare_states = False
         self._outvoted_ns: int | None = None
+        self.on_timer("other_state", self.stop_if_state_is_outvoted)
         self.on_timer("apply", self.on_pause_over)
         self.on_timer("examine", self.examine_when_rested)
 
     def snapshot_fault(self) -> str:
         return self.snapshots.fault
+
+    def problems(self) -> list[str]:
+        return super().problems() + [self.describe_other_state(peer) for peer in self.peers.differing_members()]
+
+    def is_confirmed(self, slot: int) -> bool:
+        return self.machine.level == 0 or self.peers.is_confirmed(slot)  # the first release reports no states
 
     # -- applying -----------------------------------------------------------------------------------------------------
 
@@ -155,7 +172,7 @@ class CheckingLearner(LibraryLearner):
             self.record_owner()
             self.snapshots.take_snapshot()  # so that later code need not execute the commands before it
         if not self.chosen.recovering:
-            self.examine_if_due(value)
+            self.examine_if_due(value, self.snapshots.is_due_after(slot))
         return True
 
     def execute_silently(self, value: Value) -> None:
@@ -176,9 +193,8 @@ class CheckingLearner(LibraryLearner):
 
     # -- recording ----------------------------------------------------------------------------------------------------
 
-    def examine_if_due(self, value: Value) -> None:
+    def examine_if_due(self, value: Value, is_due: bool) -> None:
         snapshots = self.snapshots
-        is_due = self.context.now_ns >= snapshots.rested_ns
         for command in value:
             if command.key not in self._familiar:
                 is_due |= self.count_use(command.key) and snapshots.is_quick
@@ -198,12 +214,15 @@ class CheckingLearner(LibraryLearner):
     def examine_when_rested(self) -> None:
         """The last commands before a pause are examined too, as soon as the budget allows."""
         if not self.applier.unfinished:
-            self.examine_if_due(())
+            self.examine_if_due((), self.context.now_ns >= self.snapshots.rested_ns)
         if self.snapshots.examined_slot < self.applier.applied:
             self.set_timer("examine", max(self.config.heartbeat_ns, self.snapshots.rested_ns - self.context.now_ns))
 
     def record_state(self, slot: int, fingerprint: Fingerprint) -> None:
+        if self._recovered_slot in (None, slot) and slot not in self.history.states:
+            self._newly_recorded.add(slot)
         self.history.add_state(State(slot, self.code.version, fingerprint))
+        self.peers.add_own(slot, fingerprint)
 
     def on_comparison_due(self) -> None:
         self.history.flush()
@@ -218,7 +237,7 @@ class CheckingLearner(LibraryLearner):
         self.snapshots.cancel()
         if not is_clean or self._recovered_slot is None:
             return
-        if self.is_outvoted():
+        if self.is_outvoted() or self.is_state_outvoted():
             self.forget_disputed()
             return
         self.history.flush()
@@ -271,6 +290,7 @@ class CheckingLearner(LibraryLearner):
             self.replay_log(checkpoint, records)
         self._recovered_slot = self.applier.applied
         self._may_compare_states = self.applier.applied > 0
+        self.set_timer("states", 0)
         self.awaited_leader = self.leader_of_unchecked_votes()
         if self.awaited_leader is not None:
             self.trace("awaits_leader", None, 0, None, (self.name_of(self.awaited_leader), self.code.digest))
@@ -294,16 +314,28 @@ class CheckingLearner(LibraryLearner):
             raise self.refusal(f"gives other results for {name_operations([value])} in slot {recorded.slot}")
 
     def check_state(self, recorded: State) -> None:
-        path = recorded.fingerprint.changed_path(self.snapshots.examiner.fingerprint())
+        examiner = self.snapshots.examiner
+        path = recorded.fingerprint.changed_path(examiner.fingerprint())
+        if path is not None and (examined := examiner.examine().fingerprint):  # this also knows what is not state
+            path = recorded.fingerprint.changed_path(examined)
         if path is not None:
             raise self.refusal(f"has another value in {path} after slot {recorded.slot}")
 
     def refusal(self, what: str) -> HistoryDiffers:
+        owner = self.history.owner
+        if owner is not None and owner.digest == self.code.digest:
+            advice = (
+                "Its source is unchanged, so a command depends on the time, random numbers or the order of a set, "
+                "or on a module or setting that has changed. Correct that first"
+            )
+        else:
+            advice = (
+                "Its source has changed. To upgrade, start the earlier code, stop it cleanly while it is idle, "
+                "and give the new code a higher code_version"
+            )
         return HistoryDiffers(
-            f"{self.code.name} {what} than when the commands were acknowledged, so it has changed or is not "
-            "deterministic. To upgrade, start the earlier code, stop it cleanly while it is idle, and give the new "
-            f"code a higher code_version. To change history instead, start with --accept-replay {self.code.digest} "
-            f'or Settings(accept_replay="{self.code.digest}")'
+            f"{self.code.name} {what} than when the commands were acknowledged. {advice}. To change history, "
+            f'start with --accept-replay {self.code.digest} or Settings(accept_replay="{self.code.digest}")'
         )
 
     # -- disagreeing --------------------------------------------------------------------------------------------------
@@ -321,9 +353,54 @@ class CheckingLearner(LibraryLearner):
         self.forget_disputed()
         return True
 
+    def on_state_report(self, source: int, message: Reply) -> None:
+        self.peers.on_report(source, message)
+        self.snapshots.set_upgrading(self.peers.has_other_code())
+        if self.peers.differences:
+            self.check_state_soon()
+
+    def on_other_state(self, peer: int) -> None:
+        self.trace("states_differ", None, 0, None, self.describe_other_state(peer))
+        self.check_state_soon()
+
+    def check_state_soon(self) -> None:
+        """The delay lets this node's reports reach its peers before it stops."""
+        if "other_state" not in self.context.timers:
+            self.set_timer("other_state", 2 * self.config.heartbeat_ns)
+
+    def describe_other_state(self, peer: int) -> str:
+        slot, path = self.peers.differences[peer]
+        first_slot = min(slot, self.peers.agreed_slot.get(peer, 0) + 1)
+        slots = self.describe_slots(first_slot, slot)
+        return f"has another value in {self.code.name}.{path} than {self.name_of(peer)}, which arose {slots}"
+
+    def is_state_outvoted(self) -> bool:
+        """The first release ran an ``apply`` that stores the time, so such a class never stops a whole cluster."""
+        if has_typed_commands(type(self.machine.store.machine)):
+            return self.peers.cannot_be_in_majority()
+        return self.peers.has_majority_against()
+
+    def stop_if_state_is_outvoted(self) -> None:
+        if not self.is_state_outvoted() or self.is_outvoted():  # differing results name the cause more exactly
+            return
+        self.forget_disputed()
+        if self.peers.has_other_code():
+            advice = "It runs other code: start it with the code of the others, or change behaviour by cluster_version"
+        else:
+            advice = "Make sure that no command uses the time, random numbers or the order of a set, and start it again"
+        raise ResultsDiffer(
+            f"{self.name_of(self.node)} {self.describe_other_state(self.peers.differing_members()[0])}. {advice}. "
+            "If it stops again, empty its directory and let it rejoin; if all nodes do, restore a backup of one of them"
+        )
+
     def forget_disputed(self) -> None:
-        agreed_slot = min(self.agreed_slot.get(peer, 0) for peer in self.differences)
-        self.forget_history_after(max(agreed_slot, self._recovered_slot or 0))
+        agreed_slots = [self.agreed_slot.get(peer, 0) for peer in self.differences]
+        agreed_slots += [self.peers.agreed_slot.get(peer, 0) for peer in self.peers.differences]
+        last_slot = max(min(agreed_slots), self._recovered_slot or 0)
+        for slot in self._newly_recorded:
+            if slot > min(agreed_slots):
+                self.history.states.pop(slot, None)
+        self.forget_history_after(last_slot)
 
     def forget_history_after(self, slot: int) -> None:
         self.history.forget_after(slot)

@@ -16,11 +16,13 @@ from paxos_impl.library.stores import StateMachineError
 from paxos_impl.log import Checkpoint, Log, StorageFault
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
+from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.safety.code import HistoryDiffers, Program
 from paxos_impl.process.safety.forked import Forked
 from paxos_impl.process.safety.history import identify
 from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
 from paxos_impl.process.safety.versions import UPGRADE
+from paxos_impl.process.safety.watchdog import watching_commands
 from paxos_impl.sessions import APPLIED, StateImage
 
 
@@ -63,10 +65,15 @@ def check_directory(parts: Parts, config: Config, directory: Path, others: Itera
             return str(error).encode(errors="backslashreplace")
         return b""
 
+    def find_problem_watched() -> bytes:
+        with watching_commands(Monitor(config.names[config.node]).trace):
+            return find_problem()
+
     if cast("Program", parts.store).code.is_built_in:
         problem = find_problem()
     else:
-        with closing(Forked(find_problem)) as process:  # the user's commands must not run in the caller's process
+        # The user's commands must not run in the caller's process.
+        with closing(Forked(find_problem_watched)) as process:
             problem = process.wait()
     if problem:
         raise SetupError(f"cannot continue {directory}, which is unchanged: {problem.decode()}")

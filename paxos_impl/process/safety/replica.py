@@ -2,6 +2,7 @@
 
 Rules
 * A node without a faithful snapshot **rejoins** with its log instead.
+* A node that rejoins with other code than the members votes only once it has shown **the same state** as one of them.
 * A killed follower does not know the results of its last votes. If its code has changed since, it **does not campaign**
   until it hears a leader. Otherwise the followers could outvote the one node that knows that the code changes history.
 """
@@ -47,6 +48,12 @@ class LibraryReplica(Replica):
 
     def may_close_sessions(self) -> bool:
         return self.learner.machine.level > 0
+
+    def rejoin(self) -> None:
+        marker = self.context.marker
+        slot = self.members().first_slot_of(self.node, marker.since) if marker else None
+        if slot is not None and self.learner.is_confirmed(slot - self.config.window):  # the slot of the decree
+            super().rejoin()
 
     def knows_all_before(self, slot: int) -> bool:
         if super().knows_all_before(slot):

@@ -3,6 +3,7 @@
 Rules
 * Every snapshot is examined whole. If it is not faithful, the node keeps its log and goes on serving.
 * The state is also examined **between snapshots**, so that a mistake shows at once. These examinations have a budget.
+* Replicas prefer the same **round slots** for them, so that they can compare their states (``peer_states.py``).
 * A **large state** is examined in a forked process, so that the node keeps answering.
 """
 
@@ -25,6 +26,8 @@ SMALL_STATE_BYTES = 1 << 15
 QUICK_NS = 20_000_000
 REST_FACTOR = 300
 """An examination uses up the budget of this many times its duration."""
+UPGRADE_REST_FACTOR = 30
+"""The same while members run different code, when states are most likely to differ."""
 BURST_NS = 20_000_000 * REST_FACTOR
 """Unused budget is saved, for up to 20 ms of examinations."""
 PATIENCE_NS = 3600 * 10**9
@@ -54,6 +57,10 @@ class CheckedSnapshots(Snapshots):
         self.is_quick = True
         """Whether the state was small when it was last examined."""
         self.size_bytes = 0
+        self._rest_factor = REST_FACTOR
+        self._cost_ns = 0
+        self._passed_ns: dict[int, int] = {}
+        """A power of two -> when the last odd multiple of it was applied."""
         self._logged_when_examined = 0
         self._running: _Running | None = None
         self._reported_ns: int | None = None
@@ -84,6 +91,29 @@ class CheckedSnapshots(Snapshots):
     def digest_if_small(self) -> None:
         """Only the harness reads this digest, and computing it would call the user's ``snapshot``."""
 
+    def is_due_after(self, slot: int) -> bool:
+        """Call this once for each slot.
+
+        A slot is due if equally round ones are rare enough for the budget. The roundest are thus due on every replica,
+        however their speeds differ. What is left of the budget goes to any slot.
+        """
+        now_ns = self.context.now_ns
+        roundness = slot & -slot
+        previous_ns = self._passed_ns.get(roundness)
+        self._passed_ns[roundness] = now_ns
+        if now_ns >= self.rested_ns:
+            return True
+        rest_ns = self._cost_ns * self._rest_factor
+        is_rare = previous_ns is None or now_ns - previous_ns >= 4 * rest_ns
+        return is_rare and self.rested_ns - now_ns <= 3 * rest_ns
+
+    def set_upgrading(self, is_upgrading: bool) -> None:
+        factor = UPGRADE_REST_FACTOR if is_upgrading else REST_FACTOR
+        if factor < self._rest_factor:
+            self.rested_ns = min(self.rested_ns, self.context.now_ns)
+            self.set_timer("examine", 0)
+        self._rest_factor = factor
+
     def examine(self, image: bytes | None = None) -> None:
         """Examine the current state, and adopt ``image`` as its snapshot if it is faithful."""
         if self._running is not None:
@@ -92,7 +122,7 @@ class CheckedSnapshots(Snapshots):
         grown_bytes = 0 if image else self.logged_bytes() - self._logged_when_examined
         self._logged_when_examined = self.logged_bytes()
         is_small = self.size_bytes <= SMALL_STATE_BYTES and grown_bytes <= 16 * SMALL_STATE_BYTES
-        if is_small and self.is_quick and not self._shares_state:
+        if is_small and self.is_quick and not self._shares_state and not self.examiner.variables.changed():
             self._conclude(slot, image, *self._timed_examination())
             return
         try:
@@ -127,6 +157,7 @@ class CheckedSnapshots(Snapshots):
             findings, took_ns = msgspec.msgpack.decode(answer, type=tuple[Findings, int])
             self._conclude(running.slot, running.image, findings, took_ns)
             self._charge(QUICK_NS)  # for the fork
+            self._cost_ns += QUICK_NS
         elif self.context.now_ns - running.began_ns > PATIENCE_NS:
             self._give_up(running.slot, "the checking process hangs")
         else:
@@ -138,9 +169,10 @@ class CheckedSnapshots(Snapshots):
         self.trace("checkpoint_failed", None, slot, None, f"it could not be checked: {reason}")
 
     def _charge(self, took_ns: int) -> None:
-        self.rested_ns = max(self.rested_ns, self.context.now_ns - BURST_NS) + took_ns * REST_FACTOR
+        self.rested_ns = max(self.rested_ns, self.context.now_ns - BURST_NS) + took_ns * self._rest_factor
 
     def _conclude(self, slot: int, image: bytes | None, findings: Findings, took_ns: int) -> None:
+        self._cost_ns = took_ns
         if image is None or findings.fault:
             self._charge(took_ns)
         self.size_bytes = findings.size_bytes or self.size_bytes

@@ -190,3 +190,9 @@ def test_agents_exit_when_their_parent_is_killed(tmp_path):
         assert len(psutil.Process(parent.pid).children()) == 8
         parent.kill()
         assert parent.communicate(timeout=PATIENCE_S)[0] == b""  # the pipe ends when the last of them has exited
+
+
+def test_directory_of_one_node_is_not_taken_for_an_empty_cluster(tmp_path):
+    Cluster(Journal, 1, tmp_path).close()
+    with pytest.raises(SetupError, match="single node r0"):
+        Cluster(Journal, 1, tmp_path / "r0")

@@ -1,0 +1,141 @@
+"""PeerStates: replicas compare the fingerprints of their states, because many commands return nothing.
+
+Rules
+* Only attributes that **both nodes have** are compared, so an upgrade can add some.
+* A node that does not vote yet only listens, so newcomers with other code cannot outvote the members.
+* A report travels as a ``Reply``, which nodes of the first release ignore.
+"""
+
+from collections.abc import Callable, Collection
+
+import msgspec
+
+from paxos_impl.agent import Component, Context
+from paxos_impl.messages import Reply
+from paxos_impl.process.safety.code import program_of
+from paxos_impl.process.safety.fingerprints import Fingerprint
+
+STATE_REPORT = "state-report"
+SLOTS_KEPT = 64
+
+
+class _Report(msgspec.Struct, frozen=True, array_like=True):
+    digest: str
+    """The sender's ``Code.digest``."""
+    votes: bool
+    slot: int
+    fingerprint: Fingerprint | None
+    asks: bool
+    """The sender wants the receiver's report of this slot."""
+
+
+class PeerStates(Component):
+    def __init__(
+        self, context: Context, members: Callable[[], Collection[int]], on_difference: Callable[[int], None]
+    ) -> None:
+        super().__init__(context)
+        self.agreed_slot: dict[int, int] = {}
+        self.differences: dict[int, tuple[int, str]] = {}
+        """Peer -> the first slot after which its state differed, and the path of the value."""
+        self._members = members
+        self._on_difference = on_difference
+        self._digest = program_of(context).code.digest
+        self._own: dict[int, Fingerprint] = {}
+        self._theirs: dict[int, dict[int, Fingerprint]] = {}
+        self._last_report: dict[int, _Report] = {}
+        self._compared_slot: dict[int, int] = {}
+        self.on_timer("states", self.ask_peers)
+
+    def add_own(self, slot: int, fingerprint: Fingerprint) -> None:
+        _remember(self._own, slot, fingerprint.abridged())
+        for peer in self._peers():
+            self._compare(peer, slot)
+            self._report(peer, slot, asks=self._compared_slot.get(peer, 0) < slot)
+        self.set_timer("states", self.config.election_timeout_ns)
+
+    def ask_peers(self) -> None:
+        """Reports can be lost, so repeat the latest until every peer has been compared."""
+        slot = max(self._own, default=0)
+        for peer in self._peers():
+            if self.context.forgot or self._compared_slot.get(peer, 0) < slot:
+                self._report(peer, slot, asks=True)
+                self.set_timer("states", self.config.election_timeout_ns)
+
+    def on_report(self, source: int, message: Reply) -> None:
+        if message.status != STATE_REPORT or source not in self._peers():
+            return
+        try:
+            report = msgspec.msgpack.decode(message.result, type=_Report)
+        except (msgspec.DecodeError, TypeError):
+            return
+        if not report.votes or self._last_report.get(source, report).digest != report.digest:
+            self._forget(source)
+        self._last_report[source] = report
+        if report.votes and report.fingerprint is not None:
+            _remember(self._theirs.setdefault(source, {}), report.slot, report.fingerprint)
+            self._compare(source, report.slot)
+        if report.asks:
+            self._report(source, report.slot, asks=False)
+
+    def has_other_code(self) -> bool:
+        return any(report.digest != self._digest for report in self._last_reports())
+
+    def is_confirmed(self, slot: int) -> bool:
+        """Whether a voting member runs the same code, or has had the same state since this slot."""
+        if any(report.votes and report.digest == self._digest for report in self._last_reports()):
+            return True
+        return any(agreed >= slot and peer not in self.differences for peer, agreed in self.agreed_slot.items())
+
+    def differing_members(self) -> list[int]:
+        return [peer for peer in self._peers() if peer in self.differences]
+
+    def cannot_be_in_majority(self) -> bool:
+        members = len(self._members())
+        return members - len(self.differing_members()) <= members // 2
+
+    def has_majority_against(self) -> bool:
+        """Whether a majority has shared one state that this node did not have."""
+        peers = self.differing_members()
+        for slot, own in self._own.items():
+            reported = [self._theirs[peer][slot] for peer in peers if slot in self._theirs[peer]]
+            others = [other for other in reported if own.differing_path(other)]
+            for candidate in others:
+                supporters = [other for other in others if not candidate.differing_path(other)]
+                if len(supporters) > len(self._members()) // 2:
+                    return True
+        return False
+
+    def _peers(self) -> list[int]:
+        return sorted(member for member in self._members() if member != self.node)
+
+    def _last_reports(self) -> list[_Report]:
+        return [self._last_report[peer] for peer in self._peers() if peer in self._last_report]
+
+    def _report(self, peer: int, slot: int, asks: bool) -> None:
+        report = _Report(self._digest, not self.context.forgot, slot, self._own.get(slot), asks)
+        self.send(peer, Reply(0, 0, STATE_REPORT, msgspec.msgpack.encode(report), self.node))
+
+    def _forget(self, peer: int) -> None:
+        """The peer has rebuilt its state."""
+        self._theirs.pop(peer, None)
+        self._compared_slot.pop(peer, None)
+        self.differences.pop(peer, None)
+
+    def _compare(self, peer: int, slot: int) -> None:
+        theirs = self._theirs.get(peer, {}).get(slot)
+        if theirs is None or slot not in self._own or slot < self._compared_slot.get(peer, 0):
+            return
+        self._compared_slot[peer] = slot
+        path = self._own[slot].differing_path(theirs)
+        if path is None:
+            self.agreed_slot[peer] = slot
+            self.differences.pop(peer, None)
+        elif peer not in self.differences:
+            self.differences[peer] = (slot, path)
+            self._on_difference(peer)
+
+
+def _remember(by_slot: dict[int, Fingerprint], slot: int, fingerprint: Fingerprint) -> None:
+    by_slot[slot] = fingerprint
+    if len(by_slot) > SLOTS_KEPT:
+        del by_slot[min(by_slot)]

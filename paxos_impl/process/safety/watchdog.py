@@ -1,0 +1,66 @@
+"""Names a command that does not end. It cannot be aborted, because replicas would abort it at different points.
+
+A thread looks at the node's stack twice a second, so commands pay nothing for it.
+"""
+
+import reprlib
+import signal
+import sys
+import threading
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from types import FrameType
+
+from paxos_impl.agent import Trace
+from paxos_impl.library.stores import CallStore, TypedStore
+from paxos_impl.library.values import unpack
+
+INTERVAL_S = 0.5
+PATIENCE_INTERVALS = 3
+_EXECUTING = (CallStore.execute.__code__, TypedStore.execute.__code__)
+
+
+@contextmanager
+def watching_commands(trace: Trace) -> Iterator[None]:
+    """Watch the commands that this thread executes."""
+    stop = threading.Event()
+    thread = threading.Thread(target=_watch, args=(threading.get_ident(), stop, trace), name="watchdog", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+
+
+def _watch(thread: int, stop: threading.Event, trace: Trace) -> None:
+    signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGINT, signal.SIGALRM))
+    previous = None
+    intervals = 0
+    while not stop.wait(INTERVAL_S):
+        frames = _frames_of_command(thread)
+        current = frames[0] if frames else None
+        intervals = intervals + 1 if current is previous else 0
+        previous = current
+        if frames and intervals == PATIENCE_INTERVALS:
+            trace("command_hangs", None, 0, None, _describe(frames))
+
+
+def _frames_of_command(thread: int) -> list[FrameType]:
+    """The store's frame and those that it has called. Empty between commands."""
+    frames = []
+    for frame, _ in traceback.walk_stack(sys._current_frames().get(thread, sys._getframe())):
+        frames.append(frame)
+        if frame.f_code in _EXECUTING:
+            return frames[::-1]
+    return []
+
+
+def _describe(frames: list[FrameType]) -> str:
+    command = frames[0].f_locals["command"]
+    text = repr(command.key)
+    with suppress(Exception):
+        text += f" with the arguments {reprlib.repr(unpack(command.value))}"
+    method = frames[:2][-1]
+    return f"{text}, at {Path(method.f_code.co_filename).name}:{method.f_lineno}"
