@@ -38,7 +38,7 @@ class PaxosServer(System):
     log_events: ClassVar[dict[str, str]] = {
         "elected": "is now the leader",
         "snapshot": "took a snapshot",
-        "installed": "installed a peer's",
+        "installed": "installed a",
     }
     bug_line = "ResultsDiffer|ProtocolViolation|HistoryDiffers|DirectoryRefused"
     checkers = (snapshots_keep_the_state,)

@@ -104,7 +104,8 @@ class ComparingLearner(Learner):
 
     def describe_slots(self, first: int, last: int) -> str:
         operations = name_operations(value for slot, _, value in self.recent if first <= slot <= last)
-        return f"in slots {first} to {last}, whose operations were {operations}"
+        slots = f"slot {last}" if first == last else f"slots {first} to {last}"
+        return f"in {slots}, whose operations were {operations}"
 
     def describe_differences(self) -> str:
         others = " and ".join(self.name_of(peer) for peer in sorted(self.differences))

@@ -81,8 +81,9 @@ class PeerStates(Component):
         return any(report.digest != self._digest for report in self._last_reports())
 
     def is_confirmed(self, slot: int) -> bool:
-        """Whether a voting member runs the same code, or has had the same state since this slot."""
-        if any(report.votes and report.digest == self._digest for report in self._last_reports()):
+        """Whether the voting members run the same code, or one has had the same state since this slot."""
+        digests = {report.digest for report in self._last_reports() if report.votes}
+        if digests == {self._digest} and not self.has_majority_against():
             return True
         return any(agreed >= slot and peer not in self.differences for peer, agreed in self.agreed_slot.items())
 

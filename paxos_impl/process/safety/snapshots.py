@@ -69,7 +69,7 @@ class CheckedSnapshots(Snapshots):
         self._shares_state = any(
             isinstance(value, dict | list | set) and getattr(store.machine, name) is value
             for name, value in members
-            if not name.startswith("__")
+            if not name.startswith("__") and not self.examiner.variables.watches(name)
         )
         self.on_timer("examination", self._poll)
 

@@ -41,6 +41,9 @@ class OuterVariables:
             del self._variables[name]
         self._first_values = _copies({name: variable.read() for name, variable in self._variables.items()})
 
+    def watches(self, name: str) -> bool:
+        return name in self._variables
+
     def changed(self) -> list[str]:
         return [name for name in self._variables if self._sum(name) != self._first_sums[name]]
 

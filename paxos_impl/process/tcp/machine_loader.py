@@ -8,6 +8,7 @@ from pathlib import Path
 from types import ModuleType
 
 from paxos_impl.errors import SetupError
+from paxos_impl.library.failures import is_from_signal
 from paxos_impl.state_machine import StateMachine
 
 
@@ -19,6 +20,8 @@ def load_machine(name: str) -> Callable[[], StateMachine]:
     try:
         module = _import_file(Path(source).absolute()) if source.endswith(".py") else importlib.import_module(source)
     except (Exception, SystemExit) as error:
+        if is_from_signal(error):
+            raise
         raise SetupError(f"cannot load {source}: {type(error).__name__}: {error}") from error
     machine = getattr(module, class_name, None)
     if not callable(machine):

@@ -44,7 +44,7 @@ _PROGRESS_LINES = {
     "step_down": "is no longer a leader or candidate: {extra}",
     "members": "knows that the members from slot {slot} on are the nodes {extra}",
     "snapshot": "took a snapshot of slot {slot}",
-    "installed": "installed a peer's snapshot of slot {slot}",
+    "installed": "installed a snapshot of slot {slot}",
 }
 
 
