@@ -46,11 +46,12 @@ class Annotation:
         self.is_vague = bool(custom) or any(isinstance(part, types.AnyType) for part in parts)
         """Some part has no stated type, so only plain values come back from there."""
         self.records = [part.cls for part in parts if isinstance(part, _RECORDS)]
-        self._exact = hint if hint in _EXACT else None
+        self.exact = hint if hint in _EXACT else None
+        """Decoded values of this type need no conversion."""
 
     def convert(self, decoded: Any) -> Any:
         """Raises ValueError if the value does not fit."""
-        if type(decoded) is self._exact:
+        if type(decoded) is self.exact:
             return decoded
         try:
             value = msgspec.convert(decoded, self.hint, builtin_types=(bytes, bytearray))

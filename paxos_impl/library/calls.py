@@ -19,7 +19,7 @@ from paxos_impl.library.values import unpack
 from paxos_impl.messages import OK, Command
 from paxos_impl.proposing.reads import IN_LOG, Reads, WaitingRead
 from paxos_impl.proposing.requests import Requests
-from paxos_impl.sessions import CLOSE
+from paxos_impl.sessions import APPLIED, CLOSE, Outcome, StateMachine
 
 CALL = "call"
 OPERATION_LENGTH_MAX = 256
@@ -85,6 +85,21 @@ class CallReads(Reads):
             self.requests.enqueue(read.command)
         else:
             self.requests.reply(read.command, OK, result)
+
+
+class CallSessions(StateMachine):
+    """Takes a short path for the usual command, a new call. That pays for the library's other checks."""
+
+    def execute(self, slot: int, place: int, command: Command) -> Outcome:
+        sessions = self.sessions
+        client = command.client
+        session = sessions.get(client)
+        if command.f != CALL or session is None or session.id != command.session or command.seq <= session.seq:
+            return super().execute(slot, place, command)
+        result = session.result = self.store.execute(command)
+        session.seq = command.seq
+        sessions[client] = sessions.pop(client)  # now the most recently used
+        return Outcome(APPLIED, OK, result)
 
 
 class CallApplier(Applier):

@@ -35,6 +35,7 @@ class Method:
         self._signature = inspect.Signature(parameters)
         self._annotations = {one.name: self._annotation_of(one, hints) for one in parameters}
         self._is_positional = all(one.kind <= one.POSITIONAL_OR_KEYWORD for one in parameters)
+        self._exact_types = [annotation.exact for annotation in self._annotations.values()]
         self._vague = [name for name, annotation in self._annotations.items() if annotation.is_vague]
         self.result = Annotation(hints.get("return", Any), f"the result of {self.name}")
 
@@ -53,6 +54,8 @@ class Method:
         if type(args) is dict:
             args, kwargs = args["args"], args["kwargs"]
         elif self._is_positional and len(args) == len(self._annotations):
+            if [*map(type, args)] == self._exact_types:
+                return args, kwargs
             return list(map(Annotation.convert, self._annotations.values(), args)), kwargs
         bound = self._bind(args, kwargs)
         for name, value in bound.arguments.items():

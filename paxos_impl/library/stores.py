@@ -19,6 +19,7 @@ from paxos_impl.messages import Command
 from paxos_impl.state_machine import StateMachine, check_declarations, has_typed_commands, has_typed_state
 
 _STATE_KEY = "state"
+_PLAIN_RESULTS = frozenset({str, bytes, bool, float})
 _NONE = encode(None)
 _decode_arguments = msgspec.msgpack.Decoder(list).decode
 
@@ -62,7 +63,9 @@ class CallStore:
 
     def _returned(self, command: Command, value: Any) -> list[Any]:
         try:
-            encoded = self._encode_result(command, value)
+            kind = type(value)
+            is_plain = kind in _PLAIN_RESULTS or (kind is int and value.bit_length() < 64)
+            encoded = encode(value) if is_plain else self._encode_result(command, value)
         except BaseException as error:
             if is_from_signal(error):
                 raise

@@ -9,6 +9,7 @@ not execute old commands. Other code ignores it.
 
 import struct
 import zlib
+from binascii import hexlify
 from collections.abc import Iterator
 from contextlib import suppress
 
@@ -169,7 +170,11 @@ class History:
 
 def _lines(entries: list[Entry]) -> bytes:
     """Each line begins with its line break, which also ends a torn line before it."""
-    return b"".join([b"\n%08x %b" % (zlib.crc32(content), content) for content in map(_encode, entries)])
+    lines = []
+    for entry in entries:
+        content = _encode(entry)
+        lines.append(b"\n%b %b" % (hexlify(zlib.crc32(content).to_bytes(4)), content))  # much faster than %08x
+    return b"".join(lines)
 
 
 def _frame(content: bytes) -> bytes:

@@ -26,12 +26,14 @@ class SlicingApplier(CallApplier):
             self.begin_slice()
         outcomes = self.unfinished
         self.is_changing = True
-        for place in range(len(outcomes), len(value)):
-            if may_pause and monotonic_ns() > self._pause_at_ns:
+        execute = self.machine.execute
+        pause_at_ns = self._pause_at_ns
+        remaining = value[len(outcomes) :] if outcomes else value
+        for command in remaining:
+            if may_pause and monotonic_ns() > pause_at_ns:
                 self.is_changing = False
                 return False
-            command = value[place]
-            outcome = self.machine.execute(slot, place, command)
+            outcome = execute(slot, len(outcomes), command)
             outcomes.append(outcome)
             if answers_clients:
                 self.answer(command, outcome)

@@ -18,12 +18,13 @@ import msgspec
 
 from paxos_impl.agent import Context
 from paxos_impl.decrees import CHECKSUM, CHECKSUMS
+from paxos_impl.library.calls import CallSessions
 from paxos_impl.messages import Command, StateChecksum
 from paxos_impl.process.safety.code import Code, program_of
 from paxos_impl.promises import PromiseBook
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.leadership import LEADING
-from paxos_impl.sessions import StateImage, StateMachine, StateWithMembers
+from paxos_impl.sessions import StateImage, StateWithMembers
 
 LEVEL = 1
 UPGRADE = "upgrade"
@@ -40,7 +41,7 @@ class _VersionedImage(StateWithMembers, array_like=True):
 _decode = msgspec.msgpack.Decoder(_VersionedImage).decode
 
 
-class VersionedState(StateMachine):
+class VersionedState(CallSessions):
     store: Any
     code: Code
     """This node's code. The learner sets it."""
