@@ -9,6 +9,7 @@ import pytest
 
 from paxos_impl import StateMachine
 from paxos_impl.library.comparing import ResultsDiffer
+from paxos_impl.process.safety.peer_states import PeerStates
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
 from tests.paxos_impl.process.safety.nodes import FAILED, SECOND_NS, Nodes, Till, edited
 
@@ -117,6 +118,16 @@ def test_changed_code_never_votes_after_rejoining(machine):
     nodes.run(edited(machine, EDITION=3), 2)
     assert not reasons_for_stopping(nodes)
     assert nodes.events("rejoined")
+
+
+@pytest.mark.parametrize(("code", "votes"), [(Purse, True), (doubling(Purse), False)])
+def test_only_other_code_waits_for_a_slow_comparison_before_it_votes(monkeypatch, code, votes):
+    monkeypatch.setattr(PeerStates, "add_own", lambda *_: None)
+    nodes = Nodes(Purse)
+    nodes.call("tip", 5)
+    nodes.lose_disk(2)
+    nodes.run(code, 2)
+    assert bool(nodes.events("rejoined")) == votes
 
 
 def shop(is_extended):
