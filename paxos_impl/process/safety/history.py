@@ -159,6 +159,11 @@ class History:
         slot, version = _PARTING_HEAD.unpack_from(content)
         return content[_PARTING_HEAD.size :] if slot > after_slot and version < before_version else None
 
+    def discard_parting(self, version: int) -> None:
+        """Empty a parting snapshot that this version does not start from, because its replay may give another state."""
+        if PARTING_NAME in self.files.names() and self.read_parting(0, version) is None:
+            self._replace(PARTING_NAME, b"")
+
     def _replace(self, name: str, data: bytes) -> None:
         temporary = f"{name}.tmp"
         self.files.create(temporary)

@@ -60,6 +60,8 @@ class LibraryLearner(ComparingLearner):
     def recover(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
         self.read_history()
         try:
+            if self.program.may_change_history:
+                self.history.discard_parting(self.code.version)
             self.history.rewrite(checkpoint.slot)
         except OSError as error:
             raise StorageFault(f"cannot write the history: {error}; free space or repair the disk") from error

@@ -118,6 +118,19 @@ def test_refusal_can_be_overruled_only_for_the_code_that_it_names():
     assert nodes.call("add") == 10
 
 
+def test_overruled_state_does_not_return_with_the_next_version():
+    nodes = Nodes(Till)
+    nodes.call("tip", 5)
+    nodes.pass_time(SECOND_NS)
+    nodes.stop(*ALL)
+    with pytest.raises(HistoryDiffers) as refusal:
+        nodes.run(Doubling, 0)
+    nodes.run(Doubling, *ALL, accept_replay=re.search(r"--accept-replay (\w+)", str(refusal.value))[1])
+    nodes.kill(*ALL)
+    nodes.run(edited(Doubling, code_version=2), *ALL)
+    assert nodes.call("add") == 10
+
+
 def test_stopped_upgrade_does_not_execute_old_commands():
     nodes = Nodes(Till)
     nodes.stop(2)
