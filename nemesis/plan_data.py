@@ -260,7 +260,7 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     kinds: tuple[str, ...] = ()
     """Only these kinds, and each of them at least once.
 
-    Empty: all that the backend offers, except `corrupt` and `wipe`.
+    Empty: all that the backend offers, except `corrupt`, and `wipe` unless the system has `replace`.
     """
     scenarios: int = 1
     """The run is extended until this many episodes (generated fault scenarios) have finished."""

@@ -12,7 +12,7 @@ from harness.runs.record.search_files import Step, read_search, read_sites
 from nemesis.disk_risks import RISKS, risk_of
 from nemesis.sites import CODE, FILE
 from nemesis.storm.effects import never_seen, settings_found
-from nemesis.storm.memory import FRESH, PLAYED, STEADY, Memory
+from nemesis.storm.memory import FRESH, STEADY, Memory
 from reports.wording import count
 
 MAX_COLUMNS = 9
@@ -81,6 +81,8 @@ class SearchSummary:
     """The thresholds and limits that the search has measured."""
     never_seen: tuple[str, ...] = ()
     """The effects that it has tried to cause in vain."""
+    avoided: tuple[tuple[str, int], ...] = ()
+    """Each feature that runs have left out because of a finding, with the number of those runs."""
 
     @property
     def struck(self) -> int:
@@ -99,6 +101,9 @@ class SearchSummary:
             parts.append(f"; the last quarter of the runs added {', '.join(added)}")
         elif self.curves:
             parts.append("; the last quarter of the runs added nothing")
+        if self.avoided:
+            omissions = ", ".join(f"{feature} in {count(runs, 'run')}" for feature, runs in self.avoided)
+            parts.append(f"; to get past its findings, it left out {omissions}")
         return "".join(parts)
 
 
@@ -111,7 +116,7 @@ def reached(directory: Path) -> SearchSummary | None:
     progress = search.progress if search else []
     columns, rows = _table(memory)
     lines = {site for site in memory.all_sites() if site.startswith(CODE)}
-    chosen = {key.removeprefix(PLAYED): count for key, count in memory.tried.items() if key.startswith(PLAYED)}
+    chosen = {name: tally.played for name, tally in memory.scenarios.items() if tally.played}
     return SearchSummary(
         episodes=memory.episodes,
         columns=columns,
@@ -126,6 +131,7 @@ def reached(directory: Path) -> SearchSummary | None:
         risks=_risks(memory),
         parts=_parts(memory),
         settings=tuple(settings_found(memory)),
+        avoided=tuple(Counter(memory.runs_without).most_common()),
         never_seen=tuple(never_seen(memory)),
     )
 

@@ -10,21 +10,21 @@ SOURCE = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tests/bl
 
 
 def _without_stimuli(*names: str) -> dict[str, str]:
-    return {"storm/stimuli.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
+    return {"storm/catalogue.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
 
 
-def _without_early_sweep(name: str) -> dict[str, str]:
-    return {"storm/early_sweeps.py": f"del EARLY_SWEEPS[{name!r}]"}
+def _without_sweeps(*names: str) -> dict[str, str]:
+    return {"storm/selection.py": "\n".join(f"del SWEEPS[{name!r}]" for name in names)}
 
 
 ABLATIONS = {
-    "file-sweep": {"storm/sweeps.py": "def file_sweep(scene, stimuli): return None"},
-    "line-sweep": {"storm/sweeps.py": "def line_sweep(scene): return None"},
-    "race-sweep": {"storm/sweeps.py": "def race_sweep(scene, stimuli): return None"},
-    "barrier-sweep": _without_early_sweep("barrier sweep"),
-    "append-sweep": _without_early_sweep("append sweep"),
-    "send-sweep": _without_early_sweep("send sweep"),
-    "action-sweep": _without_early_sweep("action sweep"),
+    "file-sweep": _without_sweeps("file sweep"),
+    "line-sweep": _without_sweeps("line sweep"),
+    "race-sweep": _without_sweeps("race sweep"),
+    "barrier-sweep": _without_sweeps("barrier sweep"),
+    "append-sweep": _without_sweeps("append sweep"),
+    "send-sweep": _without_sweeps("send sweep"),
+    "action-sweep": _without_sweeps("action sweep"),
     "broken-connections": {"storm/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
     "writes-in-doubt": _without_stimuli("writes in doubt", "busy shutdown"),
     "memory-tests": _without_stimuli(
@@ -36,12 +36,16 @@ ABLATIONS = {
         "hung start",
         "lost quorum",
     ),
-    "transfer-sweep": {"storm/transfer_sweep.py": "def due_test(scene): return ''"},
+    "transfer-sweep": {
+        "storm/selection.py": "SWEEPS = {name: SWEEPS[name] for name in SWEEPS if name in declared_in(sweeps)}"
+    },
+    "joins": _without_stimuli("replaced member"),
+    "swarm": {"storm/features.py": "def omitted_features(memory, draw): return []"},
     "pairs": _without_stimuli("eventful absence", "needed disk fails"),
     "comeback": _without_stimuli("comeback"),
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
     "traps": {"storm/traps.py": "def with_traps(episode, scene): return episode"},
-    "endurance": _without_stimuli("minority away", "growing lag", "large batch", "huge batch"),
+    "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
     "state-changes": _without_stimuli(
         "lost tail",
         "tail behind a snapshot",

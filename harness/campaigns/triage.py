@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.campaigns.blame import Blame
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.shrink_budget import ShrinkBudget
 from harness.campaigns.shrink_job import ShrinkJob, Shrunk
@@ -55,6 +56,7 @@ class Triage:
         self._budget = budget
         self._inherited: set[Group[FailedTask]] = set()
         self._has_met_known = False
+        self._blame = Blame()
         self._avoid_known_causes()
 
     @property
@@ -103,6 +105,9 @@ class Triage:
         for member in self._members(run, plan, attempt):
             if self.grouping.explanation(member) in counted:  # a run counts once for each finding
                 continue
+            if not counted:
+                self._blame.add(member.failure.symptom, member.before, plan)
+                self._memory.blame(self._blame.failures_by_feature())
             group = self.grouping.add(member)
             counted.append(group)
             self._has_met_known |= bool(group.finding.resembles)

@@ -51,7 +51,9 @@ class FaultPhase:
                 return
             finished = self._finished_episodes(so_far, was_active)
             if finished is not None and self._has_violation(finished):
-                self._shortened_plan = replace(finished, duration_ns=backend.now_ns())
+                # A search has its result, and the final restart would cost as much as several episodes.
+                final_cut = finished.final_power_cut and self.original_plan.storm is None
+                self._shortened_plan = replace(finished, duration_ns=backend.now_ns(), final_power_cut=final_cut)
                 return
             backend.watch(scheduler.watched_kinds)
             self.served.update(self._active_faults(), backend.client_totals(), backend.now_ns())

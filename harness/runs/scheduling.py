@@ -13,10 +13,10 @@ from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
 from harness.runs.record.search_files import SITES, write_json
 from harness.systems.declared import quorums_of
-from harness.systems.hooks import undoing_actions
+from harness.systems.hooks import has_hook, undoing_actions
 from harness.systems.incarnation import process_names
 from harness.systems.resolve import system_of
-from harness.systems.system import Cluster, System, defines_leader
+from harness.systems.system import Cluster, System, defines_leader, replaces_nodes
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.children import CHILD, ChildHost, is_child
@@ -159,6 +159,8 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         corruptions=tuple(sorted(system.corruptions)),
         outage_limit_ns=max(plan.settle_ns, int(system.failover_s * SECOND)),
         quorums=tuple((len(nodes), size) for nodes, size in quorums_of(system, cluster)),
+        replaces_nodes=replaces_nodes(system) and system.test_first_boot,
+        prepares_nodes=has_hook(system, "prepare"),
         max_value_bytes=system.max_value_bytes,
         child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
     )

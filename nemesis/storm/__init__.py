@@ -9,12 +9,11 @@ tables of parts, which know each other only by their traits (``parts``):
 * ``follow_ups``: what turns the damage into a visible failure, such as making the cluster depend on the struck node.
 
 A part is a function that reads a ``scene`` and writes faults to its own ``script``, so it can be called without a run.
-``selection`` avoids episodes that repeat a finding, ``scheduler`` orders the episodes of a run, and ``player`` runs
-one. ``memory`` holds what the campaign has seen and tried, and ``tuning`` the constants.
+
+Whatever the search can choose to play is a ``scenario``: a stimulus from the ``catalogue``, or one of the ``sweeps`` and
+``transfers``, which aim at untested sites. ``selection`` has the one rule that chooses, ``features`` what a run leaves
+out. ``scheduler`` drives a run, ``player`` one episode, and ``memory`` holds what the campaign has seen and tried.
 
 The search adapts to the program. ``effects`` checks what a stimulus has achieved, ``ladders`` lengthens it until that
 is enough, ``sizes`` and ``fitting`` find the system's limits, and ``traps`` keeps faults armed at its rare steps.
-``transfer_sweep`` tests those of a state transfer one fault kind at a time.
-
-Measure every change with ``python -m benchmarks.search compare``. A mechanism without a measured benefit goes.
 """

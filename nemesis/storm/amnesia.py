@@ -11,13 +11,22 @@ from nemesis.draws import between
 from nemesis.storm import tuning
 from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit, Opening
 from nemesis.storm.parameters import Parameters
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, Script
-from nemesis.storm.tuning import FLASH, SHORT, SHORT_HEAD_START
+from nemesis.storm.tuning import FLASH, MINOR, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
 from nemesis.triggers import ordinal
 
 _LOST: Parameters = {"unsynced": "lost"}
 
 
+@scenario(
+    "forgotten vote",
+    needs_all=("power", "partition"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    requires=Trait.ELECTIONS_VISIBLE,
+)
 def forgotten_vote(script: Script) -> Opening:
     """The voters of a new leader lose power. The old leader has missed that election, and asks them for the same term.
 
@@ -32,6 +41,14 @@ def forgotten_vote(script: Script) -> Opening:
     return script.opening(subject=LEADER, grace_ns=0)
 
 
+@scenario(
+    "forgotten term",
+    weight=MINOR,
+    needs_all=("power", "partition", "pause"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    requires=Trait.ELECTIONS_VISIBLE,
+)
 def forgotten_term(script: Script) -> Opening:
     """The voters of a new leader lose power. The old leader has slept through that election, and sends them writes."""
     scene, dice = script.scene, script.dice

@@ -10,13 +10,15 @@ from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
 from nemesis.storm.effects import transfer_announcements
 from nemesis.storm.episode import TRAP, Opening
-from nemesis.storm.kinds import SEVER
+from nemesis.storm.kinds import SEVER, WITHHOLD
 from nemesis.storm.parameters import Parameters
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import Script
 from nemesis.storm.sizes import value_bytes
-from nemesis.storm.tuning import NORMAL, SHORT
+from nemesis.storm.tuning import HIGH_COST, MAJOR, MINOR, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER
 
 
+@scenario("broken connections", weight=MINOR, needs=(SEVER,), min_nodes=PAIR, traits=COMPLETE, after=("large batch",))
 def broken_connections(script: Script) -> Opening:
     """Every node takes writes, and loses connections that carry them or their answers."""
     scene, dice = script.scene, script.dice
@@ -33,6 +35,27 @@ def broken_connections(script: Script) -> Opening:
             after_bytes = 1 + dice.within(size or min(tuning.SEVERED_BYTES))
             script.add(SEVER, node, length_ns - at_ns, at_ns=at_ns, params={"after_bytes": after_bytes})
     return script.opening(grace_ns=0)
+
+
+@scenario(
+    "dead connections",
+    needs=(WITHHOLD,),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    cost=HIGH_COST,
+    model="Open vSwitch 14b2b0aad",
+)
+def dead_connections(script: Script) -> Opening:
+    """The open connections to one node go silent, as behind a proxy that hangs, while new ones work.
+
+    That lasts long enough for the warning ``outage/lasting``, unless the program notices it and connects again.
+    """
+    dice = script.dice
+    node = script.scene.take_turns("silenced", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+    length_ns = tuning.DEAD_CONNECTION_NS + dice.patience_ns
+    script.add(WITHHOLD, node, length_ns, params={"window_ns": dice.failover_ns // 2})
+    script.surge("all", length_ns, params={"clients": 2, "per_second": 1})
+    return script.opening(subject=node, grace_ns=0)
 
 
 def sever_transfer(script: Script, transfer: Opening) -> None:
@@ -57,7 +80,7 @@ def _sever(script: Script, transfer: Opening, length_ns: int, least_bytes: int, 
 def lose_sender(script: Script, transfer: Opening) -> None:
     """The leader crashes amid the transfer. Its successor sends another snapshot to a node that has a part of the first."""
     dice = script.dice
-    sending, receiving = transfer_announcements(script.scene.knowledge)
+    sending, receiving = transfer_announcements(script.scene.knowledge, script.scene.stimulus)
     begun = [*sending, *receiving][0]
     # The connection breaks first, because a sender that awaits no acknowledgements would be done at once.
     kind = script.scene.kind("power") or "kill"

@@ -16,9 +16,21 @@ from nemesis.storm.effects import completion, success_rate
 from nemesis.storm.episode import TRIGGER_NODE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import WITHHOLD
 from nemesis.storm.parameters import Parameters
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import INTRICATE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, MUTE, Script, group
-from nemesis.storm.tuning import BEYOND_FAILOVER, BRIEF, DOMINANT, HEAD_START, LONG_HEAD_START, MINOR, USUALLY
+from nemesis.storm.tuning import (
+    BEYOND_FAILOVER,
+    BRIEF,
+    DOMINANT,
+    HEAD_START,
+    LONG_HEAD_START,
+    MAJOR,
+    MINOR,
+    SMALLEST_CLUSTER,
+    USUALLY,
+)
 from nemesis.triggers import ordinal
 
 _QUICK = "quick"
@@ -27,6 +39,14 @@ _FIRST_CONNECTION = {"window_ns": 1}
 """The leader needs its other connections to win an election."""
 
 
+@scenario(
+    "comeback",
+    weight=MAJOR,
+    needs=("partition",),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=(Trait.PRECISE, *INTRICATE),
+    requires=Trait.ELECTIONS_VISIBLE,
+)
 def comeback(script: Script) -> Opening:
     """The leader leaves entries that it cannot commit. With five nodes, they can be on an ally too and still be lost.
     With three, that takes a rival that has led before, so the leader is usually replaced twice."""

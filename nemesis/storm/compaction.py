@@ -24,6 +24,12 @@ def compacting_action(scene: Scene) -> str:
     return next((action for action in actions if changes_own_files(scene, action)), "")
 
 
+def rewriting_actions(scene: Scene) -> list[str]:
+    """The cheap actions that replace files of their node, and need no undo."""
+    lasting = {*scene.offer.undoes, *scene.offer.undoes.values()}
+    return [action for action in scene.cheap_actions() if action not in lasting and changes_own_files(scene, action)]
+
+
 def changes_own_files(scene: Scene, action: str) -> bool:
     """Whether the action has made the node that it was run on create, replace or remove a file."""
     sites = scene.knowledge.sites_in(f"{ACTION} {action}")

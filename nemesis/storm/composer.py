@@ -5,45 +5,31 @@ A *sweep* instead starts from an untested site, and dictates the stimulus and th
 influence each other only through their *traits* (``parts.py``).
 """
 
-import math
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
 from msgspec.structs import replace as replace_fields
 
-from nemesis.storm.agenda import due_survey, is_climbing, next_on_agenda, predictable, prerequisite
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
-from nemesis.storm.compaction import compacting_action, snapshot_steps
-from nemesis.storm.dice import clamp
-from nemesis.storm.early_sweeps import EARLY_SWEEPS
-from nemesis.storm.effects import SERVICE, completion, failed_tries, success_rate
-from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
 from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
-from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import EFFECTIVE, LINES_KNOWN, TRANSFER
+from nemesis.storm.memory import EFFECTIVE
 from nemesis.storm.parts import Part, Trait, class_of
-from nemesis.storm.races import has_threads
+from nemesis.storm.scenario import Stimulus
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
-from nemesis.storm.stimuli import Stimulus, stimuli_for
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
-from nemesis.storm.sweeps import Sweep, file_sweep, line_sweep, overdue_old_messages, race_sweep
-from nemesis.storm.transfer_sweep import due_test, traits_of, with_test
 from nemesis.storm.tuning import (
     BRIEF,
     FAR_MORE,
-    LESS,
     MAJOR,
     MORE,
     NORMAL,
     OVERDUE_EPISODES,
     RARELY,
     SHARPNESS,
-    SOMETIMES,
-    TRIES,
 )
 
 CHOSEN_KIND = "strike: "
@@ -51,41 +37,20 @@ CHOSEN_KIND = "strike: "
 AnyPart = TypeVar("AnyPart", bound=Part[Any])
 
 
-def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode:
-    """``only`` restricts the stimulus."""
-    scene = scene.having(*_system_traits(scene))
-    knowledge = scene.knowledge
-    stimuli = only or stimuli_for(scene)
-    # A sweep, if one is due, chooses the stimulus and the strike itself.
-    weights = {name: weight * _worth(knowledge, name) for name, weight in scene.weights(stimuli).items()}
-    possible = {name: stimuli[name] for name in weights}
-    name, sweep = ("", None) if only else _due(scene, possible)
-    if name:
-        scene = scene.having(Trait.ON_AGENDA)
-    if sweep:
-        name = sweep.stimulus
-    else:
-        # An early stimulus is only taken ahead of its turn, so it counts as a choice.
-        name = knowledge.choose("free choice of stimulus", {name: NORMAL} if name else weights, scene.dice.draw)
-        name = prerequisite(scene, name, possible) or name
-    stimulus = stimuli[name]
-    scene = replace(scene, stimulus=name).having(*stimulus.traits)
+def compose(stimulus: Stimulus, scene: Scene) -> Episode:
+    """The stimulus with any other parts. It is played alone until its sites and its length are known."""
     if Trait.SELF_CONTAINED in stimulus.traits:
-        return _stimulus_alone(scene, stimulus)
-    if name == TRANSFER and not sweep and (test := due_test(scene)):
-        scene = scene.having(*traits_of(test))
-        return with_test(_stimulus_alone(scene, stimulus), scene, test)
-    if name not in knowledge.known.observed or (not sweep and is_climbing(scene, name)):
-        return _stimulus_alone(scene.having(Trait.UNDISTURBED), stimulus)
-    if scene.traits.issuperset((Trait.ON_AGENDA, Trait.INTRICATE)):
-        return _stimulus_alone(scene, stimulus)
-    return _full_episode(Outline(scene), stimulus, sweep)
+        return alone(stimulus, scene)
+    is_climbing = stimulus.ladder and scene.has("surge") and stimulus.ladder.is_climbing(scene.knowledge)
+    if stimulus.name not in scene.knowledge.known.observed or is_climbing:
+        return alone(stimulus, scene.having(Trait.UNDISTURBED))
+    if Trait.PLAIN in scene.traits and Trait.INTRICATE in stimulus.traits:
+        return alone(stimulus, scene)
+    return with_strike(stimulus, scene, STRIKES)
 
 
-def _worth(knowledge: Knowledge, stimulus: str) -> float:
-    """Stimuli are used less if they are expensive, or mostly stop short of their last step."""
-    reliability = clamp(success_rate(knowledge, completion(stimulus)) / SOMETIMES, LESS, NORMAL)
-    return reliability / math.sqrt(knowledge.cost(stimulus))
+def scene_of(stimulus: Stimulus, scene: Scene) -> Scene:
+    return replace(scene, stimulus=stimulus.name).having(*stimulus.traits)
 
 
 def single(scene: Scene, kind: str, window_ns: int) -> Episode:
@@ -136,44 +101,9 @@ class Outline:
         return weight
 
 
-def _due(scene: Scene, stimuli: Mapping[str, Stimulus]) -> tuple[str, Sweep | None]:
-    """Return the agenda's next entry or "", and a due sweep or None. Both take precedence over a free choice."""
-    if survey := due_survey(scene, stimuli):
-        return survey, None
-    simple = predictable(stimuli)
-    name = next_on_agenda(scene, stimuli)
-    if name in EARLY_SWEEPS:
-        return name, EARLY_SWEEPS[name].begin(scene, simple)
-    if name:
-        return name, None
-    return "", (
-        overdue_old_messages(scene, simple)
-        or race_sweep(scene, simple)
-        or line_sweep(scene)
-        or file_sweep(scene, simple)
-    )
-
-
-def _system_traits(scene: Scene) -> list[Trait]:
-    holds = {
-        Trait.NO_SURGES: not scene.has("surge"),
-        Trait.COMPACTS_ON_REQUEST: bool(compacting_action(scene)),
-        Trait.KNOWS_SNAPSHOTS: bool(snapshot_steps(scene)),
-        Trait.REMOVES_MEMBERS: bool(scene.offer.removals()),
-        Trait.THREADS: has_threads(scene.knowledge),
-        Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
-        Trait.SHRUNK: scene.cluster.has_shrunk_too_far,
-        Trait.NO_FAILOVER: not scene.offer.failover_ns,
-        Trait.FAILOVER_UNSEEN: not scene.knowledge.failover_ns,
-        Trait.ELECTIONS_VISIBLE: bool(scene.election_events()) or scene.fails_over,
-        Trait.SPARE_NODES: tolerated_outages(scene) > 0 and failed_tries(scene.knowledge, SERVICE) < TRIES,
-    }
-    return [trait for trait in holds if holds[trait]]
-
-
-def _stimulus_alone(scene: Scene, stimulus: Stimulus) -> Episode:
+def alone(stimulus: Stimulus, scene: Scene) -> Episode:
     """Other faults would hide some of its sites, or its effect."""
-    scene = scene.having(Trait.UNSTRUCK)
+    scene = scene_of(stimulus, scene).having(Trait.UNSTRUCK)
     script = Script(scene, STIMULUS)
     opening = stimulus.build(script)
     name = scene.stimulus
@@ -188,14 +118,17 @@ def _stimulus_alone(scene: Scene, stimulus: Stimulus) -> Episode:
     )
 
 
-def _full_episode(outline: Outline, stimulus: Stimulus, sweep: Sweep | None) -> Episode:
-    """First choose all parts, and then build them, so that each can react to the traits of the others."""
-    strikes: Mapping[str, Strike] = {sweep.name: sweep.strike} if sweep else STRIKES
+def with_strike(stimulus: Stimulus, scene: Scene, strikes: Mapping[str, Strike], then: Trait | None = None) -> Episode:
+    """``then``: a trait that the follow-up must have.
+
+    All parts are chosen before any is built, so that each can react to the traits of the others.
+    """
+    outline = Outline(scene_of(stimulus, scene))
     strike = outline.choose("strike", strikes)
     kind, follow_up = "", None
     if Trait.UNSTRUCK not in strike.traits:
         kind = outline.choose_kind(strike.needs)
-        wanted = (sweep and sweep.follow_up_trait) or _first_follow_up_trait(outline.scene, kind)
+        wanted = then or _first_follow_up_trait(outline.scene, kind)
         follow_ups = {name: part for name, part in FOLLOW_UPS.items() if not wanted or wanted in part.traits}
         follow_up = outline.choose(f"follow-up that {wanted}" if wanted else "follow-up", follow_ups)
     backgrounds = _choose_backgrounds(outline)
@@ -251,7 +184,7 @@ def _with_probe(episode: Episode, scene: Scene) -> Episode:
 
 def _choose_backgrounds(outline: Outline) -> list[Background]:
     backgrounds = [outline.choose("background", BACKGROUNDS)]
-    if Trait.ON_AGENDA in outline.scene.traits:
+    if Trait.PLAIN in outline.scene.traits:
         return backgrounds
     if outline.scene.dice.chance(RARELY) and Trait.SOLE_WITNESS not in outline.scene.traits:
         backgrounds.append(outline.choose("second background", BACKGROUNDS))

@@ -13,7 +13,7 @@ from nemesis.storm import tuning
 from nemesis.storm.episode import Attempt
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import LADDERS, PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.memory import NODE_RESTART, PLAYED, STEADY, SUBJECT, TRANSFER, Memory, aftermath
+from nemesis.storm.memory import NODE_RESTART, STEADY, SUBJECT, Memory, aftermath
 from nemesis.storm.sizes import largest_value, smallest_refused_value
 from nemesis.triggers import SAID
 
@@ -22,6 +22,7 @@ Visitors = Mapping[str, Collection[int]]
 
 NEW_LEADER = "a new leader"
 PROMOTED = "the election of a chosen node"
+REPLACED = "a successful replace()"
 SERVICE = "writes while a minority is away"
 STATE_WORDS = re.compile(r"snap|checkpoint|compact|state transfer|full ?(re)?sync|install", re.IGNORECASE)
 _COPYING = re.compile(r"install|receiv|\bsen[dt]|transfer|download|fetch|full ?(re)?sync", re.IGNORECASE)
@@ -65,9 +66,9 @@ def announces_transfer(knowledge: Knowledge, site: str) -> bool:
     )
 
 
-def transfer_announcements(knowledge: Knowledge) -> tuple[list[str], list[str]]:
+def transfer_announcements(knowledge: Knowledge, stimulus: str) -> tuple[list[str], list[str]]:
     """The log lines that announce a transfer: those of its sender, and those of its receiver."""
-    sites = knowledge.sites_in(TRANSFER)
+    sites = knowledge.sites_in(stimulus)
     lines = [site for site in sites if announces_transfer(knowledge, site)]
     receiving = [line for line in lines if SUBJECT in sites[line]]
     return [line for line in lines if line not in receiving], receiving
@@ -81,31 +82,20 @@ def _replaces_state(knowledge: Knowledge, site: str) -> bool:
     return site not in knowledge.sites_in(recovery) or knowledge.reliability(recovery, site) < tuning.SOMETIMES
 
 
-def note_effect(knowledge: Knowledge, effect: str, *, worked: bool) -> None:
-    """For an effect without a ladder, because its fault waits for it."""
-    knowledge.note(f"tried for {effect}")
-    if worked:
-        knowledge.note(f"led to {effect}")
-
-
 def completion(stimulus: str, variant: str = "") -> str:
     """The effect that every stimulus is meant to have: each of its triggers fires, and each disk error hits a call."""
     effect = f'the last step of "{stimulus}"'
     return f"{effect}, {variant}" if variant else effect
 
 
-def failures(knowledge: Knowledge, effect: str) -> int:
-    return knowledge.count(f"tried for {effect}") - knowledge.count(f"led to {effect}")
-
-
 def success_rate(knowledge: Knowledge, effect: str) -> float:
     """An estimate that starts at 1, and never reaches 0."""
-    return (1 + knowledge.count(f"led to {effect}")) / (1 + knowledge.count(f"tried for {effect}"))
+    return (1 + knowledge.effect(effect).effects) / (1 + knowledge.effect(effect).tries)
 
 
 def failed_tries(knowledge: Knowledge, effect: str) -> int:
     """How often the effect was tried for, if it has never appeared; otherwise 0."""
-    return 0 if knowledge.count(f"led to {effect}") else knowledge.count(f"tried for {effect}")
+    return 0 if knowledge.effect(effect).effects else knowledge.effect(effect).tries
 
 
 def never_seen(memory: Memory) -> list[str]:
@@ -117,14 +107,14 @@ def never_seen(memory: Memory) -> list[str]:
         by_accident = ladder is STATE_TRANSFER and any(announces_transfer(knowledge, site) for site in memory.reached)
         if tried and not ladder.all_successes(knowledge) and not by_accident:
             missing.append(f"{ladder.effect} (after up to {human_ns(tried[-1])} of writes)")
-    for effect in (NEW_LEADER, PROMOTED, SERVICE):
+    for effect in (NEW_LEADER, PROMOTED, REPLACED, SERVICE):
         tries = failed_tries(knowledge, effect)
         if tries:
             missing.append(f"{effect} ({tries} {'try' if tries == 1 else 'tries'})")
-    for stimulus in (key.removeprefix(PLAYED) for key in memory.tried if key.startswith(PLAYED)):
-        tries = failed_tries(knowledge, completion(stimulus))
-        if tries > 1:  # a single try may fail by chance, and is repeated
-            missing.append(f"{completion(stimulus)} ({tries} tries)")
+    for name, tally in memory.scenarios.items():
+        tries = failed_tries(knowledge, completion(name)) if tally.effects else tally.played
+        if tries > 1:  # a single try may fail by chance
+            missing.append(f"{completion(name)} ({tries} tries)")
     return missing
 
 

@@ -12,20 +12,25 @@ from nemesis.plan import SECOND
 from nemesis.storm import sizes, tuning
 from nemesis.storm.episode import Opening
 from nemesis.storm.kinds import CRASHES
-from nemesis.storm.memory import PLAYED
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, INTRICATE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
 from nemesis.storm.tuning import (
     BRIEF,
     CENTRAL,
     EVENLY,
+    HIGH_COST,
+    LEASE,
     MAJOR,
     MINOR,
+    NEVER,
     NORMAL,
+    PAIR,
     SMALLEST_CLUSTER,
     USUALLY,
+    VERY_HIGH_COST,
 )
 from nemesis.triggers import SERVED
 
@@ -53,9 +58,21 @@ def tolerated_outages(scene: Scene) -> int:
 
 def _hold_factor(scene: Scene) -> int:
     """Each episode doubles the length of the one before, until the series begins again."""
-    return 1 << scene.knowledge.count(PLAYED + scene.stimulus) % tuning.HOLD_DOUBLINGS
+    return 1 << scene.knowledge.tally(scene.stimulus).played % tuning.HOLD_DOUBLINGS
 
 
+@scenario(
+    "minority away",
+    weight=MAJOR,
+    needs=("partition", "pause", "kill"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=(Trait.REBUILDS_STATE, *COMPLETE),
+    affinity={Trait.NO_SURGES: NEVER},
+    requires=Trait.SPARE_NODES,
+    after=("large batch",),
+    cost=VERY_HIGH_COST,
+    model="CockroachDB 1073",
+)
 def minority_away(script: Script) -> Opening:
     """A minority stays away for long, under load, and the others must keep serving.
 
@@ -67,7 +84,7 @@ def minority_away(script: Script) -> Opening:
     hold_ns = min(factor * shortest_ns, max(shortest_ns, scene.offer.outage_limit_ns))
     kinds = {kind: weight for kind, weight in _OUTAGE_WEIGHTS.items() if scene.has(kind)}
     # A short campaign can afford only one such episode, so the first is the usual case.
-    is_first = not scene.knowledge.count(PLAYED + scene.stimulus)
+    is_first = not scene.knowledge.tally(scene.stimulus).played
     kind = max(kinds, key=kinds.__getitem__) if is_first else scene.choose("outage", kinds)
     absent = script.cluster.minority[: tolerated_outages(scene)]
     roles = {"followers": MAJOR, "leader": NORMAL}
@@ -91,6 +108,9 @@ def minority_away(script: Script) -> Opening:
     return Opening(subject=absent[0], window_ns=0, grace_ns=0)
 
 
+@scenario(
+    "growing lag", weight=MAJOR, needs=("delay",), min_nodes=PAIR, traits=INTRICATE, cost=HIGH_COST, model="TiKV 7995"
+)
 def growing_lag(script: Script) -> Opening:
     """One node's messages or syncs take twice as long at each stage, until they outlast a failover.
 
@@ -114,6 +134,7 @@ def growing_lag(script: Script) -> Opening:
     return script.opening(subject=node, window_ns=at_ns)
 
 
+@scenario("large batch", needs=("surge",), traits=INTRICATE)
 def large_batch(script: Script) -> Opening:
     """Many writes with large values arrive at once. Usually a follower misses them, and gets them all on its return."""
     scene, dice = script.scene, script.dice
@@ -124,25 +145,27 @@ def large_batch(script: Script) -> Opening:
         return script.opening()
 
     writes = int(scene.choose("batch", tuning.BATCH_WRITES))
-    return _batch(script, writes, dice.log_uniform(*tuning.BATCH_BYTES), is_missed=dice.chance(USUALLY))
-
-
-def huge_batch(script: Script) -> Opening:
-    """A follower misses more bytes than most programs allow in one message, in too few writes for a snapshot."""
-    return _batch(script, tuning.HUGE_BATCH_WRITES, tuning.HUGE_BATCH_BYTES, is_missed=True)
-
-
-def _batch(script: Script, writes: int, total_bytes: float, *, is_missed: bool) -> Opening:
-    scene, dice = script.scene, script.dice
-    size = sizes.value_bytes(scene, writes, total_bytes)
+    size = sizes.value_bytes(scene, writes, dice.log_uniform(*tuning.BATCH_BYTES))
     # One group of writes is due in each two thirds of the surge.
     rate = int(1.5 * writes * SECOND / tuning.BURST_NS)
     load: Parameters = {"clients": writes, "together": writes, "per_second": rate, "value_bytes": size}
     script.surge(LEADER, tuning.BURST_NS, params=load)
-    if len(script.cluster.members) < SMALLEST_CLUSTER or not is_missed:
+    if len(script.cluster.members) < SMALLEST_CLUSTER or not dice.chance(USUALLY):
         return script.opening(window_ns=tuning.BURST_NS)
     away_ns = tuning.BURST_NS + 2 * dice.short_ns + dice.time(BRIEF)  # the leader may sync each write by itself
     node = script.cluster.follower
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)  # a connection would keep the messages apart
     script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
     return script.opening(subject=node, strike_ns=away_ns)
+
+
+@scenario("frozen leader", needs=("pause", _SLOW_DISK), min_nodes=SMALLEST_CLUSTER, traits=COMPLETE, model="etcd 15247")
+def frozen_leader(script: Script) -> Opening:
+    """The leader or its disk stands still for several failovers. It resumes with all its timers overdue."""
+    scene, dice = script.scene, script.dice
+    kind = scene.take_turns("frozen", {kind: NORMAL for kind in ("pause", _SLOW_DISK) if scene.has(kind)})
+    length_ns = dice.failover_ns + dice.time(LEASE)
+    script.writes_in_flight()
+    script.add(kind, LEADER, length_ns, params={"delay_ns": length_ns} if kind == _SLOW_DISK else None)
+    script.probe_all(dice.short_ns, at_ns=length_ns - dice.moment_ns)
+    return script.opening(subject=LEADER)

@@ -98,6 +98,8 @@ class Episode(msgspec.Struct, frozen=True):
     """The key under which reached sites are remembered: the stimulus, plus the background if there is one."""
     late_traps: tuple[Fault, ...] = ()
     """Armed just before the first verification."""
+    scenario: str = ""
+    """The scenario that pays for it; empty if the search has not chosen it."""
 
     @property
     def has_strike(self) -> bool:

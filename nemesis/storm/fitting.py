@@ -25,7 +25,7 @@ def fitted(plan: Plan, memory: Memory, *, starts_short: bool) -> Plan:
     if storm.fits_rate and capacity is not None:
         rate = min(plan.workload.rate, capacity * tuning.STEADY_SHARE)
         plan = replace(plan, workload=replace(plan.workload, rate=rate))
-    episodes = max(tuning.FIRST_RUN_EPISODES, memory.episodes)
+    episodes = max(tuning.FIRST_RUN_EPISODES, 2 * memory.episodes)
     if starts_short and episodes < storm.scenarios:
         duration_ns = plan.duration_ns * episodes // storm.scenarios
         storm = replace(storm, scenarios=episodes, spares_slow_starts=not memory.episodes and not storm.kinds)

@@ -5,8 +5,10 @@ A node may then report a failure for a write that takes effect, or send it again
 
 from nemesis.aliases import LEADER
 from nemesis.storm.episode import Opening
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import DEAF, MUTE, Script, group
-from nemesis.storm.tuning import FLASH, IN_FLIGHT_NS, NORMAL, SHORT, SMALLEST_CLUSTER, WAITING_READS
+from nemesis.storm.tuning import FLASH, IN_FLIGHT_NS, NEVER, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
 
 LOSSES = ("kill", "partition", "pause", "power")
 _LOSSES = {
@@ -18,6 +20,13 @@ _LOSSES = {
 }
 
 
+@scenario(
+    "writes in doubt",
+    needs=LOSSES,
+    min_nodes=PAIR,
+    traits=COMPLETE,
+    affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
+)
 def writes_in_doubt(script: Script) -> Opening:
     """The leader is lost.
 
@@ -47,6 +56,7 @@ def _read_before_first_commit(script: Script, election: str) -> None:
     script.surge(followers, dice.moment_ns, on=election, params=WAITING_READS)
 
 
+@scenario("busy shutdown", needs=("terminate",), traits=COMPLETE)
 def busy_shutdown(script: Script) -> Opening:
     """Nodes are asked to stop. That runs code which no crash reaches, and which must deal with the open requests."""
     cluster = script.cluster

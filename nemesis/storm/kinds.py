@@ -5,11 +5,12 @@ INTERLEAVE = "interleave"
 ACTION = "action"
 WITHHOLD = "withhold"
 SEVER = "sever"
+WIPE = "wipe"
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
 """These make a node unavailable to the other nodes."""
 ERRORS = ("io_error", "sync_error", "disk_full")
 DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
-DESTRUCTIVE = ("corrupt", "wipe")
+DESTRUCTIVE = ("corrupt", WIPE)
 """These destroy acknowledged data, which few systems claim to survive."""
 ONLY_ON_REQUEST = frozenset({*DESTRUCTIVE, "upgrade"})

@@ -10,7 +10,7 @@ from nemesis.draws import Draw
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
 from nemesis.storm.kinds import ACTION
-from nemesis.storm.memory import NODE_RESTART, PLAYED, QUIET, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles
+from nemesis.storm.memory import NODE_RESTART, QUIET, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles, Tally
 
 _CAMPAIGN = re.compile(r"candida|campaign|vot(e|ing)|(start|begin).*election", re.IGNORECASE)
 _VICTORY = re.compile(r"lead|primary|master|elected|\bwon\b", re.IGNORECASE)
@@ -50,16 +50,24 @@ class Knowledge:
         self.note(f"{decision}: {chosen}")
         return chosen
 
-    def note_cost(self, stimulus: str, cost: int) -> None:
-        self.note(PLAYED + stimulus)
-        self.note(f"cost: {stimulus}", cost)
+    # Tallies.
 
-    def total_cost(self, stimulus: str) -> int:
-        return self.count(f"cost: {stimulus}")
+    def tally(self, scenario: str) -> Tally:
+        return self.known.scenarios.get(scenario, Tally())
 
-    def cost(self, stimulus: str) -> float:
+    def note_scenario(self, scenario: str, tally: Tally) -> None:
+        self.add(Memory(scenarios={scenario: tally}))
+
+    def cost(self, scenario: str, guess: float = tuning.USUAL_COST) -> float:
         """The average cost of its episodes."""
-        return (self.total_cost(stimulus) + tuning.USUAL_COST) / (self.count(PLAYED + stimulus) + 1)
+        tally = self.tally(scenario)
+        return max(1, tally.cost / tally.played) if tally.played else guess
+
+    def effect(self, effect: str) -> Tally:
+        return self.known.effects.get(effect, Tally())
+
+    def note_effect(self, effect: str, *, worked: bool) -> None:
+        self.add(Memory(effects={effect: Tally(tries=1, effects=int(worked))}))
 
     # Sites.
 

@@ -11,10 +11,6 @@ from nemesis.storm import tuning
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import Attempt
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import FRESH, Totals
-
-WASTED = "cost of attempts without effect"
-"""The key in ``Memory.tried``."""
 
 
 @dataclass(frozen=True)
@@ -26,10 +22,10 @@ class Ladder:
     """How many rungs to climb after the first failure. The strides grow until the effect has appeared."""
 
     def tries(self, knowledge: Knowledge, rung_ns: int) -> int:
-        return knowledge.count(f"tried for {self.effect}: {rung_ns}")
+        return knowledge.effect(f"{self.effect}: {rung_ns}").tries
 
     def successes(self, knowledge: Knowledge, rung_ns: int) -> int:
-        return knowledge.count(f"led to {self.effect}: {rung_ns}")
+        return knowledge.effect(f"{self.effect}: {rung_ns}").effects
 
     def all_successes(self, knowledge: Knowledge) -> int:
         return sum(self.successes(knowledge, rung_ns) for rung_ns in self.rungs_ns)
@@ -37,12 +33,13 @@ class Ladder:
     def tried(self, knowledge: Knowledge) -> list[int]:
         return [rung_ns for rung_ns in self.rungs_ns if self.tries(knowledge, rung_ns)]
 
-    def note(self, knowledge: Knowledge, rung_ns: int, cost: int, *, worked: bool) -> None:
-        knowledge.note(f"tried for {self.effect}: {rung_ns}")
-        if worked:
-            knowledge.note(f"led to {self.effect}: {rung_ns}")
-        elif self.sufficient_ns(knowledge) is None:
-            knowledge.note(WASTED, cost)
+    def note(self, knowledge: Knowledge, rung_ns: int, *, worked: bool) -> None:
+        knowledge.note_effect(f"{self.effect}: {rung_ns}", worked=worked)
+
+    def next_writes(self, knowledge: Knowledge) -> float:
+        """How many writes the next attempt will take; 0 if no rung has had the effect and none is left."""
+        length_ns = self.sufficient_ns(knowledge) or self._higher_ns(knowledge) or 0
+        return length_ns * knowledge.surge_rate / SECOND
 
     def sufficient_ns(self, knowledge: Knowledge) -> int | None:
         """The lowest rung that usually has the effect."""
@@ -52,7 +49,7 @@ class Ladder:
         return None
 
     def is_climbing(self, knowledge: Knowledge) -> bool:
-        """Whether the effect is still missing, and the campaign can afford the next attempt."""
+        """Whether the effect is still missing, and a higher rung is left."""
         return self.sufficient_ns(knowledge) is None and self._higher_ns(knowledge) is not None
 
     def attempt(self, knowledge: Knowledge, dice: Dice, guess_ns: int, *, must_work: bool = False) -> Attempt:
@@ -96,7 +93,7 @@ class Ladder:
         return lower_ns if dice.chance(chance) else sufficient_ns
 
     def _higher_ns(self, knowledge: Knowledge) -> int | None:
-        """The next rung; None at the top, or while failed attempts have had their share of the campaign."""
+        """The next rung; None at the top."""
         tried = self.tried(knowledge)
         if not tried:
             return self.rungs_ns[0]
@@ -104,11 +101,7 @@ class Ladder:
         if not higher:
             return None
         stride = 1 if self.all_successes(knowledge) else min(self.first_stride + len(tried) - 1, tuning.LONGEST_STRIDE)
-        rung_ns = higher[:stride][-1]
-        spent = knowledge.known.parts.get(FRESH, Totals()).cost
-        budget = tuning.CLIMBING_ALLOWANCE + tuning.CLIMBING_SHARE * spent
-        expected_cost = rung_ns * knowledge.surge_rate / SECOND
-        return rung_ns if knowledge.count(WASTED) + expected_cost <= budget else None
+        return higher[:stride][-1]
 
 
 def _rungs_ns(lowest: int, highest: int) -> tuple[int, ...]:

@@ -5,10 +5,12 @@ from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
 from nemesis.storm.episode import Opening
 from nemesis.storm.kinds import WITHHOLD
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import Script, group
-from nemesis.storm.tuning import BEYOND_FAILOVER, FLASH
+from nemesis.storm.tuning import BEYOND_FAILOVER, FLASH, MINOR, PAIR
 
 
+@scenario("late requests", weight=MINOR, needs=(WITHHOLD,), min_nodes=PAIR, traits=COMPLETE)
 def late_requests(script: Script) -> Opening:
     """The requests reach the leader long after their retries, and every node must recognize them as duplicates.
 
@@ -27,6 +29,7 @@ def late_requests(script: Script) -> Opening:
     return script.opening(subject=LEADER)
 
 
+@scenario("late replies", weight=MINOR, needs_all=("kill", "slow_sync", "surge"), min_nodes=PAIR, traits=COMPLETE)
 def late_replies(script: Script) -> Opening:
     """A follower forwards writes, and restarts before its slow peers have committed them. It forwards new requests.
 

@@ -10,15 +10,25 @@ from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
 from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
 from nemesis.storm.follow_ups import depend_on_its_disk
+from nemesis.storm.kinds import ACTION
 from nemesis.storm.ladders import STATE_TRANSFER
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import FLASH, MAJOR, NEVER, NORMAL, SHORT, USUALLY
+from nemesis.storm.tuning import FLASH, MAJOR, MINOR, NEVER, NORMAL, SHORT, SMALLEST_CLUSTER, USUALLY
 from nemesis.triggers import ENDED, FAULT, SERVED
 
 _NEEDED = "needed"
 """The name of the load that lasts while the old leader is needed for the quorum."""
 
 
+@scenario(
+    "lost tail",
+    needs=("partition",),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=(Trait.DEPOSES, *COMPLETE),
+    affinity={Trait.NO_FAILOVER: NEVER},
+)
 def lost_tail(script: Script) -> Opening:
     """The leader is cut off, and takes more writes than will replace them.
 
@@ -37,6 +47,15 @@ def lost_tail(script: Script) -> Opening:
     return _needed_later(script)
 
 
+@scenario(
+    "tail behind a snapshot",
+    weight=MINOR,
+    needs=("partition",),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
+    requires=Trait.COMPACTS_ON_REQUEST,
+)
 def tail_behind_snapshot(script: Script) -> Opening:
     """As in ``lost_tail``, but the other nodes take snapshots, so that one of those may have to replace the tail.
 
@@ -45,7 +64,7 @@ def tail_behind_snapshot(script: Script) -> Opening:
     scene, dice = script.scene, script.dice
     election = scene.election()
     if election is None:
-        return lost_tail(script)
+        return lost_tail.build(script)
     transfer_ns = STATE_TRANSFER.sufficient_ns(scene.knowledge)
     amount = scene.take_turns("writes", {"few": MAJOR, "many": NORMAL if transfer_ns else NEVER})
     if amount == "many" and transfer_ns:
@@ -93,6 +112,15 @@ def _needed_at_once(script: Script, election: str) -> Opening:
     return script.opening(subject=LEADER, grace_ns=0)
 
 
+@scenario(
+    "lost removal",
+    weight=MINOR,
+    needs_all=("partition", ACTION),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=(Trait.LEAVES_WORK, *COMPLETE),
+    affinity={Trait.NO_FAILOVER: NEVER},
+    requires=Trait.REMOVES_MEMBERS,
+)
 def lost_removal(script: Script) -> Opening:
     """The leader is cut off, and is asked to remove a member.
 

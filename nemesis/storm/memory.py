@@ -25,6 +25,7 @@ WITHOUT_FAULTS = (STEADY, SURGE, QUIET)
 ELECTION = "election"
 NODE_RESTART = "restart"
 TRANSFER = "state transfer"
+JOIN = "replaced member"
 BASELINE = STEADY
 """The other contexts leave out the source lines of this one."""
 ELSEWHERE = "other times"
@@ -41,8 +42,6 @@ STALL_AND_CRASH = "stall and crash"
 """``Memory.strikes`` counts a stall at a line under this name if the node then crashes."""
 LINES_KNOWN = "lines known"
 """The key that is added to ``Memory.tried`` once source lines have been observed."""
-PLAYED = "stimulus: "
-"""The prefix of the keys in ``Memory.tried`` that count the episodes of each stimulus."""
 EFFECTIVE = "effective strike: "
 """The prefix of the keys in ``Memory.tried`` that count the strikes of each fault kind that took effect."""
 FRESH = "fresh episodes"
@@ -80,6 +79,21 @@ class Totals(msgspec.Struct, frozen=True):
 
     def plus(self, other: Totals) -> Totals:
         return Totals(self.episodes + other.episodes, self.cost + other.cost, self.gain + other.gain)
+
+
+class Tally(msgspec.Struct, frozen=True, omit_defaults=True):
+    tries: int = 0
+    played: int = 0
+    """The tries of a scenario that ran to their end. Others were avoided, or cut short by the end of a run."""
+    effects: int = 0
+    """The tries that did what they were meant to do."""
+    novel: int = 0
+    """The tries that reached a new site, or struck one with a new kind of fault."""
+    cost: int = 0
+
+    def plus(self, other: Tally) -> Tally:
+        pairs = zip(msgspec.structs.astuple(self), msgspec.structs.astuple(other), strict=True)
+        return Tally(*(own + added for own, added in pairs))
 
 
 class Discovery(msgspec.Struct, frozen=True):
@@ -139,6 +153,11 @@ class Memory(msgspec.Struct, omit_defaults=True):
     """A kind of risky disk state -> the number of its sites in ``reached``."""
     capacities: list[int] = []
     """The latest estimates of the operations per second that the system can serve. Empty unless it was swamped."""
+    scenarios: dict[str, Tally] = {}
+    effects: dict[str, Tally] = {}
+    """By an effect that the search tries to cause, such as a new leader, or a state transfer at one length."""
+    runs_without: dict[str, int] = {}
+    """A feature (``features.py``) -> the runs that have left it out to avoid a finding."""
 
     # ``add`` does not merge the remaining fields. A run reports the first, and its campaign sets the others.
     records: list[EpisodeRecord] = []
@@ -149,11 +168,16 @@ class Memory(msgspec.Struct, omit_defaults=True):
     """A site that no run has reached since a rebuild -> the value of ``episodes`` after which it is forgotten."""
     preferred: list[str] = []
     """The source lines that deserve most of the search, such as those of the functions that a commit has changed."""
+    hazards: dict[str, float] = {}
+    """A feature -> the share of the runs that have ended in a finding which seems to need it."""
 
     def add(self, other: Memory) -> None:
         self.episodes += other.episodes
         _add_counts(self.observed, other.observed)
         _add_counts(self.tried, other.tried)
+        _add_counts(self.runs_without, other.runs_without)
+        _add_tallies(self.scenarios, other.scenarios)
+        _add_tallies(self.effects, other.effects)
         _add_counts(self.election_votes, other.election_votes)
         new_risks = (risk_of(site) for site in other.reached if site not in self.reached)
         _add_counts(self.risks, Counter(filter(None, new_risks)))
@@ -185,6 +209,11 @@ class Memory(msgspec.Struct, omit_defaults=True):
 def _add_counts(counts: dict[str, int], more: Mapping[str, int]) -> None:
     for key, count in more.items():
         counts[key] = counts.get(key, 0) + count
+
+
+def _add_tallies(tallies: dict[str, Tally], more: Mapping[str, Tally]) -> None:
+    for name, tally in more.items():
+        tallies[name] = tally.plus(tallies.get(name, Tally()))
 
 
 def _add_sites(known: dict[str, Roles], more: Mapping[str, Roles]) -> None:

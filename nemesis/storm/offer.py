@@ -39,6 +39,10 @@ class Offer(msgspec.Struct, frozen=True):
     quorums: tuple[tuple[int, int], ...] = ()
     """For each declared quorum: the number of its nodes, and how many of them are needed."""
     max_value_bytes: int = 0
+    replaces_nodes: bool = False
+    """Whether the system says how to replace a member, and claims to survive faults in a first boot."""
+    prepares_nodes: bool = False
+    """Whether other commands run before a new node's program. They need not survive faults."""
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

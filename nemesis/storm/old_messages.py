@@ -59,7 +59,7 @@ def overtaken_snapshot(script: Script, aim: Aim) -> Hit:
     The window is short, because a longer silence would start an election, and the node would ignore the old message.
     """
     dice, subject = script.dice, aim.opening.subject
-    sending, receiving = transfer_announcements(script.scene.knowledge)
+    sending, receiving = transfer_announcements(script.scene.knowledge, script.scene.stimulus)
     fields: dict[str, Any] = {"params": {"window_ns": dice.time(FLASH), "senders": "reset"}}
     length_ns = aim.opening.grace_ns + dice.moment_ns
     if receiving:  # the sender may try again only after a timeout

@@ -8,7 +8,7 @@ from nemesis.sites import CODE
 from nemesis.storm import tuning
 from nemesis.storm.episode import Episode
 from nemesis.storm.kinds import ACTION
-from nemesis.storm.memory import FRESH, Discovery, EpisodeRecord, Memory, Totals
+from nemesis.storm.memory import FRESH, Discovery, EpisodeRecord, Memory, Tally, Totals
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 
@@ -24,6 +24,9 @@ class Outcome:
     struck_node: int | None = None
     struck_sites: list[tuple[str, str]] = field(default_factory=list)
     """The fault kind and the site of each strike that has fired."""
+    has_new_strike: bool = False
+    took_effect: bool = False
+    """Whether its strike has hit, or without one, whether its stimulus has got to its last step."""
     traps_fired: int = 0
     restarts: int = 0
     operations: int = 0
@@ -69,12 +72,14 @@ def record_of(episode: Episode, outcome: Outcome, discoveries: Sequence[Discover
 def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequence[Discovery]) -> None:
     """Credit the episode's parts with its cost and yield."""
     knowledge = scene.knowledge
-    # The actions of these stimuli belong to them, and cost far less than the rest.
-    owns_actions = episode.opening.attempt or Trait.SELF_CONTAINED in episode.traits
-    if episode.stimulus:
+    if episode.scenario:
+        # The actions of these stimuli belong to them, and cost far less than the rest.
+        owns_actions = episode.opening.attempt or Trait.SELF_CONTAINED in episode.traits
         is_own_cost = owns_actions or not _has_added_action(episode)
-        usual_cost = round(knowledge.cost(episode.stimulus))
-        knowledge.note_cost(episode.stimulus, outcome.cost if is_own_cost else usual_cost)
+        cost = outcome.cost if is_own_cost else round(knowledge.cost(episode.scenario))
+        is_novel = outcome.has_new_strike or any(discovery.is_new for discovery in discoveries)
+        tally = Tally(played=1, effects=int(outcome.took_effect), novel=int(is_novel), cost=cost)
+        knowledge.note_scenario(episode.scenario, tally)
     if outcome.is_routine:
         return
     totals = Totals(episodes=1, cost=outcome.cost, gain=_gain(discoveries))

@@ -8,7 +8,8 @@ from nemesis.aliases import LEADER
 from nemesis.draws import sample
 from nemesis.storm import tuning
 from nemesis.storm.episode import WHOLE_EPISODE, Opening
-from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES
+from nemesis.storm.scenario import INTRICATE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
 from nemesis.storm.tuning import (
@@ -22,6 +23,7 @@ from nemesis.storm.tuning import (
     NEVER,
     NORMAL,
     SHORT,
+    SMALLEST_CLUSTER,
     USUALLY,
 )
 
@@ -33,6 +35,7 @@ _ERROR_WEIGHTS = {"sync_error": CENTRAL, "disk_full": NORMAL, "io_error": NORMAL
 """A failed sync is the hardest to handle, because a retry succeeds."""
 
 
+@scenario("eventful absence", needs=(ACTION, "clock_jump"), min_nodes=SMALLEST_CLUSTER, traits=INTRICATE)
 def eventful_absence(script: Script) -> Opening:
     """Operators act on an unavailable node, or wall clocks step while the leader is cut off."""
     scene, dice = script.scene, script.dice
@@ -99,6 +102,14 @@ def _step_clocks(script: Script, *, back: bool) -> None:
         script.add("clock_jump", node, WHOLE_EPISODE, at_ns=dice.time(BRIEF), params={"offset_ns": offset_ns})
 
 
+@scenario(
+    "needed disk fails",
+    weight=MAJOR,
+    needs=ERRORS,
+    min_nodes=SMALLEST_CLUSTER,
+    traits=INTRICATE,
+    after=("large batch",),
+)
 def needed_disk_fails(script: Script) -> Opening:
     """A disk fails, and its node takes writes that a minority misses. It then restarts, and must supply those writes to
     the minority without the help of the other nodes.

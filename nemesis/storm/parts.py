@@ -21,8 +21,6 @@ class Trait(StrEnum):
     """Its writes cause that work."""
     INTRICATE = "intricate"
     """It is a complete test, which a strike would mostly disturb."""
-    LENGTHY = "lengthy"
-    """It lasts many failovers, under load."""
     DEPOSES = "deposes"
     """Its first outage lasts until the leader is replaced, and so measures the failover time."""
     OPERATOR = "operator"
@@ -41,10 +39,10 @@ class Trait(StrEnum):
     """The episode has no strike."""
     UNDISTURBED = "undisturbed"
     """It shows what its stimulus does alone, so it gets no ordinary traps either."""
-    ON_AGENDA = "on the agenda"
-    """A short campaign has only this turn for the test, so no optional part may spoil it."""
+    PLAIN = "plain"
+    """It has no optional parts, which cost time and may spoil its test."""
     SWEPT = "swept"
-    """It is a test of the transfer sweep, and brings its own traps."""
+    """It is a test of a transfer (``transfers.py``), and brings its own traps."""
     CHANGES_MEMBERS = "changes members"
     """A node is added or removed while the subject is away."""
     REMOVAL = "removal"
@@ -109,8 +107,9 @@ class Trait(StrEnum):
     SPARE_NODES = "spare nodes"
     SHRUNK = "shrunk"
     """Removals have left too few members to replace a leader."""
-    RUN_ENDS = "run ends"
-    """No later episode would be slowed down by what this one stores."""
+    REPLACES_NODES = "replaces nodes"
+    JUST_BOOTED = "just booted"
+    """A power cut can still lose the files of the cluster's first start."""
 
 
 def class_of(kind: str) -> Trait:
@@ -142,12 +141,6 @@ class Part(Generic[Build]):
     """Factors on the weight, for the traits of the parts that are already chosen."""
     requires: Trait | None = None
     """A trait that one of those parts must have."""
-    early: int = 0
-    """For a stimulus: how many of its episodes a campaign plays soon, whatever they cost."""
-    postponed_by: Trait | None = None
-    """For a stimulus: a trait of the runs that would waste its early episodes."""
-    after: tuple[str, ...] = ()
-    """For a stimulus: those whose sites must be known first, to tell its own effect from theirs."""
 
     def weight_with(self, traits: Collection[str]) -> float:
         if self.requires and self.requires not in traits:

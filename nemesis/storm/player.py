@@ -38,7 +38,6 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
 from nemesis.storm.script import Script, group
 from nemesis.storm.survey import NO_CONTEXT, Survey
-from nemesis.storm.transfer_sweep import note_transfer
 from nemesis.storm.traps import TRAPS_FIRED, is_rare_file_work
 from nemesis.storm.tuning import EVENLY, FLASH, MOST_TRAPS_FIRED, SMALLEST_CLUSTER
 from nemesis.triggers import SERVED, event_of
@@ -104,14 +103,14 @@ class Player:
         self.finish()
 
     def _note_completion(self) -> None:
-        """A strike may stop the stimulus on purpose, so only episodes without one are counted."""
         episode = self._episode
         self._is_incomplete |= any(fault.name in (STIMULUS, STRIKE) for fault in self.faults.armed().values())
+        self._outcome.took_effect = self._was_struck if episode.has_strike else not self._is_incomplete
         if not episode.stimulus or episode.has_strike or Trait.SWEPT in episode.traits:
-            return
+            return  # a strike may stop the stimulus on purpose
         for variant in dict.fromkeys(("", episode.opening.variant)):
             effect = effects.completion(episode.stimulus, variant)
-            effects.note_effect(self._knowledge, effect, worked=not self._is_incomplete)
+            self._knowledge.note_effect(effect, worked=not self._is_incomplete)
 
     def _further_stage(self, faults: Sequence[Fault]) -> Steps:
         if faults:
@@ -129,7 +128,7 @@ class Player:
         before = successes(live.totals())
         yield lambda: live.now_ns >= began_ns + live.plan.faults[index].least_ns + GRID_NS
         has_served = successes(live.totals()) > before
-        effects.note_effect(self._knowledge, effects.SERVICE, worked=has_served)
+        self._knowledge.note_effect(effects.SERVICE, worked=has_served)
         if not has_served and index in live.active():
             live.end_now(index)
 
@@ -166,6 +165,7 @@ class Player:
         self._survey.begin(NO_CONTEXT)
         just_before_ns = self._strike_armed_ns - 1
         yield lambda: self._live.wake_at(just_before_ns)
+        self._idle_since_ns = max(self._idle_since_ns, self._live.now_ns)  # replacing a node takes time
         self._survey.end(self.roles(self._episode.opening.subject))
 
     def _until_struck(self) -> Steps:
@@ -223,23 +223,22 @@ class Player:
         episode = self._episode
         trapped = self._outcome.traps_fired > 0
         struck = self._was_struck or trapped
-        if Trait.SWEPT in episode.traits:
-            # A trap may hide the signs of a transfer. But it is no proof of one: it also fires at the node's own snapshot.
-            transfer = effects.had_transfer(self._knowledge, visitors, self.subject, struck=trapped)
-            if transfer is not False and not self._is_incomplete:
-                note_transfer(self._knowledge, episode)
+        if Trait.SWEPT in episode.traits and any(fault.name == TRAP for fault in episode.all_faults):
+            self._outcome.took_effect = trapped
         attempt = episode.opening.attempt
         if attempt is None:
             return
         worked = effects.had_effect(self._knowledge, attempt, visitors, self.subject, struck=struck)
         self.had_effect = worked
+        if Trait.SWEPT in episode.traits and worked is False:
+            self._outcome.took_effect = False
         ladder = LADDERS[attempt.effect]
         # A background may hold up the writes, so such an attempt can only show that a new rung is enough.
         has_background = any(fault.name == BACKGROUND for fault in episode.faults)
         if has_background and (not worked or ladder.tries(self._knowledge, attempt.length_ns)):
             return
         if worked is not None:
-            ladder.note(self._knowledge, attempt.length_ns, self._outcome.cost, worked=worked)
+            ladder.note(self._knowledge, attempt.length_ns, worked=worked)
         has_faults = struck or has_background or Trait.FAULTLESS not in episode.traits
         note_load(self._knowledge, self._throughput(), self._knowledge.surge_rate, has_faults=has_faults)
 
@@ -324,6 +323,7 @@ class Player:
         event = event_of(fault.trigger)
         crash_follows = fault.kind == STALL and event.startswith(CODE) and fault.until
         label = STALL_AND_CRASH if crash_follows else fault.kind
+        self._outcome.has_new_strike |= not self._knowledge.strikes(event, label)
         self._knowledge.add(Memory(strikes={event: {label: 1}}))
         if site_of(fault):
             self._outcome.struck_sites.append((fault.kind, event))

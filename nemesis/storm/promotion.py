@@ -11,7 +11,6 @@ from nemesis.aliases import LEADER
 from nemesis.storm.compaction import compacting_action
 from nemesis.storm.episode import FOLLOW_UP, STIMULUS, Episode
 from nemesis.storm.kinds import ACTION
-from nemesis.storm.memory import PLAYED
 from nemesis.storm.offer import Offer
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
@@ -30,7 +29,7 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
         return False
     if Trait.SWEPT in episode.traits:  # after traps, the node has its state from its disk
         return Trait.CHANGES_MEMBERS in episode.traits
-    is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > TRIES
+    is_routine = scene.knowledge.tally(episode.stimulus).played > TRIES
     return not is_routine or scene.dice.chance(EVENLY)
 
 
@@ -43,7 +42,7 @@ def is_return_due(scene: Scene, episode: Episode) -> bool:
         return True
     if actions <= {compacting_action(scene)}:  # a snapshot does not concern the leadership
         return False
-    is_routine = scene.knowledge.count(PLAYED + episode.stimulus) > 1
+    is_routine = scene.knowledge.tally(episode.stimulus).played > 1
     return not is_routine or scene.dice.chance(SOMETIMES)
 
 

@@ -20,8 +20,6 @@ from nemesis.storm.tuning import BRIEF, EVENLY, LONG, SHORT
 SHARES = (0.3, 1.0)
 """The share of the places that are held. With many, a race is sure to be among them; with few, each is held more often."""
 LINES_PER_RACE = 12
-RACE_SWEEP_SHARE = 0.25
-"""The share of the episodes that the sweep gets, while a stimulus has enough untried lines."""
 AIMS_PER_LINE = 2
 """The sweep gives up on a line that has not held a thread after so many episodes."""
 AIMED = "race sweep: "

@@ -15,7 +15,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import LINES_KNOWN
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Part
-from nemesis.storm.tuning import HIGH_COST, MARGINAL, MINOR, NORMAL, SMALLEST_CLUSTER, SOMETIMES
+from nemesis.storm.tuning import HIGH_COST, MARGINAL, MINOR, NORMAL, SMALLEST_CLUSTER, SOMETIMES, VERY_HIGH_COST
 from nemesis.triggers import FAILOVER
 
 
@@ -59,6 +59,8 @@ class Scene:
     """The traits of the episode's parts."""
     stimulus: str = ""
     """The key under which the episode's sites and choices are remembered."""
+    replaceable: str = ""
+    """A follower that may now lose its disk and be replaced, if there is one."""
 
     def having(self, *traits: str) -> "Scene":
         return replace(self, traits=self.traits.union(traits))
@@ -124,6 +126,9 @@ class Scene:
         if events:
             return self.dice.pick(events)
         return FAILOVER if self.fails_over else None
+
+    def cheap_actions(self) -> list[str]:
+        return [name for name in self.action_weights() if self.knowledge.cost(f"{ACTION} {name}") < VERY_HIGH_COST]
 
     def action_weights(self) -> dict[str, float]:
         """The weight of each operator action.

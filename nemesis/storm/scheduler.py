@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from nemesis.aliases import LEADER
 from nemesis.chained_scheduler import GRID_NS, LeaderHost
 from nemesis.children import ChildHost
-from nemesis.damage import may_reorder, substitute_victim
+from nemesis.damage import may_reorder, minority_of, substitute_victim, was_replaced
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
 from nemesis.faults import Fault
@@ -32,13 +32,14 @@ from nemesis.storm import tuning
 from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
-from nemesis.storm.effects import NEW_LEADER, PROMOTED, note_effect
+from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, failed_tries
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
+from nemesis.storm.features import POWER_CUTS, avoided_features, offer_without, omitted_features
 from nemesis.storm.fitting import Throughput, note_load, note_saturation, starts_slowly
-from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES, WIPE
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory
+from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory, Tally
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.parts import Trait
@@ -55,7 +56,7 @@ from nemesis.storm.races import note_held
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduled_faults import Steps
 from nemesis.storm.script import ISOLATE, Script
-from nemesis.storm.selection import next_episode
+from nemesis.storm.selection import next_episode, with_system_traits
 from nemesis.storm.sizes import note_trial
 from nemesis.storm.stimuli import action_stimulus
 from nemesis.storm.survey import Survey
@@ -85,14 +86,16 @@ class StormScheduler(LivePlan):
             # Otherwise a replay would poll ahead of each fault, which this run cannot foresee, and so differ from it.
             plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))
         super().__init__(replace(plan, storm=None), backend, record)
-        self._offer = offer
+        self._knowledge = Knowledge(known)
+        offer = self._offer = self._switch_features_off(offer)
+        self._has_lost_member = False
+        """Whether a replacement has failed. Further outages would then only take the quorum away."""
         self._served = served
         self._on_end = on_end
         self._planned_ns = plan.duration_ns
         self._follows_leader = True
         self._leader_hints = frozenset(() if offer.names_leader else offer.election_events())
         """The events that show which node leads, if the system cannot be asked."""
-        self._knowledge = Knowledge(known)
         self._survey = Survey(backend, self._knowledge)
         self._kinds = _enabled_kinds(self._storm, offer)
         rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
@@ -113,6 +116,17 @@ class StormScheduler(LivePlan):
         """Whether required episodes remain, for which the run may exceed its planned duration."""
         self._steps = self._generate() if self._extending else iter(())
         self._awaited: Callable[[], bool] = lambda: True
+
+    def _switch_features_off(self, offer: Offer) -> Offer:
+        if self._storm.kinds:  # the user has chosen them
+            return offer
+        draw = stream(f"{self.plan.seed}/storm/features")
+        omitted = omitted_features(self._knowledge.known, draw)
+        avoided = avoided_features(self._knowledge.known, draw)
+        self._knowledge.add(Memory(runs_without=dict.fromkeys(avoided, 1)))
+        if POWER_CUTS in avoided:
+            self.plan = replace(self.plan, final_power_cut=False)
+        return offer_without(offer, [*omitted, *avoided])
 
     @property
     def watched_kinds(self) -> frozenset[str]:
@@ -169,14 +183,24 @@ class StormScheduler(LivePlan):
             self.rewrite(index, aim_at_child(fault, children, self._knowledge, draw))
 
     def _keep_damage_to_minority(self, index: int, trigger_node: int | None) -> None:
-        """Change the fault's target if need be. The plan stores the new one, so a replay hits the same node."""
+        """Change the fault's target if need be, or only kill it if removals leave no disk to spare. The plan stores that."""
         fault = self.plan.faults[index]
         if not fault.scenario:
             return  # the user wrote it
         targets, _ = self._targets(index, trigger_node)
-        victim = substitute_victim(targets, self.nodes.damaged | self.nodes.reordered, self._members())
-        if victim is not None:
+        at_risk = self.nodes.damaged | self.nodes.reordered
+        members = self._fewest_members(fault.scenario)
+        if members < len(self.names) and len({*targets, *at_risk}) > minority_of(members):
+            self.rewrite(index, replace(fault, kind="kill", params={}))
+        elif (victim := substitute_victim(targets, at_risk, members)) is not None:
             self.rewrite(index, replace(fault, target=f"agent:{self.names[victim]}"))
+
+    def _fewest_members(self, episode: str) -> int:
+        """How many members remain if the removals in doubt and those of this episode all take effect."""
+        in_doubt = (self.names[node] for node in self.verification.removed.current())
+        actions = (fault for fault in self.plan.faults if fault.scenario == episode and fault.kind == ACTION)
+        planned = sum(action.params["name"] in self._offer.removals() for action in actions)
+        return len(self.names) - len({*self._operator.removed, *in_doubt}) - planned
 
     def _keep_reordering_to_minority(self, index: int, trigger_node: int | None) -> None:
         """Tear writes instead of reordering them, if more than a minority could otherwise refuse their disks."""
@@ -206,6 +230,9 @@ class StormScheduler(LivePlan):
             affected = active.evidence.get(AFFECTED_CALLS, {})
             survivors = [node for node in running if affected.get(self.names[node])]
             self._player.on_error_ended(active.fault, survivors, took_effect=has_effect)
+        if active.fault.kind == WIPE and active.fault.name == STIMULUS:
+            self._has_lost_member = not all(was_replaced(active.evidence, name) for name in active.names)
+            self._knowledge.note_effect(REPLACED, worked=not self._has_lost_member)
         if READ_BACK in active.evidence:
             note_trial(self._knowledge, int(active.params["value_bytes"]), accepted=active.evidence[READ_BACK])
         if active.fault.kind == ACTION:
@@ -238,7 +265,7 @@ class StormScheduler(LivePlan):
         gentle = {kind: weight for kind, weight in self._kinds.items() if kind not in (*CRASHES, *ERRORS)}
         if gentle.keys() & OUTAGES:
             self._kinds = gentle
-            self._storm = replace(self._storm, scenarios=1)
+            self._storm = replace(self._storm, scenarios=1, without=(*self._storm.without, WIPE))
             self.plan = replace(self.plan, final_power_cut=False)
 
     def _use_requested_kinds(self) -> Steps:
@@ -250,15 +277,15 @@ class StormScheduler(LivePlan):
 
     def _search_until_the_end(self) -> Steps:
         """Play the required number of episodes, and then more while the planned time has room for two failovers."""
-        while self._kinds:
+        has_just_booted = not self.plan.durable_first_boot
+        while self._kinds and not self._has_lost_member:
             if self._counted_episodes >= self._least_episodes():
                 self._extending = False
             scene = self._scene()
             if not self._extending and self.now_ns + 2 * scene.dice.failover_ns > self._planned_ns:
                 break
-            is_late = self.now_ns + 2 * scene.dice.patience_ns >= self._planned_ns
-            is_last = is_late and self._counted_episodes + 1 >= self._least_episodes()
-            yield from self._search(scene.having(Trait.RUN_ENDS) if is_last else scene)
+            yield from self._search(scene.having(Trait.JUST_BOOTED) if has_just_booted else scene)
+            has_just_booted = False
 
     def _warm_up(self) -> Steps:
         """Record the sites that are reached without faults, and then measure the failover time."""
@@ -269,13 +296,11 @@ class StormScheduler(LivePlan):
         self._survey.take_discoveries()  # discards them, so that the first episode is not credited with them
         can_fail_over = len(self.names) >= PAIR and self._kinds.keys() & OUTAGES and self._offer.failover_ns
         measurements = self._knowledge.count(MEASURED)
-        if not can_fail_over or measurements >= tuning.MEASUREMENTS:
+        is_known = self._offer.names_leader and self._knowledge.failover_ns  # ordinary elections then refine it
+        if not can_fail_over or is_known or measurements >= tuning.MEASUREMENTS:
             return
         yield from self._measure_failover() if self._offer.names_leader else self._measure_outages()
         self._knowledge.note(MEASURED)
-        # A cluster's first failover is often its slowest, because the followers have yet to connect to each other.
-        if measurements and self._offer.names_leader and self._knowledge.failover_ns and self._verified:
-            yield from self._measure_failover()
 
     def _measure_capacity(self) -> Steps:
         """If the system seems to lag behind the steady load, watch it for longer. Later runs then send less."""
@@ -309,17 +334,28 @@ class StormScheduler(LivePlan):
         if forced is None:
             episode = self._child_episode(scene) or next_episode(scene)
             yield from self._play(scene, episode)
-            assert self._player is not None
-            if self._verified and is_promotion_due(scene, episode, had_effect=self._player.had_effect):
-                yield from self._test_rebuilt_state(self._player, episode)
-            elif self._verified and is_return_due(scene, episode):
-                yield from self._bring_back_leader(self._player, episode)
+            yield from self._play_sequels(scene, episode)
             return
         action, node = forced
         if scene.dice.chance(SOMETIMES):
-            yield from self._play(scene, compose(scene, action_stimulus(action, self._next_alias(node))))
+            stimulus = action_stimulus(action, self._next_alias(node))
+            yield from self._play(scene, compose(stimulus, with_system_traits(scene)))
         else:
             yield from self._run_action(scene, action, node)
+
+    def _play_sequels(self, scene: Scene, episode: Episode) -> Steps:
+        """Let a node lead that the episode has left in a rare state. Its scenario pays for that."""
+        assert self._player is not None
+        if not self._verified or self._has_lost_member:
+            return
+        records = self._knowledge.learned.records
+        first = len(records)
+        if is_promotion_due(scene, episode, had_effect=self._player.had_effect):
+            yield from self._test_rebuilt_state(self._player, episode)
+        elif is_return_due(scene, episode):
+            yield from self._bring_back_leader(self._player, episode)
+        if episode.scenario:
+            self._knowledge.note_scenario(episode.scenario, Tally(cost=sum(record.cost for record in records[first:])))
 
     def _run_action(self, scene: Scene, action: str, node: str) -> Steps:
         """An episode without any fault."""
@@ -368,7 +404,7 @@ class StormScheduler(LivePlan):
             if not episode.faults:
                 return
             yield from self._play(scene, episode, counts=False)
-            note_effect(self._knowledge, PROMOTED, worked=self._leads(node))
+            self._knowledge.note_effect(PROMOTED, worked=self._leads(node))
             peers.reverse()  # it may be unable to reach one of the voters
 
     def _leads(self, node: int) -> bool:
@@ -426,7 +462,7 @@ class StormScheduler(LivePlan):
             player.faults.add_now(script.faults)
         yield player.poll_settled
         self._survey.end(player.roles(LEADER), election=outage in self.waited_ns)
-        note_effect(self._knowledge, NEW_LEADER, worked=outage in self.waited_ns)
+        self._knowledge.note_effect(NEW_LEADER, worked=outage in self.waited_ns)
         if outage in self.waited_ns:
             self._knowledge.add(Memory(failovers_ns=[self.waited_ns[outage]]))
         yield from player.verify()
@@ -455,7 +491,21 @@ class StormScheduler(LivePlan):
     def _scene(self) -> Scene:
         draw = stream(f"{self.plan.seed}/storm/episode/{self.now_ns}/{len(self.plan.faults)}")
         cluster = Cluster(len(self.names), [self._next_alias(node) for node in self._operator.removed])
-        return Scene(self._offer, self._kinds, cluster, self._knowledge, Dice(draw, self._knowledge.failover_ns))
+        dice = Dice(draw, self._knowledge.failover_ns)
+        return Scene(self._offer, self._kinds, cluster, self._knowledge, dice, replaceable=self._replaceable(cluster))
+
+    def _replaceable(self, cluster: Cluster) -> str:
+        """A follower whose disk the cluster can spare, or "". An operator replaces nodes only in a healthy cluster."""
+        is_whole = self._verified and not cluster.removed and not self.verification.removed.current()
+        is_hopeless = failed_tries(self._knowledge, REPLACED) >= tuning.TRIES
+        if not _replaces_nodes(self._storm, self._offer) or not is_whole or is_hopeless:
+            return ""
+        at_risk = self.nodes.damaged | self.nodes.reordered
+        for alias in cluster.followers:
+            node = self.node_of(alias, self.next_start_ns())
+            if substitute_victim([node], at_risk, len(self.names)) is None:
+                return alias
+        return ""
 
     def _next_alias(self, name: str) -> str:
         """The alias, such as ``@follower1``, that the node will have in the next episode."""
@@ -494,6 +544,11 @@ class StormScheduler(LivePlan):
     def _changes_members(self, index: int) -> bool:
         action = str(self.plan.faults[index].params["name"])
         return self._offer.undoes.get(action, action) in self._offer.removals()
+
+
+def _replaces_nodes(storm: Storm, offer: Offer) -> bool:
+    is_wanted = WIPE in storm.kinds if storm.kinds else WIPE not in (*offer.excluded, *storm.without)
+    return is_wanted and offer.replaces_nodes and WIPE in offer.kinds
 
 
 def _enabled_kinds(storm: Storm, offer: Offer) -> dict[str, float]:

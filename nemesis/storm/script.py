@@ -10,8 +10,9 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
 from nemesis.plan import SECOND
+from nemesis.storage import REORDERING_MODES
 from nemesis.storm import tuning
-from nemesis.storm.episode import LOAD, STIMULUS, WHOLE_EPISODE, Opening
+from nemesis.storm.episode import LOAD, STIMULUS, STRIKE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, OUTAGES
 from nemesis.storm.ladders import PERIODIC_WORK
 from nemesis.storm.parameters import Parameters, bounded, parameters
@@ -79,6 +80,8 @@ class Script:
         if target.startswith("@"):
             target = f"agent:{target}"
         chosen = parameters(kind, self.dice, self.scene.offer) | dict(params or {})
+        if chosen.get("unsynced") in REORDERING_MODES and fields["name"] != STRIKE:
+            chosen["unsynced"] = "torn"  # reordering excuses a failed start, which other parts are there to expose
         if kind == "surge":
             chosen = self._fitted_load(target, chosen)
         self.faults.append(Fault(kind, target, duration_ns=length_ns, params=bounded(kind, chosen), **fields))

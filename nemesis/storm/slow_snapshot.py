@@ -1,4 +1,4 @@
-"""Tests of the transfer sweep in which the follower or the leader is still saving a snapshot of its own.
+"""A test of a state transfer in which the follower is still saving a snapshot of its own.
 
 That and the transfer then compete for the same locks and files.
 """
@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.sites import FILE
-from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action, snapshot_steps
 from nemesis.storm.episode import FOLLOW_UP, STIMULUS, STRIKE, STRUCK, TRIGGER_NODE, Episode, Opening
 from nemesis.storm.kinds import STALL
@@ -35,19 +34,6 @@ def with_slow_snapshot(transfer: Episode, scene: Scene) -> Episode:
     _cut_off_in_snapshot(script, opening)
     # The ladder's lengths are for a follower that is down.
     return replace(transfer, faults=tuple(script.faults), opening=replace(opening, strike_ns=0, attempt=None))
-
-
-def slow_down_sender(script: Script, transfer: Opening) -> None:
-    """The leader is saving its next snapshot when the follower asks for one."""
-    scene, dice = script.scene, script.dice
-    limit_ns = script.backlog_ns()
-    cut_ns = transfer.strike_ns - tuning.IN_FLIGHT_NS
-    script.add("partition", transfer.subject, limit_ns, at_ns=cut_ns, params=ISOLATE, until=STRUCK)
-    script.pile_up(limit_ns, at_ns=cut_ns, until=STRUCK)
-    if compaction := compacting_action(scene):
-        script.act(compaction, LEADER, at_ns=transfer.strike_ns)
-    trigger = f"agent {LEADER} {_first_sync(scene)}"
-    script.add(STALL, TRIGGER_NODE, dice.patience_ns, on=trigger, at_ns=transfer.strike_ns, name=STRIKE)
 
 
 def _request_on_return(script: Script, opening: Opening) -> None:

@@ -9,17 +9,27 @@ from nemesis.sites import FILE
 from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action, snapshot_steps
 from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
-from nemesis.storm.kinds import ACTION
+from nemesis.storm.kinds import ACTION, INTERLEAVE
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import SURGE
+from nemesis.storm.parts import Trait
 from nemesis.storm.races import interleave_work_of
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import Script, group
 from nemesis.storm.sizes import value_bytes
-from nemesis.storm.tuning import FLASH, HEAD_START, NORMAL, SMALLEST_CLUSTER, WRITES_TOGETHER
+from nemesis.storm.tuning import FAR_LESS, FLASH, HEAD_START, MAJOR, NEVER, NORMAL, SMALLEST_CLUSTER, WRITES_TOGETHER
 
 _DISCARDING = tuple(f"{FILE}{operation} " for operation in ("rename", "remove", "truncate"))
 
 
+@scenario(
+    "busy snapshot",
+    needs=(INTERLEAVE,),
+    traits=COMPLETE,
+    affinity={Trait.NO_SURGES: NEVER, Trait.THREADS: MAJOR, Trait.ONE_PROCESSOR: FAR_LESS},
+    after=(SURGE,),
+    model="NATS 2803",
+)
 def busy_snapshot(script: Script) -> Opening:
     """Writes go on during the snapshots, and overtake the threads that take them."""
     scene, dice = script.scene, script.dice
@@ -51,6 +61,14 @@ def _keep_retrying(script: Script, length_ns: int) -> None:
         script.surge(node, length_ns, params=tuning.PATIENT_WRITES)
 
 
+@scenario(
+    "failed snapshot",
+    needs=("io_error",),
+    traits=COMPLETE,
+    affinity={Trait.NO_SURGES: NEVER},
+    requires=Trait.KNOWS_SNAPSHOTS,
+    after=("large batch",),
+)
 def failed_snapshot(script: Script) -> Opening:
     """Each node's snapshot fails at another step. Survivors restart as usual."""
     for trigger, at_ns in _cause_snapshots(script, snapshot_steps(script.scene)):
@@ -58,6 +76,14 @@ def failed_snapshot(script: Script) -> Opening:
     return script.opening()
 
 
+@scenario(
+    "interrupted snapshot",
+    needs=("kill",),
+    traits=COMPLETE,
+    affinity={Trait.NO_SURGES: NEVER},
+    requires=Trait.KNOWS_SNAPSHOTS,
+    after=("large batch",),
+)
 def interrupted_snapshot(script: Script) -> Opening:
     """Each node is killed at another step, first at those that give up old data. Then all lose power."""
     steps = sorted(snapshot_steps(script.scene), key=lambda step: not step.startswith(_DISCARDING))

@@ -6,10 +6,21 @@ from nemesis.aliases import LEADER
 from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
 from nemesis.storm.episode import Opening
+from nemesis.storm.memory import SURGE
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import HEAD_START, LONG_HEAD_START, NEVER, NORMAL, SHORT
+from nemesis.storm.tuning import HEAD_START, LONG_HEAD_START, NEVER, NORMAL, SHORT, SMALLEST_CLUSTER
 
 
+@scenario(
+    "stale candidate",
+    needs_all=("kill", "partition"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    affinity={Trait.NO_FAILOVER: NEVER},
+    after=(SURGE,),
+)
 def stale_candidate(script: Script) -> Opening:
     """A minority misses writes, and returns before the voters that complete its quorum. The other nodes are cut off.
 

@@ -5,32 +5,22 @@ Times count from the start of the stimulus, so a fault with a negative ``at_ns``
 ranges such as ``FLASH`` < ``BRIEF`` < ``SHORT`` < ``MEDIUM`` < ``LONG``. ``tuning.py`` has those and the probabilities.
 """
 
-from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
-from nemesis.storm.amnesia import forgotten_term, forgotten_vote
-from nemesis.storm.broken_connections import broken_connections
-from nemesis.storm.comeback import comeback
 from nemesis.storm.compaction import changes_own_files, compacting_action
-from nemesis.storm.endurance import growing_lag, huge_batch, large_batch, minority_away
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
-from nemesis.storm.in_doubt import LOSSES, busy_shutdown, writes_in_doubt
-from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, INTERLEAVE, OUTAGES, SEVER, WITHHOLD
+from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.late_requests import late_replies, late_requests
-from nemesis.storm.lost_tail import lost_removal, lost_tail, tail_behind_snapshot
 from nemesis.storm.member_changes import change_members
 from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
-from nemesis.storm.pairs import eventful_absence, needed_disk_fails
-from nemesis.storm.parts import Part, Trait
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, INTRICATE, Scenario, Stimulus, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import EVERY_PEER, ISOLATE, Script, group
-from nemesis.storm.snapshots import busy_snapshot, failed_snapshot, interrupted_snapshot
-from nemesis.storm.stale_candidate import stale_candidate
 from nemesis.storm.tuning import (
     ANY_LENGTH,
     AROUND_FAILOVER,
@@ -41,8 +31,10 @@ from nemesis.storm.tuning import (
     EVENLY,
     FAR_MORE,
     FLASH,
+    HIGH_COST,
     LESS,
     LONG,
+    LOW_COST,
     MAJOR,
     MARGINAL,
     MEDIUM,
@@ -56,13 +48,14 @@ from nemesis.storm.tuning import (
     SMALLEST_CLUSTER,
     SOMETIMES,
     USUALLY,
+    VERY_HIGH_COST,
 )
-from nemesis.storm.unfinished import QUORUM_LOSSES, hung_start, interrupted_actions, lost_quorum
 from nemesis.triggers import FAILOVER, ordinal
 
-Stimulus = Part[Callable[[Script], Opening]]
+_WAITING = (Trait.FAULTLESS, Trait.PERIODIC)
 
 
+@scenario(STEADY, weight=CENTRAL, traits=(Trait.FAULTLESS,))
 def steady_load(script: Script) -> Opening:
     length_ns = min(script.dice.short_ns, tuning.ASSUMED_FAILOVER_NS)
     if script.scene.traits.isdisjoint((Trait.UNSTRUCK, Trait.STALL)):  # a stall brings its own load
@@ -70,12 +63,21 @@ def steady_load(script: Script) -> Opening:
     return Opening(window_ns=length_ns, grace_ns=length_ns)
 
 
+@scenario(QUIET, weight=MINOR, traits=_WAITING, affinity={Trait.NO_SURGES: MORE})
 def quiet_period(script: Script) -> Opening:
     """Inject nothing, for long enough that work triggered by a timer or a request count can run."""
     length_ns = script.dice.time_between(*tuning.QUIET_NS)
     return Opening(window_ns=length_ns, grace_ns=length_ns)
 
 
+@scenario(
+    SURGE,
+    weight=CENTRAL,
+    needs=("surge",),
+    traits=(Trait.FILLS_LOG, *_WAITING),
+    affinity={Trait.COMPACTS_ON_REQUEST: LESS},
+    ladder=PERIODIC_WORK,
+)
 def surge(script: Script) -> Opening:
     """Writes pile up until the nodes compact, rotate or flush their files, or until the strike."""
     if Trait.UNSTRUCK in script.scene.traits:
@@ -89,6 +91,15 @@ def surge(script: Script) -> Opening:
     return script.opening()
 
 
+@scenario(
+    ELECTION,
+    weight=CENTRAL,
+    needs=OUTAGES,
+    min_nodes=PAIR,
+    traits=(Trait.DEPOSES,),
+    affinity={Trait.SHRUNK: LESS},
+    cost=LOW_COST,
+)
 def election(script: Script) -> Opening:
     """Make the leader unavailable until another node has taken over. It may return with writes that no other has."""
     scene, dice = script.scene, script.dice
@@ -128,6 +139,15 @@ def _probe_after_election(script: Script, linger_ns: int) -> None:
         script.probe_all(linger_ns + script.dice.moment_ns, on=event)
 
 
+@scenario(
+    "leader churn",
+    weight=CENTRAL,
+    needs=OUTAGES,
+    min_nodes=PAIR,
+    traits=(Trait.DEPOSES, *INTRICATE),
+    affinity={Trait.SHRUNK: NEVER},
+    cost=HIGH_COST,
+)
 def leader_churn(script: Script) -> Opening:
     """Cut off each new leader within its first few round trips, and let its predecessor return. Logs diverge over
     several terms. The voters may restart in each term, and each leader may get the same operator action."""
@@ -175,6 +195,7 @@ def _cut_off_new_leader(script: Script, kind: str | None, event: str, **when: An
         script.take_away(TRIGGER_NODE, limit_ns, kind, until=event, **when)
 
 
+@scenario("congestion", weight=MINOR, needs=("delay",), min_nodes=PAIR, traits=INTRICATE)
 def congestion(script: Script) -> Opening:
     """Delay random links, each by about a timeout. Nodes suspect each other although all are up, and requests and
     replies arrive in later rounds."""
@@ -191,6 +212,7 @@ def congestion(script: Script) -> Opening:
     return script.opening(window_ns=dice.patience_ns)
 
 
+@scenario("split", weight=MINOR, needs=("partition",), min_nodes=PAIR, traits=INTRICATE)
 def split(script: Script) -> Opening:
     """The network has a partition of any shape, for long enough that each side may choose a leader."""
     dice, cluster = script.dice, script.cluster
@@ -203,6 +225,7 @@ def split(script: Script) -> Opening:
     return script.opening(window_ns=elected_ns + probe_ns)
 
 
+@scenario(NODE_RESTART, weight=MAJOR, needs=CRASHES, cost=LOW_COST)
 def restart(script: Script) -> Opening:
     """One node recovers from its disk."""
     node = script.dice.pick((LEADER, script.cluster.follower))
@@ -213,6 +236,7 @@ def restart(script: Script) -> Opening:
     return script.opening(subject=node, strike_ns=down_ns, grace_ns=grace_ns)
 
 
+@scenario("blackout", weight=MAJOR, needs=CRASHES, min_nodes=PAIR, model="PySyncObj 201")
 def blackout(script: Script) -> Opening:
     """All nodes crash at once, and the leader tends to return last."""
     kind = script.scene.crash_kind()
@@ -223,6 +247,23 @@ def blackout(script: Script) -> Opening:
     return Opening(window_ns=script.dice.failover_ns, grace_ns=script.dice.failover_ns)
 
 
+@scenario(
+    "early power cut",
+    weight=CENTRAL,
+    needs=("power",),
+    traits=COMPLETE,
+    requires=Trait.JUST_BOOTED,
+    cost=LOW_COST,
+    model="Redis 10737",
+)
+def early_power_cut(script: Script) -> Opening:
+    """All nodes lose power before later work has happened to sync the files and folders of their first start."""
+    script.light_writes(LEADER, script.dice.moment_ns, at_ns=-script.dice.moment_ns)
+    script.add("power", group(script.cluster.members), FLASH, params={"unsynced": "lost"})
+    return script.opening(grace_ns=0)
+
+
+@scenario("catch-up", needs=OUTAGES, min_nodes=PAIR, traits=(Trait.MINORITY_DOWN, Trait.RETRIED))
 def catch_up(script: Script) -> Opening:
     """A follower returns after it has fallen behind, usually by so little that the leader's log can repair it."""
     dice, node = script.dice, script.cluster.follower
@@ -237,6 +278,16 @@ def catch_up(script: Script) -> Opening:
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script))
 
 
+@scenario(
+    TRANSFER,
+    weight=DOMINANT,
+    needs=OUTAGES,
+    min_nodes=SMALLEST_CLUSTER,
+    traits=(Trait.MINORITY_DOWN, Trait.RETRIED, Trait.REBUILDS_STATE),
+    affinity={Trait.NO_SURGES: LESS, Trait.REPLACES_NODES: LESS},
+    after=(SURGE, NODE_RESTART),
+    ladder=STATE_TRANSFER,
+)
 def state_transfer(script: Script) -> Opening:
     """A follower misses so many writes that it needs a snapshot. Usually it is down meanwhile, because the
     connection to a paused or isolated node can hold all that it missed."""
@@ -281,6 +332,15 @@ def _without_quorum_ns(script: Script) -> int:
     return script.dice.failover_ns if Trait.LAGGING in script.scene.traits else 0
 
 
+@scenario(
+    "long outage",
+    weight=MARGINAL,
+    needs=OUTAGES,
+    min_nodes=PAIR,
+    traits=INTRICATE,
+    affinity={Trait.NO_FAILOVER: NEVER, Trait.FAILOVER_UNSEEN: FAR_MORE},
+    cost=VERY_HIGH_COST,
+)
 def long_outage(script: Script) -> Opening:
     """Make a node unavailable for as long as a slow failure detector may need to notice."""
     node = script.scene.node()
@@ -326,272 +386,7 @@ def _subject_of_action(scene: Scene, action: str) -> str:
     return scene.choose("subject beside a lagging minority", nodes)
 
 
-def action_stimulus(name: str, node: str = "", weight: float = NORMAL, is_undo: bool = False) -> dict[str, Stimulus]:
+def action_stimulus(name: str, node: str = "", weight: float = NORMAL, is_undo: bool = False) -> Stimulus:
     traits = (Trait.OPERATOR, Trait.OFTEN_IDLE) if is_undo else (Trait.OPERATOR,)
-    return {
-        f"{ACTION} {name}": Part(
-            partial(operator_action, name, node), weight=weight, traits=traits, early=0 if is_undo else 1
-        )
-    }
-
-
-def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
-    """``STIMULI``, and one for each of the system's operator actions."""
-    stimuli = dict(STIMULI)
-    weights = scene.action_weights()
-    for name, weight in weights.items():
-        scale = min(tuning.ONE_ACTION, tuning.ALL_ACTIONS / sum(weights.values()))
-        stimuli |= action_stimulus(name, weight=scale * weight, is_undo=scene.offer.is_undo(name))
-    return stimuli
-
-
-_WAITING = (Trait.FAULTLESS, Trait.PERIODIC)
-_INTRICATE = (Trait.INTRICATE, Trait.MINORITY_DOWN)
-_COMPLETE = (Trait.SELF_CONTAINED, *_INTRICATE)
-STIMULI: dict[str, Stimulus] = {
-    STEADY: Part(steady_load, weight=DOMINANT, traits=(Trait.FAULTLESS,)),
-    QUIET: Part(quiet_period, weight=MINOR, traits=_WAITING, affinity={Trait.NO_SURGES: MORE}),
-    SURGE: Part(
-        surge,
-        weight=CENTRAL,
-        needs=("surge",),
-        traits=(Trait.FILLS_LOG, *_WAITING),
-        affinity={Trait.COMPACTS_ON_REQUEST: LESS},
-    ),
-    ELECTION: Part(
-        election,
-        weight=CENTRAL,
-        needs=OUTAGES,
-        min_nodes=PAIR,
-        traits=(Trait.DEPOSES,),
-        affinity={Trait.SHRUNK: LESS},
-        early=1,
-    ),
-    "leader churn": Part(
-        leader_churn,
-        weight=DOMINANT,
-        needs=OUTAGES,
-        min_nodes=PAIR,
-        traits=(Trait.DEPOSES, *_INTRICATE),
-        affinity={Trait.SHRUNK: NEVER},
-        early=2,
-    ),
-    "comeback": Part(
-        comeback,
-        weight=DOMINANT,
-        needs=("partition",),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.PRECISE, *_INTRICATE),
-        requires=Trait.ELECTIONS_VISIBLE,
-        early=1,
-    ),
-    "eventful absence": Part(
-        eventful_absence,
-        weight=MAJOR,
-        needs=(ACTION, "clock_jump"),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=_INTRICATE,
-        early=2,
-    ),
-    "needed disk fails": Part(
-        needed_disk_fails,
-        weight=MAJOR,
-        needs=ERRORS,
-        min_nodes=SMALLEST_CLUSTER,
-        traits=_INTRICATE,
-        early=3,
-        after=("large batch",),
-    ),
-    "congestion": Part(congestion, weight=NORMAL, needs=("delay",), min_nodes=PAIR, traits=_INTRICATE),
-    "split": Part(split, weight=MINOR, needs=("partition",), min_nodes=PAIR, traits=_INTRICATE),
-    NODE_RESTART: Part(restart, weight=MINOR, needs=CRASHES),
-    "blackout": Part(blackout, weight=MINOR, needs=CRASHES, min_nodes=PAIR),
-    "catch-up": Part(
-        catch_up, weight=NORMAL, needs=OUTAGES, min_nodes=PAIR, traits=(Trait.MINORITY_DOWN, Trait.RETRIED)
-    ),
-    TRANSFER: Part(
-        state_transfer,
-        weight=CENTRAL,
-        needs=OUTAGES,
-        min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.MINORITY_DOWN, Trait.RETRIED, Trait.REBUILDS_STATE),
-        affinity={Trait.NO_SURGES: LESS},
-        after=(SURGE, NODE_RESTART),
-    ),
-    "minority away": Part(
-        minority_away,
-        weight=MINOR * MINOR,
-        needs=("partition", "pause", "kill"),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.REBUILDS_STATE, Trait.LENGTHY, *_COMPLETE),
-        affinity={Trait.NO_SURGES: NEVER},
-        requires=Trait.SPARE_NODES,
-        early=1,
-        after=("large batch",),  # which finds out how large a value may be
-    ),
-    "growing lag": Part(
-        growing_lag, weight=MINOR, needs=("delay",), min_nodes=PAIR, traits=(Trait.LENGTHY, *_INTRICATE), early=2
-    ),
-    "large batch": Part(large_batch, weight=MINOR, needs=("surge",), traits=_INTRICATE, early=2),
-    "huge batch": Part(
-        huge_batch,
-        weight=MARGINAL,
-        needs=("surge",),
-        traits=_COMPLETE,
-        requires=Trait.RUN_ENDS,
-        early=1,
-        after=("large batch", "minority away"),
-    ),
-    "broken connections": Part(
-        broken_connections,
-        weight=MINOR * MINOR,
-        needs=(SEVER,),
-        min_nodes=PAIR,
-        traits=_COMPLETE,
-        early=2,
-        after=("large batch",),
-    ),
-    "lost quorum": Part(
-        lost_quorum,
-        weight=MARGINAL,
-        needs=QUORUM_LOSSES,
-        min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.LEAVES_WORK, Trait.LENGTHY, *_COMPLETE),
-        affinity={Trait.NO_SURGES: NEVER},
-        early=2,
-        after=("large batch",),
-    ),
-    "lost tail": Part(
-        lost_tail,
-        weight=MINOR * MINOR,
-        needs=("partition",),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.DEPOSES, *_COMPLETE),
-        affinity={Trait.NO_FAILOVER: NEVER},
-        early=2,
-    ),
-    "tail behind a snapshot": Part(
-        tail_behind_snapshot,
-        weight=MARGINAL,
-        needs=("partition",),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=_COMPLETE,
-        affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
-        requires=Trait.COMPACTS_ON_REQUEST,
-        early=1,
-    ),
-    "stale candidate": Part(
-        stale_candidate,
-        weight=MAJOR,
-        needs_all=("kill", "partition"),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=_COMPLETE,
-        affinity={Trait.NO_FAILOVER: NEVER},
-        early=2,
-        after=(SURGE,),
-    ),
-    "writes in doubt": Part(
-        writes_in_doubt,
-        weight=MINOR,
-        needs=LOSSES,
-        min_nodes=PAIR,
-        traits=_COMPLETE,
-        affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
-        early=3,
-    ),
-    "busy shutdown": Part(busy_shutdown, weight=MINOR * MINOR, needs=("terminate",), traits=_COMPLETE, early=2),
-    "lost removal": Part(
-        lost_removal,
-        weight=MARGINAL,
-        needs_all=("partition", ACTION),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.LEAVES_WORK, *_COMPLETE),
-        affinity={Trait.NO_FAILOVER: NEVER},
-        requires=Trait.REMOVES_MEMBERS,
-        early=2,
-    ),
-    "late requests": Part(
-        late_requests, weight=MINOR * MINOR, needs=(WITHHOLD,), min_nodes=PAIR, traits=_COMPLETE, early=2
-    ),
-    "late replies": Part(
-        late_replies,
-        weight=MINOR * MINOR,
-        needs_all=("kill", "slow_sync", "surge"),
-        min_nodes=PAIR,
-        traits=_COMPLETE,
-        early=2,
-    ),
-    "busy snapshot": Part(
-        busy_snapshot,
-        weight=MARGINAL,
-        needs=(INTERLEAVE,),
-        traits=_COMPLETE,
-        affinity={Trait.NO_SURGES: NEVER, Trait.THREADS: MORE},
-        early=1,
-        postponed_by=Trait.ONE_PROCESSOR,
-        after=(SURGE,),
-    ),
-    "failed snapshot": Part(
-        failed_snapshot,
-        weight=MINOR * MINOR,
-        needs=("io_error",),
-        traits=_COMPLETE,
-        affinity={Trait.NO_SURGES: NEVER},
-        requires=Trait.KNOWS_SNAPSHOTS,
-        early=2,
-        after=("large batch", TRANSFER),
-    ),
-    "interrupted snapshot": Part(
-        interrupted_snapshot,
-        weight=MINOR,
-        needs=("kill",),
-        traits=_COMPLETE,
-        affinity={Trait.NO_SURGES: NEVER},
-        requires=Trait.KNOWS_SNAPSHOTS,
-        early=1,
-        after=("large batch", TRANSFER),
-    ),
-    "forgotten vote": Part(
-        forgotten_vote,
-        weight=MINOR,
-        needs_all=("power", "partition"),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=_COMPLETE,
-        requires=Trait.ELECTIONS_VISIBLE,
-        early=2,  # a split vote spoils it
-    ),
-    "forgotten term": Part(
-        forgotten_term,
-        weight=MINOR,
-        needs_all=("power", "partition", "pause"),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=_COMPLETE,
-        requires=Trait.ELECTIONS_VISIBLE,
-        early=1,
-    ),
-    "interrupted actions": Part(
-        interrupted_actions,
-        weight=MINOR,
-        needs_all=(ACTION, "partition", "pause"),
-        min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.LEAVES_WORK, *_COMPLETE),
-        requires=Trait.ELECTIONS_VISIBLE,
-        early=2,
-    ),
-    "hung start": Part(
-        hung_start,
-        weight=MINOR * MINOR,
-        needs_all=("kill", "delay", "pause", "power"),
-        min_nodes=PAIR,
-        traits=_COMPLETE,
-        early=1,
-    ),
-    "long outage": Part(
-        long_outage,
-        weight=MARGINAL * LESS,
-        needs=OUTAGES,
-        min_nodes=PAIR,
-        traits=_INTRICATE,
-        affinity={Trait.NO_FAILOVER: NEVER, Trait.FAILOVER_UNSEEN: FAR_MORE},
-    ),
-}
+    build = partial(operator_action, name, node)
+    return Scenario(build, name=f"{ACTION} {name}", weight=weight, traits=traits, cost=LOW_COST)

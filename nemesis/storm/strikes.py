@@ -292,6 +292,7 @@ def _recovery_steps(scene: Scene, aim: Aim) -> tuple[dict[str, float], dict[str,
 
 
 _INTERRUPTING = (Trait.PRECISE, Trait.INTERRUPTS)
+ON_EVERY_NODE = "on every node"
 AFTER_AN_ELECTION = "messages after an election"
 STRIKES: dict[str, Strike] = {
     "": Part(
@@ -344,7 +345,7 @@ STRIKES: dict[str, Strike] = {
         traits=_INTERRUPTING,
         requires=Trait.OPERATOR,
     ),
-    "on every node": Part(
+    ON_EVERY_NODE: Part(
         on_every_node,
         weight=MAJOR,
         needs=("kill", "power"),

@@ -17,8 +17,6 @@ NORMAL = 1.0
 MAJOR = 2.0
 CENTRAL = 4.5
 DOMINANT = 9.0
-ALL_ACTIONS = 10.0  # divided among the operator actions
-ONE_ACTION = 4.5  # at most
 
 CHOICE_OFFSET = 0.1
 """Added to the count of every option. Each choice draws anew, which would otherwise let the lightest options win far
@@ -91,17 +89,14 @@ TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which 
 
 # Missing write barriers.
 BARRIER_CUTS = 6  # in one episode
-BARRIER_SWEEPS = 2  # at each site, before it competes with the other file sites
 BARRIER_LOAD_NS = SECOND
 
 # Crash loops.
 TEARS = 3  # in one episode
 WRITES_BETWEEN_TEARS = (2, 8)
-EPISODES_PER_CRASH_LOOP = 80  # for each file
 FILES_TORN = 2  # those that are written most often
 
 # Messages about unsynced data.
-SEND_SWEEPS = 2  # at each site
 SENDS_BEFORE_CUT = (2, 4)
 BATCHING_SYNC_NS = (8 * MILLISECOND, 25 * MILLISECOND)
 
@@ -130,13 +125,7 @@ BURST_RATE = 25  # per client
 
 # Closed loops.
 RELIABLE = 0.6  # the share of its attempts in which a sufficient rung has the effect
-EARLY_CHANCE = 0.88  # per episode, until the stimuli that must come early have come
-COST_OF_TURNS = 550  # a turn may miss by its timing, so a cheap stimulus is repeated until it has cost this much
-MOST_TURNS = 5
-FIRST_SWEEP_ROUND = 400  # episodes, after which the transfer sweep begins again
 LONGEST_STRIDE = 3  # in rungs
-CLIMBING_ALLOWANCE = 4000  # what attempts without effect may cost, plus this share of the other episodes' cost
-CLIMBING_SHARE = 0.3
 SWAMPED_SHARE = 0.2  # of a surge's operations that time out
 MEASURABLE_OPERATIONS = 4
 KEEPING_UP = 0.6  # the share of the due operations that are answered
@@ -154,13 +143,12 @@ BATCH_BYTES = (128_000, 1_000_000)
 SURGE_BYTES = (16_000, 256_000)  # of an ordinary surge with large values
 LONG_SURGE_NS = 8 * SECOND  # from here on, values grow too, for the systems whose thresholds are in bytes
 LONG_SURGE_BYTES = 2_000_000
-HUGE_BATCH_WRITES = 72
-HUGE_BATCH_BYTES = 4_700_000  # above the usual limits of a message, which are 1 to 4 MiB
 UNCOMMITTED_BYTES = 1_500_000
 PAGE_SPANNING_BYTES = 5000
 SEVERED_BYTES = (300, 5000, 40_000)  # at least, and at most twice that
 BYTES_BEFORE_CRASH = 1000  # likewise; more than a greeting, and less than most snapshots
 SHORTEST_HOLD_NS = 8 * SECOND
+DEAD_CONNECTION_NS = 12 * SECOND
 NO_QUORUM_NS = 5500 * MILLISECOND  # outlasts the usual timeouts of requests
 NO_QUORUM_REQUESTS = 150
 HOLD_FAILOVERS = 5
@@ -194,17 +182,15 @@ SUCCESSIVE_LEADERS = (2, 4)
 PROTOCOL_HOPS = (1, 7)  # message delays that a new leader gets before it is cut off
 REPAIR_HOPS = (4, 10)  # message delays that a new leader gets to overwrite the log of its predecessor
 REQUEST_HOPS = (0.5, 3)  # message delays that an operator action gets
-FILE_SWEEP_SHARE = (0.22, 0.25)  # of the episodes; never zero, as the outcome also depends on the next election
-FILE_SWEEP_PER_SITE = 0.16
-LINE_SWEEP_SHARE = 0.14
-OLD_MESSAGES_SHARE = 0.08  # of the cost, at least, for those after an election
 SHARPNESS = 3  # the exponent by which a sweep prefers untested sites, and stimuli that reach them reliably
 OVERDUE_EPISODES = 100  # from then on, the weight of a kind that has never struck keeps growing
 
 # Cost, in client operations.
-USUAL_COST = 100
 RESTART_COST = 40
-HIGH_COST = 400  # an operator action whose episodes cost more is used less, in proportion
+LOW_COST = 150
+USUAL_COST = 300
+HIGH_COST = 500  # an operator action whose episodes cost more is used less, in proportion
+VERY_HIGH_COST = 1500
 BYTES_PER_OPERATION = 30_000
 IDLE_NS_PER_OPERATION = 30 * MILLISECOND
 
@@ -217,7 +203,7 @@ PROMOTIONS = 2  # elections that a node gets to win, after a state transfer
 MEASUREMENTS = 2  # runs of a campaign that measure the failover time
 NODES_MEASURED = 3  # if the system does not name its leader
 EXTRA_EPISODES = 8  # while no operation has succeeded during a fault
-FIRST_RUN_EPISODES = 3  # each later run has as many as all before it, up to the usual number
+FIRST_RUN_EPISODES = 3  # each later run has twice as many as all before it, up to the usual number
 SLOW_START_CALLS = 3000  # of one node; etcd makes 1,200 and ZooKeeper 4,300, which take 3 s of processor time
 EPISODES_IN_SHORT_RUNS = 80  # later runs are twice as long, so that starting and ending them costs less
 PAIR = 2  # the smallest cluster that has links

@@ -4,12 +4,34 @@ from nemesis.aliases import LEADER
 from nemesis.draws import sample
 from nemesis.storm import tuning
 from nemesis.storm.episode import Opening
+from nemesis.storm.kinds import ACTION
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, MUTE, Script, group
-from nemesis.storm.tuning import FLASH, MAJOR, NORMAL, SHORT, WITHIN_FAILOVER
+from nemesis.storm.tuning import (
+    FLASH,
+    HIGH_COST,
+    MAJOR,
+    MINOR,
+    NEVER,
+    NORMAL,
+    PAIR,
+    SHORT,
+    SMALLEST_CLUSTER,
+    WITHIN_FAILOVER,
+)
 
 QUORUM_LOSSES = ("partition", "kill", "pause")
 
 
+@scenario(
+    "interrupted actions",
+    weight=MINOR,
+    needs_all=(ACTION, "partition", "pause"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=(Trait.LEAVES_WORK, *COMPLETE),
+    requires=Trait.ELECTIONS_VISIBLE,
+)
 def interrupted_actions(script: Script) -> Opening:
     """The leader begins operator actions and requests that it cannot finish, and is paused until it has been replaced.
 
@@ -17,7 +39,7 @@ def interrupted_actions(script: Script) -> Opening:
     """
     scene, dice = script.scene, script.dice
     lasting = {*scene.offer.undoes, *scene.offer.undoes.values()}
-    names = [name for name in scene.action_weights() if name not in lasting or dice.chance(tuning.RARELY)]
+    names = [name for name in scene.cheap_actions() if name not in lasting or dice.chance(tuning.RARELY)]
     if scene.take_turns("links", {"stay cut": NORMAL, "return": NORMAL}) == "return":
         script.add("partition", LEADER, 2 * dice.moment_ns, params=MUTE)
     else:  # no answer to its requests can precede the news of its successor
@@ -31,6 +53,16 @@ def interrupted_actions(script: Script) -> Opening:
     return script.opening(subject=LEADER, grace_ns=0)
 
 
+@scenario(
+    "lost quorum",
+    weight=MINOR,
+    needs=QUORUM_LOSSES,
+    min_nodes=SMALLEST_CLUSTER,
+    traits=(Trait.LEAVES_WORK, *COMPLETE),
+    affinity={Trait.NO_SURGES: NEVER},
+    after=("large batch",),
+    cost=HIGH_COST,
+)
 def lost_quorum(script: Script) -> Opening:
     """The leader has no quorum for so long that all its requests time out. They are many, and often large.
 
@@ -50,6 +82,7 @@ def lost_quorum(script: Script) -> Opening:
     return script.opening(subject=LEADER, grace_ns=0)
 
 
+@scenario("hung start", weight=MINOR, needs_all=("kill", "delay", "pause", "power"), min_nodes=PAIR, traits=COMPLETE)
 def hung_start(script: Script) -> Opening:
     """A node restarts, hangs while its connections are being opened, and then loses power.
 

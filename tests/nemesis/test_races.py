@@ -5,6 +5,7 @@ from collections import Counter
 from nemesis.draws import stream
 from nemesis.faults.interleave import named_places
 from nemesis.plan import SECOND
+from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.dice import Dice
 from nemesis.storm.kinds import INTERLEAVE
 from nemesis.storm.knowledge import Knowledge
@@ -13,7 +14,6 @@ from nemesis.storm.offer import Offer
 from nemesis.storm.races import note_held
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.selection import next_episode
-from nemesis.storm.stimuli import STIMULI
 
 KINDS = ("kill", "partition", "surge", "action", INTERLEAVE)
 ACTION = "action backup"

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection
+from contextlib import contextmanager
 from dataclasses import replace
+from itertools import pairwise
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -14,14 +17,14 @@ from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
 from nemesis.port import AgentView, LinkRule
 from nemesis.sites import SiteWatcher
-from nemesis.storm import agenda
+from nemesis.storm import selection
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS
+from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.follow_ups import FOLLOW_UPS
 from nemesis.storm.kinds import ERRORS
 from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
-from nemesis.storm.stimuli import STIMULI
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
@@ -189,6 +192,21 @@ def storm(
     return model.run(StormScheduler(plan, model, model.record, offer, known=known))
 
 
+@contextmanager
+def favouring(*names):
+    """The search plays these scenarios in turn, as far as they are possible, and others only if none of them is."""
+    usual = selection.priority
+
+    def priority(scenario, scene, cost_scale):
+        value = usual(scenario, scene, cost_scale)
+        if value and scenario.name in names:
+            return 1e12 / (1 + scene.knowledge.tally(scenario.name).tries) ** 4
+        return value
+
+    with patch.object(selection, "priority", priority):
+        yield
+
+
 @pytest.fixture(scope="module")
 def campaign():
     """The models and stored plans of runs that share a memory."""
@@ -229,6 +247,8 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
     assert parts >= {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
         "",
         "long outage",
+        "replaced member",  # this model has no `replace`
+        "repeated action",
         "failed snapshot",  # this model's action takes no snapshot
         "interrupted snapshot",
         "tail behind a snapshot",
@@ -332,11 +352,10 @@ class Timers(Model):
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
-def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quorum(nodes, monkeypatch):
-    monkeypatch.setitem(STIMULI, "comeback", replace(STIMULI["comeback"], weight=100))
-    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)
+@favouring("comeback")
+def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quorum(nodes):
     memory = Memory()
-    models = [Timers(nodes) for _ in range(4)]
+    models = [Timers(nodes) for _ in range(2)]
     kinds = ("partition", "pause", "kill", "delay", "surge", "withhold")
     plans = [storm(model, seed, offered=kinds, seconds=30, known=memory) for seed, model in enumerate(models)]
     episodes = list(withheld((memory, models, plans), "comeback"))
@@ -357,8 +376,8 @@ def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaig
     assert any(fault.until == "log:won at" for plan in campaign[2][-4:] for fault in plan.faults)
 
 
-def test_only_the_first_runs_of_a_campaign_measure_the_failover(campaign):
-    assert [plan.faults[0].scenario == "1: first failover" for plan in campaign[2][:4]] == [True, True, False, False]
+def test_only_the_first_run_of_a_campaign_measures_the_failover(campaign):
+    assert [plan.faults[0].scenario == "1: first failover" for plan in campaign[2][:4]] == [True, False, False, False]
 
 
 def test_every_episode_is_verified_before_the_next_begins(campaign):
@@ -417,7 +436,6 @@ class SlowRecovery(Model):
 @pytest.mark.slow
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
     monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], weight=100))
-    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
     plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)
     assert "line:repair.go:1" in memory.all_sites()
@@ -426,7 +444,7 @@ def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(m
     for _, _, index, kind, _, evidence in model.rows:
         if kind == "verify" and "outcome" in evidence:
             outcomes[plan.faults[index].scenario].append(evidence["outcome"])
-    assert ["skipped", "passed"] in outcomes.values()
+    assert any(("skipped", "passed") in pairwise(episode) for episode in outcomes.values())
     again.run(ChainedScheduler(plan, again, again.record))
     assert again.rows == model.rows
 
@@ -515,6 +533,7 @@ def test_action_is_interrupted_once_at_the_first_line_that_it_logs():
 
 
 @pytest.mark.slow
+@favouring("state transfer")
 def test_state_transfer_is_interrupted_at_several_steps_of_the_receiver_and_the_sender():
     class Transferring(Model):
         """After each restart, the leader announces a snapshot, and the restarted node stores it in two steps."""

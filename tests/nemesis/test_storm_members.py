@@ -1,19 +1,15 @@
 """Changes of the members must not keep the search from checking nodes, or from playing its tests in full."""
 
-import pytest
+from msgspec.structs import replace
 
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Storm
-from nemesis.storm.agenda import next_on_agenda
-from nemesis.storm.dice import Dice
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
-from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.scheduler import StormScheduler
-from nemesis.storm.stimuli import STIMULI
 from nemesis.storm.tuning import MOST_REPAIRS
-from tests.nemesis.test_storm import Model, parts_of, plan_of
+from tests.nemesis.test_storm import Model, favouring, parts_of, plan_of
 
 KINDS = ("action", "partition")
 OFFER = Offer(KINDS, actions=("remove", "add"), names_leader=True, failover_ns=SECOND, undoes={"add": "remove"})
@@ -34,6 +30,7 @@ class Strict(Model):
             self.actions[key] = "refused"
 
 
+@favouring("lost removal", "split")
 def test_node_is_verified_again_after_a_failed_removal_although_it_cannot_be_added():
     model = Strict()
     scheduler = StormScheduler(plan_of(seconds=30, seed=1, storm=Storm()), model, model.record, OFFER)
@@ -65,8 +62,17 @@ def test_node_that_was_really_removed_needs_no_repair():
     assert operator.next_repair({"n2": "remove"}) is None
 
 
-@pytest.mark.parametrize(("size", "removed", "goes_on"), [(3, 1, False), (5, 1, True), (2, 0, True)])
-def test_agenda_waits_while_removals_leave_no_spare_member(size, removed, goes_on):
-    cluster = Cluster(size, ["@follower1"][:removed])
-    scene = Scene(OFFER, dict.fromkeys(KINDS, 1.0), cluster, Knowledge(), Dice(stream("test"), SECOND))
-    assert any(next_on_agenda(scene, STIMULI) for _ in range(20)) == goes_on
+def test_no_disk_is_wiped_while_a_removal_leaves_none_to_spare():
+    members_at_wipes = []
+
+    class Counting(Strict):
+        def disk_fault(self, *details):
+            members_at_wipes.append(len(self.members))
+            return {}
+
+    model = Counting()
+    kinds = ("wipe", "action")
+    plan = plan_of(seconds=30, seed=1, storm=Storm(kinds))
+    model.run(StormScheduler(plan, model, model.record, replace(OFFER, kinds=kinds)))
+    assert set(members_at_wipes) == {3}
+    assert any(kind == "kill" for kind, _ in model.begun())

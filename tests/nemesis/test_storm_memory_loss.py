@@ -1,4 +1,4 @@
-"""A campaign soon tests what nodes forget in a power cut, and what they wrongly remember without one."""
+"""A campaign tests what nodes forget in a power cut, and what they wrongly remember without one."""
 
 from collections import defaultdict
 from typing import NamedTuple
@@ -6,7 +6,7 @@ from typing import NamedTuple
 import pytest
 
 from nemesis.plan import MILLISECOND
-from tests.nemesis.test_storm import Timers, parts_of, storm
+from tests.nemesis.test_storm import Timers, favouring, parts_of, storm
 
 KINDS = ("kill", "power", "pause", "partition", "delay", "surge", "action", "slow_sync")
 
@@ -55,8 +55,23 @@ class Appending(Timers):
                 self._reach(scheduler, node, self.sites.file_operation(node, "send-unsynced", "log"))
 
 
+@favouring(
+    "forgotten vote",
+    "forgotten term",
+    "send sweep",
+    "interrupted actions",
+    "hung start",
+    "late replies",
+    "lost removal",
+    "eventful absence",
+    "lost tail",
+    "stale candidate",
+    "writes in doubt",
+    "busy shutdown",
+    "lost quorum",
+)
 def episodes_of(model, kinds=KINDS):
-    plan = storm(model, 1, offered=kinds, seconds=100)
+    plan = storm(model, 1, offered=kinds, seconds=60)
     ends_ns = {index: time_ns for time_ns, edge, index, *_ in model.rows if edge == "end"}
     begun = defaultdict(list)
     for time_ns, edge, index, kind, nodes, _ in model.rows:

@@ -4,18 +4,13 @@ import pytest
 
 from nemesis.draws import stream
 from nemesis.plan import SECOND
-from nemesis.storm import agenda
-from nemesis.storm.composer import compose
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STRIKE, Aim, Opening
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import FRESH, PLAYED, Memory, Totals
 from nemesis.storm.offer import Offer
 from nemesis.storm.old_messages import after_an_election
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
-from nemesis.storm.stimuli import STIMULI
-from nemesis.storm.strikes import AFTER_AN_ELECTION
 
 LEADER = "agent:@leader"
 ELECTED = "said:elected"
@@ -52,14 +47,3 @@ def test_deposed_leader_gets_several_reads_between_the_election_and_its_old_mess
         surges = [fault for fault in faults if (fault.kind, fault.target, fault.trigger) == ("surge", LEADER, ELECTED)]
         assert withheld.until == ELECTED
         assert sum(reads_before(surge, withheld.linger_ns) for surge in surges) >= 4
-
-
-@pytest.mark.parametrize(("cost", "is_preferred"), [(100, True), (1000, False)])
-def test_old_messages_are_preferred_only_while_they_are_behind_their_share_of_the_cost(cost, is_preferred, monkeypatch):
-    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)
-    scene = new_scene()
-    parts = {FRESH: Totals(cost=10_000), AFTER_AN_ELECTION: Totals(cost=cost)}
-    played = {PLAYED + name: 10 for name in STIMULI}
-    scene.knowledge.add(Memory(observed=dict.fromkeys(STIMULI, 1), parts=parts, tried=played))
-    chosen = sum(AFTER_AN_ELECTION in compose(scene).parts for _ in range(100))
-    assert (chosen > 30) == is_preferred, chosen

@@ -11,10 +11,10 @@ from harness.runs.record.search_files import SITES, write_json
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import SECOND
-from nemesis.storm import agenda, tuning
-from nemesis.storm.agenda import next_on_agenda
+from nemesis.storm import tuning
 from nemesis.storm.aiming import trigger_at
 from nemesis.storm.avoidance import site_of
+from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
 from nemesis.storm.kinds import CRASHES, ERRORS, OUTAGES
@@ -27,9 +27,10 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
-from nemesis.storm.stimuli import STIMULI, state_transfer
+from nemesis.storm.stimuli import state_transfer
 from nemesis.triggers import parse_trigger
 from reports.sites import reached
+from tests.nemesis.test_storm import favouring
 
 KINDS = ("kill", "power", "partition", "surge")
 WRITE, SYNC, RISK = "file:write log", "file:sync log", "file:sync-over-inherited log -> index"
@@ -70,8 +71,8 @@ def test_many_risky_states_of_one_kind_do_not_crowd_out_other_sites():
     assert memory.priority(RISK) > memory.priority(SYNC) > memory.priority(pairs[0])
 
 
-def test_avoided_cause_becomes_rare_but_its_kind_and_its_site_do_not(scene, tmp_path, monkeypatch):
-    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)  # no episode is played, so the agenda would never end
+@favouring("file sweep", "steady load")
+def test_avoided_cause_becomes_rare_but_its_kind_and_its_site_do_not(scene, tmp_path):
     campaign = campaign_after(scene, tmp_path)
     campaign.avoid([[("power", WRITE)]])
     played = episodes(replace(scene, knowledge=Knowledge(campaign.sites)), 600)
@@ -96,7 +97,7 @@ def test_memory_with_a_corpus_is_continued(scene):
 
 def test_surge_is_shorter_if_the_system_takes_snapshots_often(scene):
     def length_ns():
-        return state_transfer(Script(scene, STIMULUS)).strike_ns
+        return state_transfer.build(Script(scene, STIMULUS)).strike_ns
 
     assert length_ns() >= tuning.USUAL_BACKLOG_NS / 2
     scene.knowledge.add(Memory(sites={SURGE: {"file:create snapshot": {LEADING: Hits(1, 50)}}}))
@@ -123,7 +124,9 @@ def test_action_that_moves_much_data_becomes_rare(scene):
         sent = 200_000_000 if "import" in actions else 100_000
         learn(scene, episode, Outcome(7, str(number), is_routine=False, operations=100, bytes_sent=sent), [])
     assert 0 < used["import"] < used["compact"] / 4
-    assert all(scene.knowledge.cost(name) < 200 for name in STIMULI), "the action was charged to another stimulus"
+    assert all(scene.knowledge.cost(name) <= tuning.USUAL_COST for name in STIMULI), (
+        "the action was charged to another stimulus"
+    )
 
 
 def test_few_episodes_cover_the_simple_pairs_of_an_outage_and_another_event(scene):
@@ -132,7 +135,7 @@ def test_few_episodes_cover_the_simple_pairs_of_an_outage_and_another_event(scen
     covered = set()
     for _ in range(12):
         script = Script(scene, STIMULUS)
-        eventful_absence(script)
+        eventful_absence.build(script)
         (outage,) = [fault for fault in script.faults if fault.kind in OUTAGES]
         for fault in script.faults:
             if fault.kind in ("action", "clock_jump"):
@@ -159,8 +162,7 @@ def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catc
 
 
 @pytest.mark.parametrize("kind", ERRORS)
-def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind, monkeypatch):
-    monkeypatch.setattr(agenda, "EARLY_CHANCE", 0)  # no episode is played, so the agenda would never end
+def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind):
 
     def crashes_before_verification(episode):
         return any(fault.kind in CRASHES and fault.trigger for fault in episode.faults + episode.during_recovery)
@@ -207,32 +209,13 @@ def test_each_kind_of_disk_error_gets_its_turn_before_any_is_repeated(scene):
     scene = replace(scene, kinds=dict.fromkeys((*KINDS, *ERRORS), 1.0))
     script = Script(scene, STIMULUS)
     for _ in ERRORS:
-        needed_disk_fails(script)
+        needed_disk_fails.build(script)
     assert {fault.kind for fault in script.faults} >= set(ERRORS)
-
-
-def test_busy_snapshot_waits_for_a_run_in_which_threads_can_overtake_each_other(scene):
-    stimuli = {"busy snapshot": STIMULI["busy snapshot"]}
-    assert not any(next_on_agenda(scene.having(Trait.ONE_PROCESSOR), stimuli) for _ in range(30))
-    assert any(next_on_agenda(scene, stimuli) for _ in range(30))
-
-
-def test_stimulus_with_operator_actions_leaves_the_agenda_and_is_not_charged_for_them(scene):
-    scene = replace(scene, kinds={"action": 1.0}, offer=Offer(("action",), actions=("defragment",)))
-    name = "eventful absence"
-    stimuli = {name: STIMULI[name]}
-    action = Fault("action", "one", at_ns=0, params={"name": "defragment"})
-    episode = Episode((name,), Opening(SECOND, SECOND), (action,), stimulus=name)
-    for _ in range(tuning.MOST_TURNS):
-        assert any(next_on_agenda(scene, stimuli) for _ in range(300))
-        learn(scene, episode, Outcome(7, name, is_routine=False, operations=5000), [])
-    assert not any(next_on_agenda(scene, stimuli) for _ in range(300))
-    assert scene.knowledge.cost(name) == tuning.USUAL_COST
 
 
 def test_appends_are_soon_torn_in_a_crash_loop_and_then_recovered_once_more(scene):
     scene.knowledge.add(Memory(reached={WRITE: 100}))
-    episode, _repetition = [episode for episode in episodes(scene, 200) if "append sweep" in episode.parts]
+    episode = next(episode for episode in episodes(scene, 30) if "append sweep" in episode.parts)
     cuts = [fault for fault in episode.faults if fault.kind == "power" and fault.name == STRIKE]
     assert len({cut.trigger for cut in cuts}) >= 3
     assert all(cut.trigger.endswith(WRITE) and cut.params["unsynced"] == "torn" for cut in cuts)

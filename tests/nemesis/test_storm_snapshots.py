@@ -6,7 +6,7 @@ import pytest
 
 from nemesis.draws import stream
 from nemesis.plan import SECOND
-from nemesis.storm.composer import compose
+from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS
 from nemesis.storm.knowledge import Knowledge
@@ -17,9 +17,9 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.promotion import promotion
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
+from nemesis.storm.selection import choose, episode_of, scenarios_for, with_system_traits
 from nemesis.storm.sizes import note_trial
-from nemesis.storm.stimuli import STIMULI, operator_action
-from nemesis.storm.transfer_sweep import due_test
+from nemesis.storm.stimuli import operator_action
 
 KINDS = ("kill", "partition", "surge", "action", "stall", "io_error")
 APPEND = ("file:write log", "file:sync log")
@@ -41,7 +41,7 @@ def scene_with(*actions):
         reached |= dict.fromkeys([anchor, *(f"{step} following {anchor}" for step in SAVE)], episodes)
     knowledge = Knowledge()
     knowledge.add(Memory(episodes=20, observed=dict.fromkeys([*STIMULI, *sites], 1), sites=hits, reached=reached))
-    STATE_TRANSFER.note(knowledge, STATE_TRANSFER.rungs_ns[5], cost=100, worked=True)
+    STATE_TRANSFER.note(knowledge, STATE_TRANSFER.rungs_ns[5], worked=True)
     offer = Offer(
         KINDS,
         actions=actions,
@@ -55,12 +55,14 @@ def scene_with(*actions):
 
 
 def play(scene, stimulus):
-    return compose(scene, {stimulus: STIMULI[stimulus]})
+    scene = with_system_traits(scene)
+    scenario = scenarios_for(scene)[stimulus]
+    assert scenario.untested(scene)
+    return episode_of(scenario, scene)
 
 
 def swept(scene, test):
-    episodes = (play(scene, TRANSFER) for _ in range(20))
-    return next(episode for episode in episodes if f"{test} sweep" in episode.parts)
+    return play(scene, f"{test} sweep")
 
 
 def of_kind(episode, kind):
@@ -122,9 +124,9 @@ def test_node_that_is_away_is_not_asked_for_work_on_its_own_files(action, runs_o
 
 def test_first_long_outage_waits_for_the_trials_of_sizes():
     scene = scene_with()
-    del scene.knowledge.known.observed["large batch"]
     stimuli = {name: STIMULI[name] for name in ("minority away", "large batch")}
-    assert {compose(scene, stimuli).stimulus for _ in range(30)} == {"large batch"}
+    stimuli["minority away"] = replace(stimuli["minority away"], weight=1000)
+    assert choose(stimuli, with_system_traits(scene)).name == "large batch"
 
 
 def test_first_long_outage_has_large_values():
@@ -147,18 +149,6 @@ def test_only_the_promoted_node_reaches_a_majority(size):
     reached = {one: sum({one, other} not in links for other in running) for one in running}
     assert [one for one in running if 2 * reached[one] > size] == [node]
     assert cut.until == paused.until
-
-
-def test_long_campaign_repeats_the_transfer_sweep_at_growing_intervals():
-    scene = scene_with()
-    begun_at = []
-    for episodes in range(100, 1700, 100):
-        scene.knowledge.known.episodes = episodes
-        if due_test(scene):
-            begun_at.append(episodes)
-        while due_test(scene):
-            play(scene, TRANSFER)
-    assert begun_at == [100, 400, 800, 1600]
 
 
 def test_one_snapshot_in_a_quiet_period_is_an_accident_if_writes_cause_snapshots():

@@ -1,21 +1,19 @@
-"""A campaign soon tests the rare ways in which a node's state changes. The model is that of ``test_storm_loops.py``."""
+"""A campaign tests the rare ways in which a node's state changes. The model is that of ``test_storm_loops.py``."""
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from typing import NamedTuple
 
 import pytest
 
 from nemesis.plan import SECOND
 from nemesis.storm.dice import Dice
-from nemesis.storm.episode import STIMULUS
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import Memory
-from tests.nemesis.test_storm import parts_of, storm
-from tests.nemesis.test_storm_loops import Compacting, Installing
+from tests.nemesis.test_storm import favouring, parts_of, storm
+from tests.nemesis.test_storm_loops import Compacting
 
 KINDS = ("kill", "partition", "surge", "action", "delay", "withhold", "interleave", "io_error")
-COMPLETE_TESTS = ("lost tail", "late requests", "busy snapshot", "failed snapshot")
 
 
 class Injected(NamedTuple):
@@ -48,10 +46,21 @@ class Watched(Compacting):
 
 
 @pytest.fixture(scope="module")
+@favouring(
+    "lost tail",
+    "late requests",
+    "busy snapshot",
+    "failed snapshot",
+    "tail behind a snapshot",
+    "state transfer",
+    "withhold sweep",
+    "io_error sweep",
+    "action compact",
+)
 def episodes():
     """The faults of each episode of a short run, in order, with the episode's last part."""
     model = Watched()
-    plan = storm(model, 1, offered=KINDS, seconds=75)
+    plan = storm(model, 1, offered=KINDS, seconds=50)
     ends_ns = {index: time_ns for time_ns, edge, index, *_ in model.rows if edge == "end"}
     by_episode = defaultdict(list)
     for time_ns, edge, index, kind, nodes, _ in model.rows:
@@ -71,11 +80,6 @@ def first(episodes, part):
         if fault.name != "trap":
             by_kind[fault.kind].append(fault)
     return by_kind
-
-
-def test_each_complete_test_comes_early_but_does_not_crowd_out_the_others(episodes):
-    plays = Counter(part for part, _ in episodes)
-    assert all(1 <= plays[part] <= 2 for part in COMPLETE_TESTS), plays
 
 
 def test_cluster_comes_to_depend_on_a_leader_that_took_writes_while_it_was_cut_off(episodes):
@@ -134,16 +138,6 @@ def test_first_snapshot_is_withheld_until_the_follower_has_installed_another(epi
     assert snapshot.end_ns - snapshot.begin_ns < SECOND  # its limit is over two seconds
 
 
-def test_old_requests_arrive_after_a_state_transfer_if_no_action_takes_a_snapshot():
-    plan = storm(Installing(SECOND // 2), 1, offered=("kill", "surge", "withhold"), seconds=60)
-    faults = [fault for fault in plan.faults if "late request sweep" in fault.scenario and fault.name == STIMULUS]
-    away, requests = (next(fault for fault in faults if fault.kind == kind) for kind in ("kill", "withhold"))
-    assert requests.target == "agent:@leader"
-    assert away.at_ns + away.duration_ns < requests.at_ns + requests.duration_ns
-    # With the follower down, a leader whose other connection stalls could commit none of the writes.
-    assert away.at_ns - requests.at_ns > SECOND // 2
-
-
 def test_disk_of_the_follower_fails_during_an_installation(episodes):
     faults = next(faults for part, faults in episodes if part == "io_error sweep")
     away = next(fault for fault in faults if fault.kind == "kill")
@@ -158,15 +152,6 @@ def test_length_that_has_worked_only_once_gets_a_margin_if_the_transfer_must_hap
     rung_ns, higher_ns = STATE_TRANSFER.rungs_ns[4:6]
     lengths_ns = []
     for _ in range(2):
-        STATE_TRANSFER.note(knowledge, rung_ns, cost=100, worked=True)
+        STATE_TRANSFER.note(knowledge, rung_ns, worked=True)
         lengths_ns.append(STATE_TRANSFER.attempt(knowledge, dice, SECOND, must_work=True).length_ns)
     assert lengths_ns == [higher_ns, rung_ns]
-
-
-def test_withhold_sweep_is_repeated_if_its_transfer_does_not_happen():
-    knowledge = Knowledge(Memory())
-    STATE_TRANSFER.note(knowledge, STATE_TRANSFER.rungs_ns[0], cost=100, worked=True)
-    never_installs = Installing(needed_ns=1000 * SECOND)
-    plan = storm(never_installs, 1, offered=("kill", "surge", "withhold"), seconds=30, known=knowledge.known)
-    withheld = [fault for fault in plan.faults if "withhold sweep" in fault.scenario and fault.kind == "withhold"]
-    assert len({fault.scenario for fault in withheld}) == 2

@@ -7,17 +7,12 @@ import pytest
 
 from nemesis.faults import KINDS
 from nemesis.plan import SECOND
-from nemesis.storm import composer
-from nemesis.storm.agenda import next_on_agenda
-from nemesis.storm.early_sweeps import EARLY_SWEEPS
-from nemesis.storm.effects import completion, never_seen, note_effect
+from nemesis.storm.effects import completion, never_seen
 from nemesis.storm.memory import Memory
-from nemesis.storm.parts import Trait
 from nemesis.storm.promotion import among_former_members
 from nemesis.storm.scene import Cluster
 from nemesis.storm.sizes import note_trial
-from nemesis.storm.stimuli import STIMULI, stimuli_for
-from tests.nemesis.test_storm import Model, storm
+from tests.nemesis.test_storm import Model, favouring, storm
 from tests.nemesis.test_storm_memory_loss import Appending, episodes_of, first
 from tests.nemesis.test_storm_snapshots import SAVE, end_ns, of_kind, play, scene_with, swept, targets_of
 
@@ -28,6 +23,7 @@ def with_large_values(scene, *kinds):
     return replace(scene, offer=offer, kinds={**scene.kinds, **dict.fromkeys(kinds, 1.0)})
 
 
+@favouring("needed disk fails", "restart")
 def test_stimulus_whose_disk_errors_hit_nothing_is_reported(monkeypatch):
     monkeypatch.setattr(KINDS["disk_full"].steps, "took_effect", lambda targets, evidence: False)
     memory = Memory()
@@ -37,6 +33,7 @@ def test_stimulus_whose_disk_errors_hit_nothing_is_reported(monkeypatch):
     assert "restart" not in reported
 
 
+@favouring("forgotten vote")
 def test_stimulus_whose_triggers_never_fire_is_reported():
     class NeverReelects(Model):
         def _reach(self, scheduler, node, sites):
@@ -47,31 +44,13 @@ def test_stimulus_whose_triggers_never_fire_is_reported():
     assert "forgotten vote" in " ".join(never_seen(memory))
 
 
-@pytest.mark.parametrize(("outcomes", "is_due"), [([True], False), ([False], True), ([False, False], False)])
-def test_incomplete_turn_is_repeated_once(outcomes, is_due):
-    scene = scene_with()
-    for worked in outcomes:
-        scene.knowledge.note_cost("hung start", 1000)
-        note_effect(scene.knowledge, completion("hung start"), worked=worked)
-    assert any(next_on_agenda(scene, {"hung start": STIMULI["hung start"]}) for _ in range(20)) == is_due
-
-
-@pytest.mark.parametrize(("cost", "turns"), [(1000, 1), (200, 3), (1, 5)])
-def test_cheaper_test_gets_more_turns(cost, turns):
-    scene = scene_with()
-    for _ in range(200):
-        if next_on_agenda(scene, {"hung start": STIMULI["hung start"]}):
-            scene.knowledge.note_cost("hung start", cost)
-    assert scene.knowledge.total_cost("hung start") == cost * turns
-
-
 @pytest.mark.parametrize("working", ["quick", "patient"])
 def test_comeback_settles_on_the_pace_that_works(working):
     scene = with_large_values(scene_with("backup"))
     paces = []
     for _ in range(20):
         paces.append(play(scene, "comeback").opening.variant)
-        note_effect(scene.knowledge, completion("comeback", paces[-1]), worked=paces[-1] == working)
+        scene.knowledge.note_effect(completion("comeback", paces[-1]), worked=paces[-1] == working)
     assert paces.count(working) > 14
 
 
@@ -100,14 +79,6 @@ def test_sender_is_killed_when_the_transfer_has_begun():
     assert (sender.target, sender.trigger, sender.wait_ns) == ("agent:@leader", "log:installing snapshot", end_ns(down))
 
 
-def test_follower_is_kept_away_until_the_leader_is_held_in_its_next_snapshot():
-    episode = swept(scene_with(), "busy sender")
-    (down,), (cut,), (stall,) = (of_kind(episode, kind) for kind in ("kill", "partition", "stall"))
-    assert stall.trigger == "agent @leader file:sync snap.tmp"
-    assert (cut.target, cut.until) == (down.target, f"fault:{stall.name}")
-    assert cut.at_ns < end_ns(down)
-
-
 def test_connections_to_every_node_break_within_a_large_value():
     episode = play(with_large_values(scene_with(), "sever"), "broken connections")
     (writes,), breaks = of_kind(episode, "surge"), of_kind(episode, "sever")
@@ -132,15 +103,6 @@ def test_node_is_left_with_the_removed_ones_until_they_could_have_a_leader():
     assert scene.dice.failover_ns < requests.at_ns < end_ns(cut)
 
 
-def test_follower_misses_over_four_mebibytes_but_only_at_the_end_of_a_run():
-    scene = with_large_values(scene_with())
-    assert "huge batch" not in scene.weights(STIMULI)
-    episode = play(scene.having(Trait.RUN_ENDS), "huge batch")
-    (writes,), (down,) = of_kind(episode, "surge"), of_kind(episode, "kill")
-    assert writes.params["together"] * writes.params["value_bytes"] > 4 << 20
-    assert end_ns(writes) < end_ns(down)
-
-
 def test_each_node_is_killed_at_another_step_of_its_snapshot():
     kills = of_kind(play(scene_with("snapshot"), "interrupted snapshot"), "kill")
     _, nodes, steps = zip(*(kill.trigger.split(" ", 2) for kill in kills), strict=True)
@@ -155,13 +117,12 @@ def test_writes_during_a_disk_error_need_new_pages():
     assert max(surge.params.get("value_bytes", 0) for surge in writes) > 4096
 
 
-def test_subject_and_leader_each_lose_power_at_their_first_sync_in_an_action(monkeypatch):
+def test_subject_and_leader_each_lose_power_at_their_first_sync_in_an_action():
     scene = with_large_values(scene_with("transfer"), "power")
     scene.knowledge.add(Memory(observed={"action transfer": 1}))
-    monkeypatch.setattr(composer, "next_on_agenda", lambda scene, stimuli: "action sweep")
     triggers = []
-    while EARLY_SWEEPS["action sweep"].due_site(scene, stimuli_for(scene)):
-        action, cut = composer.compose(scene).faults
+    for _ in range(2):
+        action, cut = play(scene, "action sweep").faults
         assert (action.target, action.at_ns, cut.kind) == ("agent:@follower1", cut.wait_ns, "power")
         triggers.append(cut.trigger)
     assert triggers == ["agent @follower1 synced", "agent @leader synced"]

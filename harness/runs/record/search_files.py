@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from harness.files import write_atomically
 from harness.runs.record.campaign_database import read_document
 from nemesis.storm.memory import Memory
+from nemesis.storm.old_memory import with_tallies
 
 SITES = "sites.json"
 SEARCH = "search.json"
@@ -77,7 +78,8 @@ def _read(path: Path, kind: type[T]) -> T | None:
 
 def read_sites(directory: Path) -> Memory | None:
     """None if the file is missing or damaged."""
-    return _read(directory / SITES, Memory)
+    memory = _read(directory / SITES, Memory)
+    return with_tallies(memory) if memory else None
 
 
 def read_search(directory: Path) -> Search | None:

@@ -1,0 +1,42 @@
+"""Which feature of the search, such as power cuts, each symptom seems to need. That is known before any shrinking."""
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+from harness.failures.findings.signature import Cause
+from harness.failures.findings.symptoms import is_same
+from nemesis.plan import Plan
+from nemesis.reproducer import Symptom
+from nemesis.storm.features import LARGE_VALUES, culprit, features_of
+
+
+@dataclass
+class _Failures:
+    symptom: Symptom
+    count: int = 0
+    suspects: Counter[str] = field(default_factory=Counter)
+
+
+class Blame:
+    def __init__(self) -> None:
+        self._by_symptom: list[_Failures] = []
+
+    def add(self, symptom: Symptom, before: Cause, plan: Plan) -> None:
+        """Count a failed run. ``before``: the faults that may have caused it."""
+        failures = next((known for known in self._by_symptom if is_same(known.symptom, symptom)), None)
+        if failures is None:
+            failures = _Failures(symptom)
+            self._by_symptom.append(failures)
+        suspects = {feature for step in before for feature in features_of(step.fault, step.action)}
+        last_episode = (fault for fault in plan.faults if fault.scenario == plan.faults[-1].scenario)
+        if any(fault.params.get("value_bytes") for fault in last_episode):
+            suspects.add(LARGE_VALUES)
+        failures.count += 1
+        failures.suspects.update(suspects)
+
+    def failures_by_feature(self) -> Counter[str]:
+        blamed: Counter[str] = Counter()
+        for failures in self._by_symptom:
+            if feature := culprit(failures.suspects, failures.count):
+                blamed[feature] += failures.suspects[feature]
+        return blamed

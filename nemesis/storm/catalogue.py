@@ -1,0 +1,49 @@
+"""All stimuli. To add one, declare it with ``@scenario`` in one of these modules."""
+
+from nemesis.storm import (
+    amnesia,
+    broken_connections,
+    comeback,
+    endurance,
+    in_doubt,
+    joins,
+    late_requests,
+    lost_tail,
+    pairs,
+    repeated_action,
+    snapshots,
+    stale_candidate,
+    stimuli,
+    unfinished,
+)
+from nemesis.storm.scenario import Stimulus, declared_in
+from nemesis.storm.scene import Scene
+from nemesis.storm.tuning import DOMINANT, MAJOR
+
+STIMULI: dict[str, Stimulus] = declared_in(
+    stimuli,
+    amnesia,
+    broken_connections,
+    comeback,
+    endurance,
+    in_doubt,
+    joins,
+    late_requests,
+    lost_tail,
+    pairs,
+    repeated_action,
+    snapshots,
+    stale_candidate,
+    unfinished,
+)
+
+
+def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
+    """The stimuli that are possible here, with one for each of the system's operator actions."""
+    possible = {name: STIMULI[name] for name in scene.weights(STIMULI)}
+    weights = scene.action_weights()
+    for name, weight in weights.items():
+        scale = min(MAJOR, DOMINANT / sum(weights.values()))
+        action = stimuli.action_stimulus(name, weight=scale * weight, is_undo=scene.offer.is_undo(name))
+        possible[action.name] = action
+    return possible
