@@ -98,6 +98,11 @@ class FileHistory:
         """The writes to the file that were not synced when it was renamed, or when the power failed."""
         return self._unsynced_at.get(step.number, [])
 
+    def undone_writes(self, undone: FileUndone) -> list[FileCall]:
+        """The unsynced writes in the ranges that a power cut has changed. Adjacent writes share a range."""
+        writes = self.unsynced_writes(undone)
+        return [write for write in writes if any(overlaps(write, offset, size) for offset, size in undone.undone)]
+
     def calls(self, from_ns: int, until_ns: int) -> list[FileCall]:
         return [step for step in self.steps if isinstance(step, FileCall) and from_ns <= step.time_ns <= until_ns]
 

@@ -25,7 +25,7 @@ def add_undone_change(scene: Scene, clues: Clues) -> None:
             if change.time_ns <= undone.time_ns and _records(write, change):
                 clues.summary.append(
                     f"When `{change}` was acknowledged, its write to {write.path} on {write.node} was not synced. "
-                    f"The power cut at {seconds(undone.time_ns)} undid all or part of it."
+                    f"The power cut at {seconds(undone.time_ns)} undid unsynced writes in that part of the file."
                 )
                 if change not in scene.subject.operations:
                     clues.add(DIRECT, operation_event(change))
@@ -49,9 +49,8 @@ def _names_value_again(op: Op, subject: Subject) -> bool:
 
 def _undone_writes(scene: Scene) -> Iterator[tuple[FileCall, FileUndone]]:
     for undone in scene.evidence.undone:
-        for write in scene.files(undone.node).unsynced_writes(undone):
-            if (write.offset, write.size) in undone.undone:
-                yield write, undone
+        for write in scene.files(undone.node).undone_writes(undone):
+            yield write, undone
 
 
 def _records(write: FileCall, change: Op) -> bool:

@@ -178,7 +178,7 @@ def _after_error(scene: Scene, error: FileCall | FailedCall) -> Iterator[Depende
 
 def _of_undoing(scene: Scene, undone: FileUndone) -> Iterator[Dependence]:
     files = scene.files(undone.node)
-    writes = [one for one in files.unsynced_writes(undone) if (one.offset, one.size) in undone.undone]
+    writes = files.undone_writes(undone)
     yield from ((STRONG, write) for write in writes[-1:])
     since = writes[0].number if writes else 0
     for step in files.earlier_steps(undone):

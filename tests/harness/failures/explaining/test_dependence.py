@@ -272,7 +272,7 @@ def test_undone_delete_is_found_by_its_key():
     def times_shown(record):
         read = op("read", "n1", 900, result="v0001")
         write = on_disk(102, FileCall, "write", "log", offset=10, size=8, asked=8, file_size=10, content=record)
-        power_cut = on_disk(800, FileUndone, "power", "log", "log", 18, 10, ((10, 8),))
+        power_cut = on_disk(800, FileUndone, "power", "log", "log", 26, 10, ((10, 16),))  # with the next write
         clues = Clues()
         add_undone_change(scene_of([write, power_cut], history=[op("delete", "n1", 100), read], answer=read), clues)
         return sorted(clue.event.time_ns // MS for clue in clues.lines)
