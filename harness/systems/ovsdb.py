@@ -97,7 +97,7 @@ class Ovsdb(System):
         self._planned_load.require_operator()
         done = node.exec(["ovs-appctl", f"--target={CONTROL}", *command], timeout_s=5.0)
         if done.returncode:
-            raise OSError(done.stderr.strip())
+            raise OSError(done.stderr.strip() or f"ovs-appctl exited with code {done.returncode}")
         return done.stdout
 
 
