@@ -29,8 +29,8 @@ The time is the campaign's processor time at the end of that run.
 Of several bugs that look alike, a failure counts for one.
 
 The retest is only two runs of a plan that is not shrunk. Its faults may miss their sites in the fixed release, which has many
-other fixes too. So a find says *likely* if another bug could have the same symptom, or if the fixed release failed
-in any retest. Read such a run before you rely on it.
+other fixes too. So a find is *unconfirmed* if another bug could have the same symptom, or if the fixed release failed
+in any retest. It does not count as found; read its run.
 
 If a *written plan* triggers a bug that is not found, the harness has the necessary faults,
 and its search or its checks fall short.
@@ -79,10 +79,11 @@ def summary(bugs: Sequence[Bug], scores: Sequence[Score]) -> Iterator[str]:
 
 def totals(bugs: Sequence[Bug], scores: Iterable[Score]) -> str:
     measured = [(bug, score) for score in scores for bug in bugs if bug.id in score.bugs]
-    times_s = [time_s for bug, score in measured if (time_s := score.bugs[bug.id].found_s) is not None]
-    likely = sum(_is_only_likely(bug, score) for bug, score in measured)
+    certain = [score.bugs[bug.id] for bug, score in measured if not _is_unconfirmed(bug, score)]
+    times_s = [result.found_s for result in certain if result.found_s is not None]
+    unconfirmed = len(measured) - len(certain)
     soon = sum(time_s <= SOON_S for time_s in times_s)
-    return f"found {len(times_s)} of {len(measured)} measured ({likely} only likely), {soon} within {SOON_S} s"
+    return f"found {len(times_s)} of {len(measured)} measured, {soon} within {SOON_S} s; {unconfirmed} more unconfirmed"
 
 
 def _by_side(scores: Iterable[Score]) -> ScoresBySide:
@@ -119,11 +120,11 @@ def _result(bug: Bug, score: Score | None) -> str:
     if result.found_s is None:
         remark = "; the fixed release has the symptom too" if result.refuted else ""
         return f"not in {score.budget_s} s{remark}"
-    remark = ", likely" if _is_only_likely(bug, score) else ""
+    remark = ", unconfirmed" if _is_unconfirmed(bug, score) else ""
     return f"{result.found_s:.0f} s{remark}"
 
 
-def _is_only_likely(bug: Bug, score: Score) -> bool:
+def _is_unconfirmed(bug: Bug, score: Score) -> bool:
     result = score.bugs[bug.id]
     return result.found_s is not None and bool(bug.tell_apart or result.refuted or result.fixed_fails_otherwise)
 

@@ -75,9 +75,9 @@ def test_symptom_that_the_fixed_release_shares_is_no_find(failed):
     assert [other.runs for other in unmatched] == [5]
 
 
-def test_find_is_only_likely_if_the_fixed_release_fails_in_another_way(failed):
+def test_find_is_unconfirmed_if_the_fixed_release_fails_in_another_way(failed):
     by_bug, _ = scoring.score([BUG], [failed(LOST)], failing_as(failed(OUTAGE)))
-    assert "1 of 1 measured (1 only likely)" in totals([BUG], [score_of(BUG, by_bug["bug"])])
+    assert "found 0 of 1 measured, 0 within 120 s; 1 more unconfirmed" in totals([BUG], [score_of(BUG, by_bug["bug"])])
 
 
 @pytest.mark.parametrize(
