@@ -53,7 +53,7 @@ class CampaignStore:
         self.first: dict[str, Path] = {}
         """The directory of the first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
         self.excused: dict[int, Path] = {}
-        """By seed, the runs that were the first with an excused crash or outage."""
+        """The first run with each excused crash or outage, keyed by its seed."""
         self._runner = runner
         self._problems: dict[str, str] = {}
         self._counts: Counter[str] = Counter()

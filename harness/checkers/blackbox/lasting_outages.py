@@ -125,7 +125,7 @@ def _period_of(case: Case, fault: InjectedFault) -> Period:
 
 
 def _victims(case: Case, fault: InjectedFault) -> frozenset[str]:
-    """Of a partition, all nodes outside its largest side."""
+    """The nodes that the fault affects. A partition affects all nodes outside its largest side."""
     everyone = frozenset(case.roster.names)
     if fault.kind != "partition":
         return frozenset(map(node_of, fault.nodes)) or everyone
