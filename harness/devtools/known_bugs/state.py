@@ -78,6 +78,8 @@ class BugResult(msgspec.Struct, omit_defaults=True):
     """How many runs had the symptom on the fixed release too."""
     fixed_fails_otherwise: bool = False
     """Whether the retest ended in another failure, which may have hidden the symptom."""
+    doubtful: int = 0
+    """How many retests ended so."""
 
 
 class Unmatched(msgspec.Struct):

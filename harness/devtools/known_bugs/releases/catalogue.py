@@ -41,8 +41,9 @@ class Bug(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     needs: str = ""
     """What the system file or the load must offer."""
     evidence: str = ""
-    """What shows that one release has the bug and the other the fix."""
+    """What shows that one release has the bug and the other the fix. A ``link`` that it does not name was not opened."""
     unconfirmed: str = ""
+    """What is only inferred. The symptom always is, unless a written plan triggers the bug."""
 
     shows: tuple[str, ...]
     """The checks or rules that detect it."""
@@ -56,6 +57,8 @@ class Bug(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """A regular expression that must not match them."""
     nodes: int | None = None
     """The only size of a cluster that has the bug."""
+    sign: str = ""
+    """A function in ``signs/`` that must accept the run, as PROGRAM.FUNCTION."""
     tell_apart: str = ""
     """If another bug could meet all these conditions too: what to look for in the run."""
 
@@ -63,6 +66,8 @@ class Bug(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """Whether a written plan triggers it."""
     plan: str = ""
     """The options of ``torture run --backend virtual`` that run this plan."""
+    obstacle: str = ""
+    """If no written plan triggers it: which fault, load or check is missing."""
 
 
 class _File(msgspec.Struct, forbid_unknown_fields=True):
@@ -75,7 +80,8 @@ def read_releases() -> dict[str, Release]:
 
 
 def bugs_in_view() -> tuple[Bug, ...]:
-    return _read("bugs.toml").bug
+    files = sorted(FOLDER.glob("bugs/*.toml"))
+    return tuple(bug for file in files for bug in _read(f"bugs/{file.name}").bug)
 
 
 def bugs_set_aside() -> tuple[Bug, ...]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.devtools.known_bugs.releases.catalogue import Bug
+from harness.devtools.known_bugs.releases.signs import find_sign
 from harness.devtools.known_bugs.state import BugResult, Unmatched
 from harness.devtools.known_bugs.trial import found, seen_ns
 from harness.failures.findings.symptoms import failures_in, title
@@ -19,6 +20,8 @@ from nemesis.plan import Plan, load_plan
 
 MAX_REFUTED = 3
 """If the fixed release has shown a symptom this often, a retest that does not show it would only be luck."""
+MAX_DOUBTFUL = 3
+"""If the fixed release fails in another way, the next run with the symptom is retested too, up to this many runs."""
 
 Retester = Callable[[Path, str], PlanRetest]
 """Retests a run on the release with this id."""
@@ -55,6 +58,12 @@ def score(
     return by_bug, tuple(unmatched.values())
 
 
+def bugs_shown(bugs: Sequence[Bug], run: Path) -> list[Bug]:
+    """The bugs whose conditions the run meets. No retest is made."""
+    results = read_results(run)
+    return [bug for bug in bugs if any(_candidates(bug, results, run))]
+
+
 def _kind(rule: str) -> str:
     """One bug breaks several rules of a kind, so each kind is evidence for only one bug of those that look alike."""
     return "unavailable" if rule.startswith(("crash/", "recovery/")) else "wrong data"
@@ -62,7 +71,8 @@ def _kind(rule: str) -> str:
 
 def _confirm(bug: Bug, result: BugResult, run: FailedRun, rule: str, retest: Retester) -> bool:
     """Whether a run with the symptom counts for the bug; after the first find, all do. Updates ``result``."""
-    if result.found_s is not None:
+    is_settled = not result.fixed_fails_otherwise or result.doubtful >= MAX_DOUBTFUL
+    if result.found_s is not None and is_settled:
         return True
     if result.refuted >= MAX_REFUTED:
         return False
@@ -72,16 +82,20 @@ def _confirm(bug: Bug, result: BugResult, run: FailedRun, rule: str, retest: Ret
         result.refuted += 1
         return False
 
-    result.found_s = run.at_s
-    result.seed = run.seed
-    result.rule = rule
-    result.fixed_fails_otherwise = bool(failed_on_fixed)
+    result.doubtful += bool(failed_on_fixed)
+    if result.found_s is None or not failed_on_fixed:
+        result.found_s = run.at_s
+        result.seed = run.seed
+        result.rule = rule
+        result.fixed_fails_otherwise = bool(failed_on_fixed)
     return True
 
 
 def _symptoms(bug: Bug, results: Results, run: Path) -> list[Violation]:
     """Any crash can cause an outage, so that is no symptom unless a log line ties it to the bug."""
     violations = found(bug, results, run)
+    if bug.sign:
+        violations = [violation for violation in violations if find_sign(bug.sign)(violation, run)]
     has_crashed = any(violation.rule.startswith("crash/") for violation in results.violations)
     if has_crashed and not bug.logged:
         return [violation for violation in violations if not violation.rule.startswith("recovery/")]

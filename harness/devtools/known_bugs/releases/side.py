@@ -38,7 +38,9 @@ class Side:
     tree: Path
     version: str
     code: str
-    """A hash of the source that decides what a campaign finds. Results with the same hash need no repeat."""
+    """A hash of the source that decides what a campaign finds. Results with the same hash need no repeat.
+
+    It is empty if the results are not recorded."""
     strategy: str
 
     @classmethod
@@ -90,6 +92,15 @@ class Side:
         _must_have_run(fixed, (store / path for path in retest.tested.programs))
         return retest
 
+    def run_plan(self, release: Release, options: Sequence[str], store: Path) -> Path:
+        """Run ``torture run`` in virtual time, and return the run's directory. Raises UserError."""
+        output = store / "run.log"
+        self._python(release, ["-m", "harness", "run", "--backend=virtual", "--store", store, *options], output)
+        run = (store / "latest").resolve()
+        if not (run / "results.json").is_file():
+            raise UserError(f"the plan did not run on {release.id}; see run.log and run.err in {store}")
+        return run
+
     def _python(self, release: Release, arguments: Sequence[object], output: Path) -> None:
         """Run Python with this side's code and this release, in the directory of ``output``."""
         variables = search_path(release, install(release, CACHE))
@@ -111,7 +122,7 @@ class Side:
         finally:
             process.terminate()
             process.wait()
-        if code_hash(self.tree) != self.code:
+        if self.code and code_hash(self.tree) != self.code:
             raise UserError(f"the source has changed meanwhile; remove {output.parent}, and use --revision HEAD")
 
 

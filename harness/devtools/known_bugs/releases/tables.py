@@ -34,7 +34,7 @@ in any retest. It does not count as found; read its run.
 
 If a *written plan* triggers a bug that is not found, the harness has the necessary faults,
 and its search or its checks fall short.
-`harness/devtools/known_bugs/releases/bugs.toml` has each bug's symptom, plan and evidence. Most symptoms are predictions.
+`harness/devtools/known_bugs/releases/bugs/` has each bug's symptom, plan and evidence. Most symptoms are predictions.
 """
 
 ScoresBySide = dict[str, dict[str, Score]]

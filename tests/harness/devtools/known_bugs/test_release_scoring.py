@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.devtools.known_bugs.releases import scoring
 from harness.devtools.known_bugs.releases.catalogue import Bug, bugs_in_view, bugs_set_aside, read_releases
+from harness.devtools.known_bugs.releases.signs import find_sign
 from harness.devtools.known_bugs.releases.tables import sections, totals
 from harness.devtools.known_bugs.state import BugResult, Score
 from harness.failures.reproducing.retest import PlanRetest
@@ -80,6 +81,21 @@ def test_find_is_unconfirmed_if_the_fixed_release_fails_in_another_way(failed):
     assert "found 0 of 1 measured, 0 within 120 s; 1 more unconfirmed" in totals([BUG], [score_of(BUG, by_bug["bug"])])
 
 
+def test_later_run_confirms_a_find_whose_retest_failed_in_another_way(failed):
+    outage = failed(OUTAGE)
+    runs = [failed(LOST), failed(LOST)]
+    by_bug, _ = scoring.score(
+        [BUG], runs, lambda run, fixed: (passing if run == runs[1].directory else failing_as(outage))(run, fixed)
+    )
+    assert by_bug == {"bug": BugResult(30.0, 3, LOST, doubtful=1)}
+
+
+def test_find_needs_the_sign_of_the_bug(failed, monkeypatch):
+    runs = [failed(LOST), failed(LOST)]
+    monkeypatch.setattr(scoring, "find_sign", lambda name: lambda violation, run: run == runs[1].directory)
+    assert times([replace(BUG, sign="store.second")], runs) == [20.0]
+
+
 @pytest.mark.parametrize(
     ("condition", "met", "not_met"),
     [
@@ -130,7 +146,9 @@ def test_each_bug_has_two_releases_of_one_program_and_valid_conditions():
         assert bug.link and bug.defect and bug.evidence
         for pattern in (bug.sentence, bug.logged, bug.after, bug.not_after):
             re.compile(pattern)
-        assert bool(bug.plan) == (bug.triggered != "not tried")
+        assert bug.plan or bug.triggered != "yes"
+        assert bool(bug.obstacle) == (bug.triggered == "no")
+        assert not bug.sign or callable(find_sign(bug.sign))
         assert all((PACKAGE_ROOT / word).is_file() for word in shlex.split(bug.plan) if "/" in word)
 
 
