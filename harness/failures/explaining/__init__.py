@@ -21,6 +21,8 @@ These find the roots, on which the violation depends directly:
     proof.py        its own events
     answers.py      the messages behind a wrong answer
     crashes.py      the recovery before a crash, and the work that a kill had interrupted
+    counters.py     a term or an epoch that a restart has set back
+    leftovers.py    a temporary file that a later incarnation has reused
     trail.py        where a value went, and what destroyed its copies
     differences.py  the keys in which replicas differ
     links.py        what a node that stays behind is no longer sent

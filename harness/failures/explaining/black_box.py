@@ -13,6 +13,7 @@ from harness.checkers.anomalies.naming import MAY_BE_LOST
 from harness.checkers.recording import shortened
 from harness.errors import UserError
 from harness.failures.explaining.clues import Clue, Clues
+from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences
 from harness.failures.explaining.evidence import Evidence
@@ -164,6 +165,7 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
         add_triggers(scene, roots)
     add_crash(scene, roots)
     add_leftovers(scene, roots)
+    add_forgotten_counter(scene, roots)
     if subject.is_outage:
         examine_outage(scene, roots)
         examine_links(scene, subject.stuck_ns, roots)

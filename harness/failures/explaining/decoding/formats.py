@@ -1,7 +1,8 @@
-"""Recognizes JSON, MessagePack, CBOR and protobuf."""
+"""Recognizes JSON, MessagePack, CBOR, pickle and protobuf. Those with field names may also be compressed."""
 
 import io
 import json
+import zlib
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple, NoReturn
 
@@ -11,6 +12,9 @@ from google.protobuf.empty_pb2 import Empty
 from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
 
+from harness.failures.explaining.decoding.pickles import read_pickle
+
+MAX_BYTES = 1 << 16
 MAX_DEPTH = 16
 MAX_VALUES = 64
 """The most values that may follow each other in one payload."""
@@ -19,6 +23,8 @@ MAX_FIELD_NUMBER = 100
 LEAST_UNNAMED_BYTES = 4
 LEAST_UNNAMED_VALUES = 2
 """Without field names, anything smaller than these two limits would be recognized by chance."""
+_ZLIB_OR_GZIP = zlib.MAX_WBITS | 32
+_COMPRESSED = (b"\x78", b"\x1f\x8b")
 _VARINT = 0
 _LENGTH_DELIMITED = 2
 _GROUP = 3
@@ -43,10 +49,29 @@ def is_printable(data: bytes) -> bool:
 
 def decode_named(data: bytes) -> list[Any] | None:
     """The values in ``data``, if they are JSON or have a map with field names. Chance hardly produces those."""
+    data = _decompressed(data)
     if (documents := _attempt(_json_values, data)) is not None:
         return documents
-    readings = (_attempt(read, data) for read in (_msgpack_values, _cbor_values))
+    readings = (_attempt(read, data) for read in (_msgpack_values, _cbor_values, _pickle_values))
     return _only([values for values in readings if values and _is_named(values)])
+
+
+def _decompressed(data: bytes) -> bytes:
+    """The data itself, unless all of it is one zlib or gzip stream of up to ``MAX_BYTES``."""
+    if not data.startswith(_COMPRESSED):
+        return data
+    stream = zlib.decompressobj(_ZLIB_OR_GZIP)
+    try:
+        content = stream.decompress(data, MAX_BYTES)
+    except zlib.error:
+        return data
+    return content if stream.eof and not stream.unused_data else data
+
+
+def _pickle_values(data: bytes) -> list[Any]:
+    value = read_pickle(data)
+    repr(value)  # raises RecursionError if it is nested too deeply to be shown
+    return [value]
 
 
 def decode_unnamed(data: bytes) -> list[Any] | None:

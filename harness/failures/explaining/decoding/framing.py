@@ -3,9 +3,14 @@
 from collections.abc import Callable, Iterator
 from typing import Any, Literal, NamedTuple
 
-from harness.failures.explaining.decoding.formats import MAX_VALUES, decode_named, decode_unnamed, is_printable
+from harness.failures.explaining.decoding.formats import (
+    MAX_BYTES,
+    MAX_VALUES,
+    decode_named,
+    decode_unnamed,
+    is_printable,
+)
 
-MAX_BYTES = 1 << 16
 MAX_LEADING_BYTES = 8
 """Before the length, a header may have flags, a type, a magic number or a checksum."""
 TRAILING_BYTES = (0, 4, 1, 2, 8)

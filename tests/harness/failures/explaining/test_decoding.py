@@ -1,7 +1,9 @@
 """Messages are decoded without a schema, or else left as bytes."""
 
 import base64
+import gzip
 import json
+import os
 import pickle
 import random
 import re
@@ -127,7 +129,8 @@ def test_damaged_records_never_raise_and_stay_short():
 @pytest.mark.parametrize(
     "data",
     [
-        pickle.dumps({"term": 2, "entries": [1, 2]}),
+        b"\x80\x03}X\x04\0\0\0term" + b"]" * 30_000 + b"a" * 29_999 + b"s.",
+        zlib.compress(json.dumps({"large": "x" * 70_000}).encode()),
         b"[" * 60_000,
         b"\x91" * 60_000 + b"\x01",
         b"\x81" * 60_000 + b"\x01",
@@ -136,10 +139,51 @@ def test_damaged_records_never_raise_and_stay_short():
         json.dumps({"large": "x" * 70_000}).encode(),
         b"hello, world\n",
     ],
-    ids=["pickle", "deep JSON", "deep MessagePack", "deep CBOR", "huge array", "huge CBOR array", "too long", "text"],
+    ids=[
+        "deep pickle",
+        "inflates",
+        "deep JSON",
+        "deep MessagePack",
+        "deep CBOR",
+        "huge array",
+        "huge CBOR array",
+        "too long",
+        "text",
+    ],
 )
 def test_other_data_is_left_as_bytes(data):
     assert decode(data) is None
+
+
+@pytest.mark.parametrize("protocol", [2, 3, 4, 5])
+@pytest.mark.parametrize("compress", [bytes, zlib.compress, gzip.compress])
+def test_pickle_is_read_also_if_it_is_compressed(protocol, compress):
+    body = compress(pickle.dumps({"type": "vote", "term": 2, "entries": [(1, "vote")], "ok": True}, protocol))
+    assert decode(len(body).to_bytes(4, "little") + body) == [
+        {"type": "vote", "term": 2, "entries": [[1, "vote"]], "ok": True}
+    ]
+
+
+def test_call_in_a_pickle_is_shown_but_not_made(tmp_path):
+    class MakesFolder:
+        def __reduce__(self):
+            return os.mkdir, (str(tmp_path / "made"),)
+
+    assert "mkdir" in shown(pickle.dumps({"command": MakesFolder()}))
+    assert not (tmp_path / "made").exists()
+
+
+def test_damaged_pickle_raises_nothing():
+    draw = random.Random(1)
+    shared = [1, 2]
+    whole = pickle.dumps({"term": 2, "entries": [shared, shared, {3}, b"abc", 1.5, {"to": None}]})
+    decoded = 0
+    for _ in range(500):
+        damaged = bytearray(whole)
+        damaged[draw.randrange(len(whole))] = draw.randrange(256)
+        if decode(bytes(damaged)):
+            decoded += bool(shown(bytes(damaged)))
+    assert 0 < decoded < 500
 
 
 def test_cbor_tags_are_not_interpreted():

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 from harness.checkers.recording import InjectedFault, Op
 from harness.failures.explaining.clues import CERTAIN, DIRECT, POSSIBLE, STRONG, WEAK, Clue, Clues, State
+from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences, differences_in
 from harness.failures.explaining.evidence import Evidence
@@ -266,6 +267,33 @@ def test_reused_leftover_is_shown_but_no_emptied_file_or_rotated_log():
     assert not leftovers_after(on_disk(400, FileCall, "truncate", "db.tmp", file_size=9))
     assert not leftovers_after(on_disk(400, FileCall, "remove", "db.tmp"))
     assert not leftovers_after(target="db.1")
+
+
+def forgotten(terms_before, term_after, restarts=True, faults=()):
+    """n1 sends 60 messages for each term before its restart, and 60 afterwards. Its request numbers begin again."""
+    terms = [term for term in terms_before for _ in range(60)]
+    observations = [message(1 + number, "n1", "n2", term=term, request=number) for number, term in enumerate(terms)]
+    observations += [message(1000 + number, "n1", "n2", term=term_after, request=number) for number in range(60)]
+    observations.append(message(900, "n2", "n1", term=max(terms), request=1))
+    if restarts:
+        observations += [on_disk(950, Lifecycle, "end"), on_disk(960, Lifecycle, "start")]
+    clues = Clues()
+    history = [op("write", "n1", number) for number in range(100)]
+    add_forgotten_counter(scene_of(observations, history=history, faults=faults), clues)
+    return clues
+
+
+def test_term_that_a_restart_sets_back_is_shown():
+    clues = forgotten([3, 4], 1)
+    assert "`term`" in clues.summary[0]
+    assert sorted(clue.event.time_ns // MS for clue in clues.lines) == [120, 950, 1000]
+
+
+def test_no_counter_is_shown_that_survives_the_restart_or_also_falls_without_one():
+    assert not forgotten([3, 4], 4).lines
+    assert not forgotten([4, 3], 1).lines
+    assert not forgotten([3, 4], 1, restarts=False).lines
+    assert not forgotten([3, 4], 1, faults=[InjectedFault("wipe", ("n1",), 950 * MS, 960 * MS, 0)]).lines
 
 
 def test_undone_delete_is_found_by_its_key():

@@ -1,0 +1,85 @@
+"""Reads the plain data in a pickle. Unlike ``pickle.loads``, it imports nothing and calls nothing.
+
+A call that the pickle asks for appears as a list of the function's name and its arguments.
+"""
+
+import pickletools
+from typing import Any
+
+PROTOCOL = b"\x80"
+STOP = b"."
+_CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
+_LITERALS = {
+    *("BININT", "BININT1", "BININT2", "LONG1", "BINFLOAT"),
+    *("BINUNICODE", "SHORT_BINUNICODE", "BINSTRING", "SHORT_BINSTRING", "BINBYTES", "SHORT_BINBYTES"),
+    "GLOBAL",
+}
+_GATHERED = {"EMPTY_TUPLE": 0, "EMPTY_LIST": 0, "EMPTY_SET": 0, "TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
+_GATHERED |= {"REDUCE": 2, "NEWOBJ": 2, "BUILD": 2}
+"""Opcode -> how many values it takes from the stack. They become a list."""
+_REPEATED = "…"
+"""In place of a second reference to a container. Following those could take exponential time."""
+
+
+def read_pickle(data: bytes) -> Any:
+    """Raises ValueError unless the data is one pickle of protocol 2 or newer."""
+    if not data.startswith(PROTOCOL) or not data.endswith(STOP):
+        raise ValueError("not a pickle")
+    reader = _Reader()
+    try:
+        for opcode, argument, position in pickletools.genops(data):
+            if opcode.name == "STOP" and position == len(data) - 1:
+                (value,) = reader.stack
+                return value
+            reader.step(opcode.name, argument)
+    except (LookupError, AttributeError, TypeError) as error:
+        raise ValueError("a malformed pickle") from error
+    raise ValueError("data after the pickle")
+
+
+class _Reader:
+    def __init__(self) -> None:
+        self.stack: list[Any] = []
+        self._marks: list[int] = []
+        self._memo: dict[int, Any] = {}
+
+    def step(self, opcode: str, argument: Any) -> None:
+        if opcode in _CONSTANTS:
+            self.stack.append(_CONSTANTS[opcode])
+        elif opcode in _LITERALS:
+            self.stack.append(argument)
+        elif opcode in _GATHERED:
+            self.stack.append(self._take(_GATHERED[opcode]))
+        elif opcode in ("BINPUT", "LONG_BINPUT", "MEMOIZE"):
+            value = self.stack[-1]
+            index = len(self._memo) if argument is None else argument
+            self._memo[index] = _REPEATED if isinstance(value, dict | list) else value
+        elif opcode in ("BINGET", "LONG_BINGET"):
+            self.stack.append(self._memo[argument])
+        elif opcode == "MARK":
+            self._marks.append(len(self.stack))
+        elif opcode not in ("PROTO", "FRAME"):
+            self._build(opcode)
+
+    def _build(self, opcode: str) -> None:
+        match opcode:
+            case "EMPTY_DICT":
+                self.stack.append({})
+            case "TUPLE" | "FROZENSET":
+                self.stack.append(self._take_marked())
+            case "STACK_GLOBAL":
+                self.stack.append(" ".join(self._take(2)))
+            case "APPEND" | "APPENDS" | "ADDITEMS":
+                items = self._take(1) if opcode == "APPEND" else self._take_marked()
+                self.stack[-1].extend(items)
+            case "SETITEM" | "SETITEMS":
+                items = self._take(2) if opcode == "SETITEM" else self._take_marked()
+                self.stack[-1].update(zip(items[::2], items[1::2], strict=True))
+            case _:
+                raise ValueError(f"the opcode {opcode} is not supported")
+
+    def _take(self, count: int) -> list[Any]:
+        return [self.stack.pop() for _ in range(count)][::-1]
+
+    def _take_marked(self) -> list[Any]:
+        return self._take(len(self.stack) - self._marks.pop())
