@@ -61,8 +61,7 @@ class CampaignMemory:
         self._unsaved: list[EpisodeRecord] = []
         self._recent: deque[EpisodeRecord] = deque(maxlen=RECENT_EPISODES)
         self._resumed = False
-        self._runs = self._earlier_runs = self.search.runs
-        self._blamed: Mapping[str, int] = {}
+        self._runs = self.search.runs
         self._causes_of_findings: set[Cause] = set()
         self._encoded_coverage = b""
         """Empty if the coverage has changed. It is large, and most runs add nothing to it."""
@@ -109,7 +108,6 @@ class CampaignMemory:
         self._set_coverage(self.coverage.merge(added.coverage))
         self.search.next_seed = max(self.search.next_seed, seed + 1)
         self._runs += 1
-        self.blame(self._blamed)
         if self._runs % LIMIT_EVERY_RUNS == 0:
             forgetting.limit_size(self.sites)
         if self._runs % step_spacing(self._runs) == 0:
@@ -156,9 +154,7 @@ class CampaignMemory:
 
     def blame(self, failures: Mapping[str, int]) -> None:
         """Let runs leave features out. ``failures``: how many of this campaign's runs each seems to have ended."""
-        self._blamed = failures
-        runs = max(1, self._runs - self._earlier_runs)
-        self.sites.hazards = {feature: count / runs for feature, count in sorted(failures.items())}
+        self.sites.hazards = dict(sorted(failures.items()))
 
     def repeated(self, seed: int, scenario: str) -> None:
         """Make episodes like this one rarer, because it has led to a known finding. Call ``add`` for its run first."""

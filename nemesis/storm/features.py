@@ -50,7 +50,9 @@ def culprit(suspects: Mapping[str, int], failures: int) -> str:
 
 
 def avoided_features(memory: Memory, draw: Draw) -> list[str]:
-    return [feature for feature, share in memory.hazards.items() if draw() < min(USUALLY, CAUTION * share)]
+    """Each failure buys only a few runs without its feature, because bugs cluster: that feature may have more."""
+    owed = [name for name, failures in memory.hazards.items() if memory.runs_without.get(name, 0) < CAUTION * failures]
+    return [feature for feature in owed if draw() < USUALLY]
 
 
 def omitted_features(memory: Memory, draw: Draw) -> list[str]:

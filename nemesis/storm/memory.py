@@ -169,7 +169,7 @@ class Memory(msgspec.Struct, omit_defaults=True):
     preferred: list[str] = []
     """The source lines that deserve most of the search, such as those of the functions that a commit has changed."""
     hazards: dict[str, float] = {}
-    """A feature -> the share of the runs that have ended in a finding which seems to need it."""
+    """A feature -> how many runs have ended in a finding which seems to need it."""
 
     def add(self, other: Memory) -> None:
         self.episodes += other.episodes

@@ -12,7 +12,7 @@ from harness.runs.record.search_files import SITES, read_sites, write_json
 from nemesis.draws import stream
 from nemesis.reproducer import Symptom
 from nemesis.storm.effects import never_seen
-from nemesis.storm.features import FEATURES, features_of, offer_without, omitted_features
+from nemesis.storm.features import FEATURES, avoided_features, features_of, offer_without, omitted_features
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import Memory, Tally
@@ -86,7 +86,7 @@ def test_blame_moves_to_the_feature_that_all_failures_share():
 
 def test_most_runs_avoid_the_feature_of_a_frequent_finding_and_the_report_says_so(tmp_path):
     campaign = CampaignMemory()
-    campaign.blame(blamed(["power"]))
+    campaign.blame(blamed(*[["power"]] * 4))
     plans = [
         storm(Model(), seed, offered=("kill", "power"), known=campaign.sites, seconds=2, final_power_cut=True)
         for seed in range(16)
@@ -96,6 +96,13 @@ def test_most_runs_avoid_the_feature_of_a_frequent_finding_and_the_report_says_s
     assert not any(fault.kind == "power" for plan in spared for fault in plan.faults)
     write_json(tmp_path / SITES, campaign.sites)
     assert f"power cuts in {len(spared)} runs" in reached(tmp_path).sentence
+
+
+def test_feature_of_a_rare_finding_is_avoided_in_only_four_runs():
+    memory = Memory(hazards={"pauses": 1})
+    for seed in range(40):
+        memory.add(Memory(runs_without=dict.fromkeys(avoided_features(memory, stream(seed)), 1)))
+    assert memory.runs_without == {"pauses": 4}
 
 
 def test_kind_that_the_user_has_named_is_never_avoided():
