@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.errors import UserError
+from harness.systems.hooks import cluster_sizes, other_sizes, roles_of
 from harness.systems.resolve import is_bundled, named_system, system_of
 from harness.systems.settings import Between
 from harness.systems.system import defines_digest, defines_leader, offers, replaces_nodes
@@ -31,6 +32,7 @@ class Gaps(NamedTuple):
     leader: bool = False
     digest: bool = False
     delete: bool = False
+    cluster_sizes: bool = False
 
 
 def gaps_of(plan: Plan) -> Gaps:
@@ -41,7 +43,7 @@ def gaps_of(plan: Plan) -> Gaps:
         system = system_of(plan)
     except UserError:  # the runs report it
         return Gaps()
-    is_replicated = plan.cluster.nodes > 1
+    is_replicated = plan.cluster.nodes > 1 or bool(other_sizes(system))
     fails_over = is_replicated and system.failover_s > 0
     methods = offers(system)
     takes_extras = not named_system(plan).workload and system.consistency == "linearizable"
@@ -52,6 +54,7 @@ def gaps_of(plan: Plan) -> Gaps:
         leader=fails_over and not defines_leader(system) and "elected" not in system.log_events,
         digest=is_replicated and not defines_digest(system),
         delete=takes_extras and "write" in methods and "delete" not in methods,
+        cluster_sizes=fails_over and not roles_of(system) and not cluster_sizes(system),
     )
 
 
@@ -88,3 +91,5 @@ def _applicable(gaps: Gaps, memory: Memory) -> Iterator[str]:
         yield f"define `replace()`, if a member can be replaced; none of {episodes} tested that"
     if file_strikes and gaps.delete:
         yield f"give your client `delete(key)`; {at_files}, but no deleted data could come back"
+    if gaps.cluster_sizes:
+        yield f"list the numbers of nodes that work, as `cluster_sizes = (1, 3, 5)`; all {episodes} had the same number"

@@ -16,7 +16,7 @@ from harness.own_files import is_own_file
 from harness.systems import resolve
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
-from harness.systems.hooks import default_nodes, default_workload, node_roles
+from harness.systems.hooks import default_nodes, default_workload, node_roles, other_sizes
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, defines_leader, offers, set_planned_load
@@ -47,6 +47,8 @@ EVICTION_SHARE = 0.25
 """The share of generated plans in which memory pressure evicts the pages of a failed sync."""
 FIRST_BOOT_SHARE = 1 / 3
 """With ``test_first_boot``: the share of runs in which a power cut can lose the files of the first start."""
+SEEDS_PER_OTHER_SIZE = 4
+"""One in this many seeds gets another of the system's ``cluster_sizes``."""
 SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
 SOCKET_BUFFERS = (0, 0, 0, 0, 32_768, 4096)
 """The seed chooses ``Virtual.split_share`` and ``Virtual.socket_buffer_bytes`` from these."""
@@ -175,10 +177,25 @@ def _virtual(plan: Plan, system: System) -> Virtual:
     return replace(virtual, lazy_leader=lazy_leader, end_early=True, lazy_threads=True)
 
 
+def _with_varied_size(base: Plan, seed: int) -> Plan:
+    """The sizes take turns, because a short campaign has too few runs to leave them to chance."""
+    system = resolve.system_of(base)
+    sizes = other_sizes(system)
+    for size in sizes:
+        node_roles(system, size)  # raises with every seed if the roles do not fit
+    turn, place = divmod(seed, SEEDS_PER_OTHER_SIZE)
+    if not sizes or place != SEEDS_PER_OTHER_SIZE - 1:
+        return base
+    return replace(base, cluster=replace(base.cluster, nodes=sizes[turn % len(sizes)]))
+
+
 def plan_for(asked: PlanOptions) -> Plan:
     """Generate the complete plan. Raises UserError if the system cannot be used, or no such plan can be made."""
     base = base_plan(asked)
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
+    # Other strategies and the faults that the user names may need the usual size, as a partition does.
+    if asked.nodes is None and asked.kinds is None and asked.strategy == DEFAULT_STRATEGY:
+        base = _with_varied_size(base, seed)
     frame = Frame(
         base,
         deployment="system",

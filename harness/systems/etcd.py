@@ -47,6 +47,7 @@ _idle: dict[str, Gateway] = {}
 class Etcd(System):
     name = "etcd"
     about = "replicated key-value store in Go (Raft)"
+    cluster_sizes = (1, 3, 5)
     isolated = True
     complete_watches = True
     missing = "apt install etcd-server"
@@ -61,7 +62,7 @@ class Etcd(System):
         "padding": Between(300, 3000, default=0),
         "retention": OneOf("all", "1s"),
         "kept_logs": OneOf(5, 1),
-        "compaction_batch": Between(10, 1000),
+        "compaction_batch": Between(1, 1000),
         "catch_up_entries": Between(5, 100, default=5000),
         "pre_vote": OneOf("usual", "true", "false"),
     }

@@ -19,6 +19,7 @@ from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import workload_name
 from harness.workloads.workload import Workload
 
+MAX_NODES = 15
 CALLED_ONCE = ("setup", "prepare")
 """If the class calls one of these itself, the harness does not."""
 PARAMETERS = {
@@ -95,6 +96,23 @@ def default_workload(system: System, directory: str = "") -> str:
 
 def default_nodes(system: System) -> int:
     return sum(roles_of(system).values()) or system.nodes
+
+
+def cluster_sizes(system: System) -> tuple[int, ...]:
+    """The declared sizes; empty if they are malformed, or an older system file uses the name for something else."""
+    sizes: Any = system.cluster_sizes
+    if not isinstance(sizes, tuple | list) or "cluster_sizes" in referenced_names(type(system)):
+        return ()
+    return tuple(sizes) if all(type(size) is int and 0 < size <= MAX_NODES for size in sizes) else ()
+
+
+def other_sizes(system: System) -> tuple[int, ...]:
+    """The cluster sizes besides the usual one. A subclass that chooses its own size may depend on it, and has none."""
+    members = ("cluster_sizes", "nodes", "roles")
+    latest = next(class_ for class_ in type(system).__mro__ if not vars(class_).keys().isdisjoint(members))
+    if "cluster_sizes" not in vars(latest):
+        return ()
+    return tuple(size for size in cluster_sizes(system) if size != default_nodes(system))
 
 
 def node_roles(system: System, nodes: int) -> list[str]:

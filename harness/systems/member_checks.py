@@ -12,8 +12,10 @@ import msgspec
 
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.systems.hooks import (
+    MAX_NODES,
     PARAMETERS,
     client_roles,
+    cluster_sizes,
     has_hook,
     has_hook_signature,
     images_of,
@@ -71,6 +73,8 @@ def invalid_members(system: System) -> Iterator[str]:
         yield f"consistency is {system.consistency!r}, but the levels are {', '.join(levels)}"
     if "roles" in unused and system.roles and not roles_of(system):
         yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
+    if "cluster_sizes" in unused and system.cluster_sizes and not cluster_sizes(system):
+        yield f"cluster_sizes must list numbers of nodes from 1 to {MAX_NODES}, such as (1, 3, 5)"
     for role in client_roles(system):
         if role not in roles_of(system):
             yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"

@@ -6,6 +6,9 @@ from typing import Self
 
 from nemesis.draws import Draw, choice, stream
 
+LOWEST_SHARE = 0.25
+"""The share of plans that get the lowest value of a ``Between``, at which every step crosses the threshold."""
+
 
 class OneOf(tuple[str, ...]):
     """A setting for which each generated plan picks one of the values: ``OneOf("usual", "tiny")``.
@@ -27,8 +30,8 @@ class OneOf(tuple[str, ...]):
 class Between(tuple[str, ...]):
     """A setting for which each generated plan picks a whole number: ``Between(10, 5000, default=100_000)``.
 
-    Each order of magnitude is equally likely. ``--set`` takes any whole number. A plan that stores no value gets
-    ``default``, or else ``highest``."""
+    A quarter of the plans get ``lowest``. In the others, each order of magnitude is equally likely. ``--set`` takes any
+    whole number. A plan that stores no value gets ``default``, or else ``highest``."""
 
     lowest: int
     highest: int
@@ -52,6 +55,8 @@ class Between(tuple[str, ...]):
         first = self.lowest + 1
         end = self.highest + 2  # exclusive
         shifted = int(first * (end / first) ** draw())
+        if draw() < LOWEST_SHARE:
+            return str(self.lowest)
         return str(min(shifted - 1, self.highest))
 
 

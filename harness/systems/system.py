@@ -120,6 +120,10 @@ class System:
     """A one-line description for ``torture list systems``."""
     nodes: ClassVar[int] = 3
     """The number of nodes, unless ``--nodes`` is given."""
+    cluster_sizes: ClassVar[tuple[int, ...]] = ()
+    """The numbers of nodes that the system supports, such as ``(1, 3, 5)``. With the default strategy, every fourth
+    seed takes the next of them instead of ``nodes``, unless ``--nodes`` or ``--faults`` is given. A subclass that sets
+    ``nodes`` or ``roles`` does not inherit them."""
     roles: ClassVar[dict[str, int]] = {}
     """The number of nodes in each role, such as ``{"store": 3, "proxy": 2}``. It replaces ``nodes``, and ``--nodes``
     changes the count of the first role.

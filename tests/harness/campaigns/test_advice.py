@@ -28,6 +28,8 @@ def test_advice_moves_on_as_the_user_follows_it(tmp_path):
     for hook, parameters in (("leader", "cluster"), ("digest", "node, cluster"), ("replace", "node, cluster")):
         assert f"`{hook}()`" in advised()
         text += f"\n    def {hook}(self, {parameters}):\n        return None\n"
+    assert "`cluster_sizes" in advised()
+    text += "\n    cluster_sizes = (3,)\n"
     assert not advised()
 
 

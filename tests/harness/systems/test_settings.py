@@ -32,6 +32,11 @@ def test_every_value_of_a_range_or_choice_is_generated():
     assert {one["size"] for one in drawn} == set("01234") and {one["mode"] for one in drawn} == {"a", "2"}
 
 
+def test_lowest_value_of_a_wide_range_is_generated_often():
+    drawn = [drawn_settings({"batch": Between(10, 100_000)}, seed)["batch"] for seed in range(200)]
+    assert 30 < drawn.count("10") < 80
+
+
 def test_invalid_settings_are_refused():
     with pytest.raises(UserError, match="whole number"):
         settings(1, "snapshot_count=many")
