@@ -2,6 +2,7 @@
 
 from nemesis.storm import (
     amnesia,
+    background_work,
     broken_connections,
     comeback,
     endurance,
@@ -23,6 +24,7 @@ from nemesis.storm.tuning import DOMINANT, MAJOR
 STIMULI: dict[str, Stimulus] = declared_in(
     stimuli,
     amnesia,
+    background_work,
     broken_connections,
     comeback,
     endurance,

@@ -10,7 +10,8 @@ from nemesis.storm.effects import STATE_WORDS
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import STEADY, SUBJECT, SURGE, Roles
 from nemesis.storm.scene import Scene
-from nemesis.storm.tuning import EVENLY
+from nemesis.storm.tuning import EVENLY, LATEST_OCCURRENCE
+from nemesis.triggers import ordinal
 
 
 def likely_stimuli(scene: Scene) -> list[str]:
@@ -34,6 +35,26 @@ def changes_own_files(scene: Scene, action: str) -> bool:
     """Whether the action has made the node that it was run on create, replace or remove a file."""
     sites = scene.knowledge.sites_in(f"{ACTION} {action}")
     return any(changes_directory(site) and _is_caused(roles) for site, roles in sites.items())
+
+
+def action_steps(scene: Scene, action: str) -> dict[str, float]:
+    """Each occurrence of a file operation that sets the action apart from the steady load. Later ones leave more behind."""
+    knowledge = scene.knowledge
+    context = f"{ACTION} {action}"
+    usual = {site for site in knowledge.sites_in(STEADY) if knowledge.reach(STEADY, site) > EVENLY}
+    steps = {}
+    for site, roles in knowledge.sites_in(context).items():
+        is_own = site.startswith(FILE) and SUBJECT in roles and site not in usual and not risk_of(site)
+        if is_own:
+            last = min(round(roles[SUBJECT].per_node), LATEST_OCCURRENCE)
+            for nth in range(1, last + 1):
+                steps[f"{ordinal(nth)} {site}"] = knowledge.reach(context, site) * (nth / last) ** 2
+    return steps
+
+
+def interruptible_actions(scene: Scene) -> list[str]:
+    """The rewriting actions whose steps are known."""
+    return [action for action in rewriting_actions(scene) if action_steps(scene, action)]
 
 
 def snapshot_steps(scene: Scene) -> list[str]:

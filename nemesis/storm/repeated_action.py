@@ -1,39 +1,16 @@
 """Interrupts an operator action, changes the data, and runs the action again. It then finds its own leftover files."""
 
 from nemesis.aliases import LEADER
-from nemesis.disk_risks import risk_of
 from nemesis.faults import Fault
-from nemesis.sites import FILE
 from nemesis.storm import tuning
-from nemesis.storm.compaction import rewriting_actions
+from nemesis.storm.compaction import action_steps, interruptible_actions
 from nemesis.storm.effects import STATE_WORDS
 from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
 from nemesis.storm.kinds import ACTION
-from nemesis.storm.memory import STEADY, SUBJECT
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
-from nemesis.storm.tuning import CENTRAL, EVENLY, FLASH, NORMAL
-from nemesis.triggers import ordinal
-
-
-def _file_steps(scene: Scene, action: str) -> dict[str, float]:
-    """Each occurrence of a file operation that sets the action apart from the steady load. Later ones leave more behind."""
-    knowledge = scene.knowledge
-    context = f"{ACTION} {action}"
-    usual = {site for site in knowledge.sites_in(STEADY) if knowledge.reach(STEADY, site) > EVENLY}
-    steps = {}
-    for site, roles in knowledge.sites_in(context).items():
-        is_own = site.startswith(FILE) and SUBJECT in roles and site not in usual and not risk_of(site)
-        if is_own:
-            last = min(round(roles[SUBJECT].per_node), tuning.LATEST_OCCURRENCE)
-            for nth in range(1, last + 1):
-                steps[f"{ordinal(nth)} {site}"] = knowledge.reach(context, site) * (nth / last) ** 2
-    return steps
-
-
-def _repeatable(scene: Scene) -> list[str]:
-    return [action for action in rewriting_actions(scene) if _file_steps(scene, action)]
+from nemesis.storm.tuning import CENTRAL, FLASH, NORMAL
 
 
 @scenario(
@@ -41,16 +18,16 @@ def _repeatable(scene: Scene) -> list[str]:
     weight=CENTRAL,
     needs_all=(ACTION, "kill"),
     traits=COMPLETE,
-    untested=lambda scene: bool(_repeatable(scene)),
+    untested=lambda scene: bool(interruptible_actions(scene)),
     model="etcd 11613",
 )
 def repeated_action(script: Script) -> Opening:
     """Each node is killed at another step, under load."""
     scene, dice = script.scene, script.dice
-    action = scene.choose("action", dict.fromkeys(_repeatable(scene), NORMAL))
+    action = scene.choose("action", dict.fromkeys(interruptible_actions(scene), NORMAL))
     script.surge(LEADER, 2 * dice.moment_ns, at_ns=-dice.moment_ns, params=tuning.BUSY_WRITES)
     for node in script.cluster.members:
-        nth, _, site = scene.choose(f"step of {action}", _file_steps(scene, action)).partition(" ")
+        nth, _, site = scene.choose(f"step of {action}", action_steps(scene, action)).partition(" ")
         script.add("kill", TRIGGER_NODE, FLASH, on=f"{nth} agent {node} {site}")
         script.act(action, node)
     return script.opening(afterwards=_repeat(scene, action))

@@ -249,6 +249,8 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
         "long outage",
         "replaced member",  # this model has no `replace`
         "repeated action",
+        "finished action",
+        "overtaken action",
         "failed snapshot",  # this model's action takes no snapshot
         "interrupted snapshot",
         "tail behind a snapshot",

@@ -1,0 +1,117 @@
+"""Stimuli for work that runs beside a node's main loop: the rest of an action that has returned, or a timer's task.
+
+Such work takes milliseconds, and rarely meets a crash, a snapshot or a shutdown by chance. So these wait for it, or slow
+one side down until the two overlap.
+"""
+
+from nemesis.aliases import LEADER
+from nemesis.phases import changes_directory
+from nemesis.plan import SECOND
+from nemesis.storm import tuning
+from nemesis.storm.compaction import action_steps, compacting_action, interruptible_actions, rewriting_actions
+from nemesis.storm.effects import STATE_WORDS
+from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, WHOLE_EPISODE, Opening
+from nemesis.storm.kinds import ACTION, STALL
+from nemesis.storm.memory import SURGE
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, scenario
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import ISOLATE, Script, group
+from nemesis.storm.tuning import CENTRAL, FLASH, HIGH_COST, LOW_COST, MAJOR, MINOR, NEVER, NORMAL, SMALLEST_CLUSTER
+from nemesis.triggers import SAID
+
+LONGEST_WORK_NS = 10 * SECOND
+"""How long a crash waits for the end of an action's work."""
+SHUTDOWN_SYNC_NS = 10 * SECOND
+SHUTDOWN_GRACE_NS = 60 * SECOND
+
+
+def _announced_actions(scene: Scene) -> list[str]:
+    """The actions that rewrite data, and have a log event of their own."""
+    rewriting = rewriting_actions(scene)
+    announced = (action for action in scene.cheap_actions() if action in scene.offer.log_events)
+    return [action for action in announced if action in rewriting or STATE_WORDS.search(action)]
+
+
+@scenario(
+    "finished action",
+    weight=MAJOR,
+    needs_all=(ACTION, "kill"),
+    traits=COMPLETE,
+    cost=LOW_COST,
+    untested=lambda scene: bool(_announced_actions(scene)),
+    model="etcd 17780",
+)
+def finished_action(script: Script) -> Opening:
+    """A node logs an action's event, and is killed before it can record that. Its peers get to finish.
+
+    The clients stay away meanwhile, because the next write would store what is missing.
+    """
+    scene, node = script.scene, script.cluster.follower
+    action = scene.choose("action", dict.fromkeys(_announced_actions(scene), NORMAL))
+    script.writes_in_flight()
+    script.act(action, node)
+    script.add("client_partition", "all", WHOLE_EPISODE, at_ns=tuning.IN_FLIGHT_NS)
+    script.add("kill", TRIGGER_NODE, FLASH, on=f"agent {node} {SAID}{action}")
+    return script.opening(subject=node, grace_ns=LONGEST_WORK_NS)
+
+
+@scenario(
+    "overtaken action",
+    weight=CENTRAL,
+    needs_all=(ACTION, STALL, "partition", "power", "surge"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    affinity={Trait.ONE_PROCESSOR: NEVER},
+    cost=HIGH_COST,
+    after=(SURGE,),
+    untested=lambda scene: bool(interruptible_actions(scene)),
+    model="etcd 20653",
+)
+def overtaken_action(script: Script) -> Opening:
+    """An action on a lagging follower is held at one of its file operations until a snapshot has replaced its state.
+
+    The follower is isolated, because one that restarts may serve no action until it has caught up. Its peers lose power,
+    or their connections would deliver what it has missed. That also drops the old entries that they keep in memory.
+    """
+    scene, dice, node = script.scene, script.dice, script.cluster.follower
+    action = scene.choose("action", dict.fromkeys(interruptible_actions(scene), NORMAL))
+    nth, _, site = scene.choose(f"step of {action}", action_steps(scene, action)).partition(" ")
+    writing_ns = script.backlog_ns()
+    cut_ns = writing_ns + dice.short_ns
+    request_ns = cut_ns + scene.knowledge.restart_ns + dice.failover_ns
+    held_ns = dice.short_ns + 2 * dice.patience_ns
+
+    script.add("partition", node, request_ns + dice.short_ns, params=ISOLATE)
+    script.pile_up(writing_ns)
+    if compaction := compacting_action(scene):
+        script.act(compaction, LEADER, at_ns=writing_ns)
+    script.add("power", group(script.cluster.peers_of(node)), FLASH, at_ns=cut_ns, params={"unsynced": "lost"})
+    script.act(action, node, at_ns=request_ns)
+    script.add(STALL, TRIGGER_NODE, held_ns, on=f"{nth} agent {node} {site}", at_ns=request_ns)
+
+    restart = Script(scene, FOLLOW_UP)
+    restart.crash(node, FLASH)
+    return script.opening(subject=node, afterwards=tuple(restart.faults))
+
+
+def _actions_on_files(scene: Scene) -> list[str]:
+    """The actions that need no undo, and have made any node create, replace or remove a file."""
+    lasting = {*scene.offer.undoes, *scene.offer.undoes.values()}
+    actions = (action for action in scene.action_weights() if action not in lasting)
+    return [action for action in actions if any(map(changes_directory, scene.knowledge.sites_in(f"{ACTION} {action}")))]
+
+
+@scenario("slow shutdown", needs_all=("terminate", "slow_sync"), traits=COMPLETE, cost=HIGH_COST, model="etcd 11308")
+def slow_shutdown(script: Script) -> Opening:
+    """A node's disk is so slow during its shutdown that timers fire while it has closed only some of its parts.
+
+    An action that creates or removes files usually comes first, which may leave them something to clean up.
+    """
+    scene, node = script.scene, script.cluster.follower
+    if action := scene.choose("action", {"": MINOR} | dict.fromkeys(_actions_on_files(scene), NORMAL)):
+        script.act(action, node, at_ns=-scene.dice.patience_ns)
+    # The end of `terminate` waits for the exit, and the disk stays slow until then.
+    script.add("slow_sync", node, scene.dice.short_ns, params={"delay_ns": SHUTDOWN_SYNC_NS})
+    script.add("terminate", node, FLASH, params={"grace_ns": SHUTDOWN_GRACE_NS})
+    return script.opening(subject=node, grace_ns=0)
