@@ -3,11 +3,12 @@
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
-from copy import deepcopy
 from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import cast
+
+import msgspec
 
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
@@ -44,11 +45,16 @@ def known_sites(memory: Memory | None, *, learns: bool = True) -> Iterator[None]
 
     With ``learns``, it also adds those that it finds. Otherwise a run that is discarded leaves no trace in the next.
     """
-    token = _KNOWN_SITES.set(lambda: memory if learns else deepcopy(memory))
+    token = _KNOWN_SITES.set(lambda: memory if learns or memory is None else _copy(memory))
     try:
         yield
     finally:
         _KNOWN_SITES.reset(token)
+
+
+def _copy(memory: Memory) -> Memory:
+    """Ten times as fast as ``deepcopy``."""
+    return msgspec.msgpack.decode(msgspec.msgpack.encode(memory), type=Memory)
 
 
 def scheduler_for(

@@ -56,8 +56,10 @@ def names_used_by(files: Mapping[str, str], names: frozenset[str]) -> set[str]:
     programs = [Path(path) for path in files if is_own_code(path) or "bin/" in path]
     prefixes = tuple(re.sub(r"\W", "_", program.stem).upper() + "_" for program in programs)
     used = {name for name in candidates if name.startswith(prefixes)}
-    for path in filter(is_own_code, files):
-        used |= _names_in(path, files[path], candidates)
+    # A program is often listed twice, under a link and under its real path.
+    by_content = {files[path] or path: path for path in filter(is_own_code, files)}
+    for version, path in by_content.items():
+        used |= _names_in(path, version, candidates)
     return used
 
 
