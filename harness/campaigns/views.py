@@ -19,7 +19,7 @@ from harness.temporary import remove_leftovers
 
 SCRATCH = "running"
 REFRESH_S = 10.0
-BUSY_SHARE = 0.05
+BUSY_SHARE = 0.02
 """The largest share of the coordinator's time that goes into refreshing views which show no new finding."""
 MAX_REPORTS = 10
 """A campaign writes reports for at most this many of its saved runs. `torture report` writes the others on demand."""
@@ -33,24 +33,38 @@ class LivePage:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._due_s = 0.0
-        self._shown: object = None
+        self._shown: CampaignResult | None = None
+        self._headlines: object = None
+        """A copy of those of ``_shown``, whose findings change in place."""
         self._runs_due_s = time.monotonic() + REFRESH_S
 
     def is_due(self, result: CampaignResult) -> bool:
-        return bool(result.runs) and (time.monotonic() >= self._due_s or _headlines(result) != self._shown)
+        if not result.runs:
+            return False
+        if self._shown is None or _headlines(result) != self._headlines:
+            return True
+        if time.monotonic() < self._due_s:
+            return False
+        return result is not self._shown or bool(self._due_reports(result))
 
     def expire(self) -> None:
-        self._due_s = 0.0
+        self._shown = None
 
     def write(self, result: CampaignResult) -> None:
         """An error is not reported here. If it lasts, the final report meets it too."""
         began_s = time.monotonic()
-        if began_s >= self._runs_due_s:  # a short campaign writes them only once, at its end
-            for run in [run for run in reported_runs(result) if _needs_report(run)][:2]:
-                render(run, pictures=False)
+        began_processor_s = time.process_time()
+        for run in self._due_reports(result)[:2]:
+            render(run, pictures=False)
         render_campaign(self._directory, [])
-        self._shown = _headlines(result)
-        self._due_s = began_s + max(REFRESH_S, (time.monotonic() - began_s) / BUSY_SHARE)
+        self._shown = result
+        self._headlines = _headlines(result)
+        self._due_s = began_s + max(REFRESH_S, (time.process_time() - began_processor_s) / BUSY_SHARE)
+
+    def _due_reports(self, result: CampaignResult) -> list[Path]:
+        if time.monotonic() < self._runs_due_s:  # a short campaign writes them only once, at its end
+            return []
+        return [run for run in reported_runs(result) if _needs_report(run)]
 
 
 def _needs_report(run: Path) -> bool:
