@@ -740,7 +740,7 @@ NAMES: dict[str, dict[str, str]] = {
     "harness.runs.system_plan": {"Asked": "PlanOptions"},
     "harness.campaigns.campaign": {
         "BATCH": "harness.campaigns.coordinator:BATCH",
-        "RERUN_ONE_IN": "harness.campaigns.coordinator:RERUN_ONE_IN",
+        "RERUN_ONE_IN": "harness.campaigns.repeats:ONE_IN",
         "STOPPED_S": "harness.campaigns.coordinator:STOPPED_S",
         "FailureCluster": "harness.campaigns.tally:FailureCluster",
         "RunRow": "harness.campaigns.tasks:RunRow",

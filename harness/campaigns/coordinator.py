@@ -5,7 +5,7 @@
 * On a deterministic backend a sample of the runs is repeated, and the digests are compared. For an in-memory simulator
   a mismatch is a bug of the harness and ends the campaign. For real programs it is a leak of nondeterminism: every
   recorded history is still valid, so the campaign goes on and reports it, and the first run of each finding is repeated
-  too.
+  too. ``repeats.py`` decides when.
 * Shrinking a finding occupies one worker, while the others go on searching (``triage.py``). So does explaining it
   afterwards (``explainer.py``), but only a worker that no shrink needs. Both come before repeats. A finding that
   cannot be shrunk yet is explained as it is, and that replay replaces its repeat.
@@ -27,6 +27,7 @@ from msgspec.structs import replace
 from harness.campaigns.explain_job import ExplainJob, ExplainOutcome
 from harness.campaigns.explainer import Explainer, outcome_of
 from harness.campaigns.ledger import Ledger
+from harness.campaigns.repeats import Repeat, Repeats
 from harness.campaigns.setbacks import Setbacks
 from harness.campaigns.shrink_job import Shrunk, run_shrink_job
 from harness.campaigns.tally import CampaignState
@@ -46,10 +47,6 @@ from harness.runs.record.store import read_environment
 
 BATCH = 2
 """The number of in-memory runs per batch. Larger batches would leave workers idle at the end of a campaign."""
-RERUN_ONE_IN = 100
-RERUN_PROGRAMS_ONE_IN = 25
-"""Runs of real programs are repeated more often, because they can leak nondeterminism and their campaigns are
-shorter."""
 STOPPED_S = 2.0
 """A wait that overruns by this much means that the process was stopped, for instance by Ctrl-Z."""
 WAIT_S = 1.0
@@ -107,10 +104,7 @@ class Coordinator:
         self._own_code = OwnCodeWatch() if self._runner.in_memory else None
         self._queued: deque[_Runs] = deque()
         """Lost calls. They come first."""
-        self._repeats: deque[_Runs] = deque()
-        """They come before new tasks."""
-        self._closing_repeat: _Runs | None = None
-        """The repeat of the first run, in case the campaign ends before it has repeated any."""
+        self._repeats = Repeats(self._state, in_memory=self._runner.in_memory, repeat_all=self._repeat_all)
         self._lost_shrinks: Counter[Group[FailedTask]] = Counter()
         self._pool: Pool[_Call] = Pool(self._make_executor)
 
@@ -125,6 +119,7 @@ class Coordinator:
                         self._state.ongoing = ongoing_runs(self._work.scratch)
                     if progress is not None:
                         progress(self._state)
+            self._ledger.abandoned = len(self._repeats)
         except OutOfTime:
             unfinished = len(self._pool) - self._add_finished()
             self._ledger.abandoned = unfinished + len(self._repeats) - self._state.explaining
@@ -160,7 +155,7 @@ class Coordinator:
         self._start_shrinks(is_over=is_over or self._exhausted)
         if not is_over or (self._repeats and not self._runner.in_memory):
             self._start_explanation()
-        self._start_repeats()
+        self._start_repeats(is_over=is_over or self._exhausted)
         while not self._exhausted and not is_over and self._has_room():
             batch = list(itertools.islice(self._tasks, self._batch_size))
             self._exhausted = len(batch) < self._batch_size
@@ -168,9 +163,8 @@ class Coordinator:
                 self._submit(_Runs(batch))
         if not len(self._pool):
             self._start_shrinks(is_over=True)
-        if self._exhausted and self._closing_repeat is not None:
-            self._queue_repeat(self._closing_repeat)
-            self._start_repeats()
+        if self._exhausted:
+            self._start_repeats(is_over=True)
         return len(self._pool) > 0
 
     def _has_room(self) -> bool:
@@ -193,16 +187,20 @@ class Coordinator:
             self._pool.submit(group, run_shrink_job, job, self._runner, self._work.scratch)
         self._state.shrinking = len(self._triage.shrinking)
 
-    def _start_repeats(self) -> None:
+    def _start_repeats(self, *, is_over: bool) -> None:
         """They wait for an explanation in progress, which may make one unnecessary."""
-        while self._repeats and self._has_room() and (self._repeat_all or not self._state.explaining):
-            self._submit(self._repeats.popleft())
+        while self._has_room() and (self._repeat_all or not self._state.explaining):
+            repeat = self._repeats.take_due(is_over=is_over)
+            if repeat is None:
+                break
+            self._submit(_Runs([repeat.task], repeat.digest))
+            self._state.repeating += 1
 
     def _start_explanation(self) -> None:
         """One at a time, so that the other workers stay free for shrinks."""
         if self._explainer is None or self._state.explaining or not self._state.findings or not self._has_room():
             return
-        unsettled = self._triage.unsettled(self._state.wall_s, {repeat.digest for repeat in self._repeats})
+        unsettled = self._triage.unsettled(self._state.wall_s, self._repeats.digests())
         if job := next(self._explainer.jobs(self._state.findings, unsettled), None):
             self._pool.submit(job, self._explainer.work, job)
             self._state.explaining = True
@@ -266,13 +264,7 @@ class Coordinator:
             self._ledger.refresh_views()
             if outcome.explanation.exact and not self._repeat_all and not self._runner.in_memory:
                 with suppress(OSError, UserError):  # its finding may have been merged into another
-                    self._count_as_repeated(read_environment(Path(job.run)).get("digest", ""))
-
-    def _count_as_repeated(self, digest: str) -> None:
-        for repeat in [repeat for repeat in self._repeats if repeat.digest == digest]:
-            self._repeats.remove(repeat)
-            self._state.repeating -= 1
-            self._state.reruns += 1
+                    self._repeats.count_as_done(read_environment(Path(job.run)).get("digest", ""))
 
     def _finish_runs(self, call: _Runs, result: Callable[[], list[RunRow]]) -> None:
         try:
@@ -346,23 +338,7 @@ class Coordinator:
                 continue
             # Repeat the stored plan, as a replay would.
             stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
-            repeat = _Runs([stored], row.digest)
-            if self._should_repeat(is_new):
-                self._queue_repeat(repeat)
-            elif self._state.runs == 1 and self._clock.limit_s is None:
-                self._closing_repeat = repeat
-
-    def _queue_repeat(self, repeat: _Runs) -> None:
-        self._closing_repeat = None
-        self._repeats.append(repeat)
-        self._state.repeating += 1
-
-    def _should_repeat(self, is_new_finding: bool) -> bool:
-        if self._repeat_all:
-            return True
-        if self._runner.in_memory:
-            return self._state.runs % RERUN_ONE_IN == 1
-        return is_new_finding or self._state.runs % RERUN_PROGRAMS_ONE_IN == 0
+            self._repeats.consider(Repeat(stored, row.digest, row.processor_s), is_new_finding=is_new)
 
     def _compare(self, call: _Runs, row: RunRow) -> None:
         (task,) = call.tasks
