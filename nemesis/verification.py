@@ -52,6 +52,8 @@ class Order(msgspec.Struct, frozen=True):
     """Fault kind -> when the latest such fault ended."""
     excuses_end: bool = False
     """See ``Verification.excuses_end``."""
+    limit_ns: int | msgspec.UnsetType = msgspec.UNSET
+    """The timeout of each stage. With it, the clients poll less often while the digests do not change."""
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -81,6 +83,8 @@ class Verification:
 
         The further probes would change the replay of an older plan, which therefore gets them only after its faults.
         """
+        self.backs_off = False
+        """Whether the clients learn the timeout; see ``Order.limit_ns``. Older plans replay without that."""
         self.running = False
         self.failed = False
         """Whether a verification has timed out.
@@ -187,6 +191,7 @@ class Verification:
             cut_ns=self._cut_ns,
             ended_ns=self._ended_ns,
             excuses_end=self.excuses_end,
+            limit_ns=self._limit_ns if self.backs_off else msgspec.UNSET,
         )
         self._host.send_to_clients(f"verify {msgspec.json.encode(self._order).decode()}")
 

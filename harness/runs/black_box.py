@@ -90,6 +90,7 @@ class BlackBoxProcedure:
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
         run.scheduler.verification.removed.undoes = undoing_actions(self._system, with_cycles=True)
         run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
+        run.scheduler.verification.backs_off = run.plan.workload.generation >= 5
         if run.plan.workload.generation >= 5:
             self._let_excuses_end()
 

@@ -12,11 +12,15 @@ from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 
 SHORTEST_PAUSE_S = 0.1
-LONGEST_PAUSE_S = 0.5
+USUAL_PAUSE_S = 0.5
 """The pause between polling rounds.
 
 Simulating a round costs as much as simulating several hundred idle milliseconds.
 """
+BACKOFF = 0.5
+"""A longer pause, as a share of the time for which no digest has changed."""
+MARGIN_S = 1.5
+"""A longer pause ends at least this long before a decisive moment."""
 ANSWER_S = 5.0
 """How long to wait for one call, and for a node that gives no digest while the others agree."""
 MAX_DIGEST_LENGTH = 80
@@ -32,10 +36,10 @@ class DigestComparison:
         self._lags = False
         """Whether an earlier comparison needed more than one round. If so, later comparisons start with a pause."""
 
-    def rounds(self, required: Collection[int]) -> Iterator[tuple[bool, dict[str, Any]]]:
+    def rounds(self, required: Collection[int], limit_s: float = 0.0) -> Iterator[tuple[bool, dict[str, Any]]]:
         """Polls the nodes, and yields whether they agree, with the evidence.
 
-        ``stable``: no digest changed in the second half of the time.
+        ``stable``: no digest changed in the second half of the time. ``limit_s``: when the caller gives up, if known.
         """
         nodes = [node for node in self._cluster.nodes if node.number in required]
         began_s = changed_s = time.monotonic()
@@ -55,7 +59,18 @@ class DigestComparison:
             stable = now_s - changed_s >= waited_s / 2
             yield agreed, {"digests": digests, "errors": errors, "stable": stable, "waited_s": round(waited_s, 3)}
             self._lags = True
-            time.sleep(min(max(SHORTEST_PAUSE_S, 1.5 * waited_s), LONGEST_PAUSE_S))
+            time.sleep(pause_s(waited_s, now_s - changed_s, 0.0 if errors else limit_s))
+
+
+def pause_s(waited_s: float, unchanged_s: float, limit_s: float) -> float:
+    """The pause after a round. It grows while the digests stay the same.
+
+    Two rounds decide the verdict: the last before half of the limit, and the last before the limit. So the usual pace
+    resumes ahead of both.
+    """
+    usual_s = min(max(SHORTEST_PAUSE_S, 1.5 * waited_s), USUAL_PAUSE_S)
+    decisive_s = limit_s / 2 if waited_s < limit_s / 2 else limit_s
+    return max(usual_s, min(BACKOFF * unchanged_s, decisive_s - MARGIN_S - waited_s))
 
 
 def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[str, str], dict[str, str]]:

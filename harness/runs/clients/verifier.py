@@ -244,7 +244,9 @@ class Verifier:
     def _compare(self, digests: DigestComparison, number: int) -> None:
         """Report each round of digests, until they agree or the verification with this number has ended."""
         reads_sent = False
-        for agreed, evidence in digests.rounds(set(self._order.nodes) - self._read_only_nodes()):
+        required = set(self._order.nodes) - self._read_only_nodes()
+        limit_s = (self._order.limit_ns or 0) / SECOND
+        for agreed, evidence in digests.rounds(required, limit_s):
             with self._lock:
                 if self.report.number != number:
                     return
