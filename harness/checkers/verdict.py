@@ -114,8 +114,13 @@ def assemble(
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
         not_tried=not_tried(plan, _effective_faults(case, faults), unavailable=missing),
         refused_calls=refused,
-        files={name: about for name, about in FILES.items() if (directory / name).exists()},
+        files=files_in(directory),
     )
+
+
+def files_in(directory: Path) -> dict[str, str]:
+    """Those of ``FILES`` that the run has."""
+    return {name: about for name, about in FILES.items() if (directory / name).exists()}
 
 
 def _effective_faults(case: Case, faults: Sequence[FaultResult]) -> list[Fault]:

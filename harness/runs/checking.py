@@ -2,16 +2,28 @@
 
 import os
 import shlex
+import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
-from harness.checkers.verdict import assemble
+from harness.checkers.verdict import assemble, files_in
+from harness.errors import UserError
 from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
-from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, RANK, CheckResult, Results, Verdict, write_results
+from harness.runs.record.results import (
+    EXIT_CODES,
+    EXIT_INTERRUPTED,
+    RANK,
+    CheckResult,
+    Results,
+    Verdict,
+    read_results,
+    write_results,
+)
 from harness.runs.record.rows import RecordedRun
 from harness.runs.record.store import read_environment
 from nemesis.plan import load_plan
@@ -61,6 +73,23 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
         again = f"torture check {shlex.quote(str(directory))}"
         warnings.append(f"results.json could not be written: {error.strerror}; free some disk space, then run: {again}")
     return results
+
+
+def move_run(source: Path, directory: Path) -> None:
+    """Move a recorded run, and make its results name the new directory. It is checked again only if need be."""
+    shutil.move(source, directory)
+    try:
+        results = read_results(directory)
+    except (OSError, UserError):
+        check_run(directory)
+        return
+    *command, old_plan = shlex.split(results.reproduce)
+    reproduce = shlex.join([*command, str(directory / "plan.json")])
+    results = replace(results, reproduce=reproduce, files=files_in(directory))
+    if msgspec.json.encode(Path(old_plan).parent.name).strip(b'"') in msgspec.json.encode(results):
+        check_run(directory)  # a checker has mentioned one of the run's files
+    else:
+        write_results(directory, results)
 
 
 def _without_failures(results: Results, why: str) -> Results:

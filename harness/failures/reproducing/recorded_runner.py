@@ -21,7 +21,7 @@ from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
 from harness.failures.reproducing.shrinking.anchors import Trail
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
-from harness.runs.checking import check_run
+from harness.runs.checking import move_run
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
@@ -162,8 +162,7 @@ class RecordedRunner:
         return tuple(replace(one, symptom=Symptom(one.symptom.rule, "wanted")) for one in failures)
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
-        shutil.move(attempt.directory, directory)
-        check_run(directory)  # check again, because results.json contains the directory's path
+        move_run(Path(attempt.directory), directory)
 
     def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
         with TemporaryDirectory() as scratch:
