@@ -30,12 +30,13 @@ from harness.systems.hooks import has_hook, images_of, undoing_actions
 from harness.systems.requirements import check_server_version, check_workload_settings
 from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
-from harness.workloads.extras import side_loads_of
+from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
-from nemesis.plan import DEFAULT_MIX, SECOND, Plan, Workload
+from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, Workload
 from nemesis.port import UNPLANNED, Evidence
+from nemesis.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
 
 CLIENTS_START_NS = 30 * SECOND
@@ -191,6 +192,8 @@ class BlackBoxProcedure:
             check_workload_settings(system, workload, is_bundled=is_bundled(self._run.plan))
             self._has_finale = workload.has_finale
         self._extra_recovery_s = workload.extra_recovery_s()
+        if isinstance(scheduler := self._run.scheduler, StormScheduler):
+            scheduler.describe_clients(has_watchers=has_watchers(workload), lease_ns=lease_ms(workload) * MILLISECOND)
         level = level_of(workload.model, workload.level, system.consistency)
         self._convergence_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
         # Maelstrom's workloads keep Maelstrom's rules.

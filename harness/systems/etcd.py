@@ -120,7 +120,8 @@ class Etcd(System):
     def connect(self, node: Node, cluster: Cluster) -> Client:
         ttl_ms = self.workload_setting("ttl_ms")
         load = self._planned_load
-        watchers_stay = "watch" in load.extras or load.generation < 3  # older plans must send the same bytes
+        has_side_watches = "watch" in load.extras or "+watch" in load.workload
+        watchers_stay = has_side_watches or load.generation < 3  # older plans must send the same bytes
         return Client(
             node.address,
             serializable=self.setting("reads") == "serializable",

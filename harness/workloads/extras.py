@@ -25,7 +25,7 @@ SIDE_LOADS = {
 }
 NEEDS = {"delete": ("delete",)} | {name: side.workload.needs for name, side in SIDE_LOADS.items()}
 """Extra -> the client methods that it needs."""
-SHARES = {"delete": 0.7, "watch": 0.5, "lease": 0.3}
+SHARES = {"delete": 0.7, "watch": 0.7, "lease": 0.5}
 """The share of generated plans with each extra. A feature may hide a bug, or end every run with a shallow one."""
 
 
@@ -36,3 +36,13 @@ def drawn_extras(seed: int) -> tuple[str, ...]:
 def side_loads_of(workload: Workload | type[Workload]) -> dict[str, type[Workload]]:
     """The workload's side loads, by key."""
     return dict(SIDE_LOADS[name] for name in workload.extra_names if name in SIDE_LOADS)
+
+
+def has_watchers(workload: type[Workload]) -> bool:
+    return any(issubclass(load, watch.Watches) for load in (workload, *side_loads_of(workload).values()))
+
+
+def lease_ms(workload: type[Workload]) -> int:
+    """The time to live of the leases that the clients hold; 0 if they hold none."""
+    loads = (workload, *side_loads_of(workload).values())
+    return max((load.settings["ttl_ms"] for load in loads if issubclass(load, lease.Leases)), default=0)

@@ -8,6 +8,7 @@ import math
 
 from nemesis.aliases import LEADER
 from nemesis.damage import minority_of
+from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import SECOND
 from nemesis.storm import sizes, tuning
 from nemesis.storm.episode import Opening
@@ -21,6 +22,7 @@ from nemesis.storm.tuning import (
     BRIEF,
     CENTRAL,
     EVENLY,
+    FAR_MORE,
     HIGH_COST,
     LEASE,
     MAJOR,
@@ -37,6 +39,8 @@ from nemesis.triggers import SERVED
 _OUTAGE_WEIGHTS = {"partition": CENTRAL, "pause": MAJOR, "kill": MINOR}
 """The peers of a crashed node get errors at once, whereas messages to a silent one pile up."""
 _SLOW_DISK = "slow_sync"
+_FREEZES = {_SLOW_DISK: CENTRAL, "pause": NORMAL}
+_LEASES_OUTLASTED = (2, 4)
 _LAGS = {
     "follower in": CENTRAL,
     "follower out": MAJOR,
@@ -159,12 +163,27 @@ def large_batch(script: Script) -> Opening:
     return script.opening(subject=node, strike_ns=away_ns)
 
 
-@scenario("frozen leader", needs=("pause", _SLOW_DISK), min_nodes=SMALLEST_CLUSTER, traits=COMPLETE, model="etcd 15247")
+@scenario(
+    "frozen leader",
+    weight=MINOR,
+    needs=("pause", _SLOW_DISK),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    affinity={Trait.LEASED: FAR_MORE},
+    model="etcd 15247",
+)
 def frozen_leader(script: Script) -> Opening:
-    """The leader or its disk stands still for several failovers. It resumes with all its timers overdue."""
+    """The leader or its disk stands still for several failovers, and outlasts the clients' leases.
+
+    A paused leader resumes with all its timers overdue. One that waits for its disk acts on them meanwhile.
+    """
     scene, dice = script.scene, script.dice
-    kind = scene.take_turns("frozen", {kind: NORMAL for kind in ("pause", _SLOW_DISK) if scene.has(kind)})
+    weights = {kind: weight for kind, weight in _FREEZES.items() if scene.has(kind)}
+    kind = scene.take_turns("frozen with leases" if Trait.LEASED in scene.traits else "frozen", weights)
     length_ns = dice.failover_ns + dice.time(LEASE)
+    if Trait.LEASED in scene.traits:  # renewals may reach it until it is replaced
+        expiry_ns = int(scene.offer.lease_ns * dice.uniform(*_LEASES_OUTLASTED))
+        length_ns = min(dice.patience_ns + expiry_ns, max(length_ns, LONGEST_NS))
     script.writes_in_flight()
     script.add(kind, LEADER, length_ns, params={"delay_ns": length_ns} if kind == _SLOW_DISK else None)
     script.probe_all(dice.short_ns, at_ns=length_ns - dice.moment_ns)

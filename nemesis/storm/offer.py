@@ -43,6 +43,10 @@ class Offer(msgspec.Struct, frozen=True):
     """Whether the system says how to replace a member, and claims to survive faults in a first boot."""
     prepares_nodes: bool = False
     """Whether other commands run before a new node's program. They need not survive faults."""
+    has_watchers: bool = False
+    """Whether the clients of this run keep streams open."""
+    lease_ns: int = 0
+    """The time to live of the leases that they hold; 0 if they hold none."""
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

@@ -23,7 +23,6 @@ from nemesis.storm.tuning import (
     BRIEF,
     EVENLY,
     FLASH,
-    MAJOR,
     MEDIUM,
     NORMAL,
     SHORT,
@@ -81,6 +80,20 @@ def after_an_election(script: Script, aim: Aim) -> Hit:
     return Hit(WITHHOLD, RELEASED)
 
 
+def after_one_round(script: Script, aim: Aim) -> Hit:
+    """Each follower forwards a read. The leader asks its peers, and is paused and replaced before they reply.
+
+    Under a steady stream of requests, a random moment would find only some of them at that stage.
+    """
+    hop_ns = tuning.LONGEST_SLOWDOWN_NS
+    lead_ns = hop_ns - script.dice.within(hop_ns // 2)
+    at_ns = aim.opening.strike_ns - lead_ns
+    script.delay(LEADER, lead_ns, by=hop_ns, way="out", at_ns=at_ns, name=BACKGROUND)
+    script.read_at(group(script.cluster.followers), lead_ns, at_ns=at_ns)
+    _depose(script, aim, starts=[], is_paused=True)
+    return Hit(WITHHOLD, RELEASED)
+
+
 def _to_deposed_leader(script: Script, aim: Aim) -> None:
     """The leader has requests in flight. Often it is paused too, so that it still leads when the replies arrive.
 
@@ -88,18 +101,23 @@ def _to_deposed_leader(script: Script, aim: Aim) -> None:
     """
     scene, dice = script.scene, script.dice
     is_paused = (
-        scene.has("pause") and scene.take_turns("deposed leader", {"paused": MAJOR, "running": NORMAL}) == "paused"
+        scene.has("pause") and scene.take_turns("deposed leader", {"running": NORMAL, "paused": NORMAL}) == "paused"
     )
-    election = scene.election() or SERVED
-    linger_ns = dice.time(MEDIUM if is_paused else WITHIN_FAILOVER)
-    spread_ns = dice.time(MEDIUM)
-    limit_ns = dice.patience_ns + linger_ns
     _keep_requests_in_flight(script, aim)
-
     if dice.chance(SOMETIMES):
         starts = _start_sites(scene, aim)
     else:
         starts = [f"agent {LEADER} {moment}" for moment in scene.offer.moments]
+    _depose(script, aim, starts, is_paused=is_paused)
+
+
+def _depose(script: Script, aim: Aim, starts: Sequence[str], *, is_paused: bool) -> None:
+    """Withhold the leader's messages until it has been replaced, and has new reads waiting."""
+    scene, dice = script.scene, script.dice
+    election = scene.election() or SERVED
+    linger_ns = dice.time(MEDIUM if is_paused else WITHIN_FAILOVER)
+    spread_ns = dice.time(MEDIUM)
+    limit_ns = dice.patience_ns + linger_ns
     release = {"until": election, "linger_ns": linger_ns + dice.time(FLASH)}
     _withhold(
         script, aim, LEADER, starts, limit_ns, params={"window_ns": LONGEST_NS, "spread_ns": spread_ns}, **release

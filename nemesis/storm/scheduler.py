@@ -128,6 +128,10 @@ class StormScheduler(LivePlan):
             self.plan = replace(self.plan, final_power_cut=False)
         return offer_without(offer, [*omitted, *avoided])
 
+    def describe_clients(self, *, has_watchers: bool, lease_ns: int) -> None:
+        """The workload is chosen only once the nodes are up. ``Offer`` explains the arguments."""
+        self._offer = replace(self._offer, has_watchers=has_watchers, lease_ns=lease_ns)
+
     @property
     def watched_kinds(self) -> frozenset[str]:
         return frozenset() if self.healed else super().watched_kinds | self._leader_hints

@@ -129,6 +129,8 @@ def with_system_traits(scene: Scene) -> Scene:
         Trait.KNOWS_SNAPSHOTS: bool(snapshot_steps(scene)),
         Trait.REMOVES_MEMBERS: bool(scene.offer.removals()),
         Trait.REPLACES_NODES: scene.offer.replaces_nodes,
+        Trait.WATCHED: scene.offer.has_watchers,
+        Trait.LEASED: bool(scene.offer.lease_ns),
         Trait.THREADS: has_threads(scene.knowledge),
         Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
         Trait.SHRUNK: scene.cluster.has_shrunk_too_far,

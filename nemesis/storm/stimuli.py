@@ -12,11 +12,13 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.storm import tuning
 from nemesis.storm.compaction import changes_own_files, compacting_action
+from nemesis.storm.effects import transfer_announcements
 from nemesis.storm.episode import STRUCK, TRIGGER_NODE, WHOLE_EPISODE, Opening
-from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES
+from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, WITHHOLD
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.member_changes import change_members
-from nemesis.storm.memory import ELECTION, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
+from nemesis.storm.memory import ELECTION, JOIN, NODE_RESTART, QUIET, STEADY, SURGE, TRANSFER
+from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, INTRICATE, Scenario, Stimulus, scenario
 from nemesis.storm.scene import Scene
@@ -45,6 +47,7 @@ from nemesis.storm.tuning import (
     PAIR,
     RARELY,
     SHORT,
+    SHORT_HEAD_START,
     SMALLEST_CLUSTER,
     SOMETIMES,
     USUALLY,
@@ -53,6 +56,8 @@ from nemesis.storm.tuning import (
 from nemesis.triggers import FAILOVER, ordinal
 
 _WAITING = (Trait.FAULTLESS, Trait.PERIODIC)
+_CATCH_UP_HOPS = 8
+"""The message delays in which a node connects, shows how far it has got, and receives a snapshot and the log."""
 
 
 @scenario(STEADY, weight=CENTRAL, traits=(Trait.FAULTLESS,))
@@ -289,8 +294,7 @@ def catch_up(script: Script) -> Opening:
     ladder=STATE_TRANSFER,
 )
 def state_transfer(script: Script) -> Opening:
-    """A follower misses so many writes that it needs a snapshot. Usually it is down meanwhile, because the
-    connection to a paused or isolated node can hold all that it missed."""
+    """A follower misses so many writes that it needs a snapshot. It is down meanwhile, or only disconnected."""
     scene, dice, node = script.scene, script.dice, script.cluster.follower
     # One snapshot is enough if the leader keeps no entries behind it, and a backlog contains two.
     guess_ns = script.backlog_ns() // 2
@@ -300,17 +304,58 @@ def state_transfer(script: Script) -> Opening:
     if compaction:  # then the writes need only outnumber the entries that the leader keeps
         script.act(compaction, LEADER, at_ns=attempt.length_ns)
         away_ns += dice.short_ns
-    is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)
-    kind = scene.crash_kind() if is_down else None
-    if Trait.SWEPT in scene.traits:  # after a power cut, the leader may notice the return too late for the test
-        kind = scene.kind("kill") or kind
-    script.take_away(node, away_ns, kind)
+    grace_ns = _rejoin_ns(script)
+    if _stays_up(scene, attempt.length_ns):
+        misses_all = scene.has(WITHHOLD)
+        _disconnect(script, node, away_ns)
+        grace_ns += _slow_return(script, node, away_ns)
+    else:
+        misses_all = True
+        kind = scene.crash_kind()
+        if Trait.SWEPT in scene.traits:  # after a power cut, the leader may notice the return too late for the test
+            kind = scene.kind("kill") or kind
+        script.take_away(node, away_ns, kind)
     script.pile_up(attempt.length_ns)
     change = change_members(script, node)
     _probe_on_return(script, node, away_ns)
     # A node that fails to join gets no snapshot either, which says nothing about the length.
-    counted = attempt if is_down and scene.has("surge") and change not in ("join", "rejoin") else None
-    return script.opening(subject=node, strike_ns=away_ns, grace_ns=_rejoin_ns(script), attempt=counted)
+    counted = attempt if misses_all and scene.has("surge") and change not in ("join", "rejoin") else None
+    return script.opening(subject=node, strike_ns=away_ns, grace_ns=grace_ns, attempt=counted)
+
+
+def _stays_up(scene: Scene, length_ns: int) -> bool:
+    if Trait.STAYS_UP in scene.traits:
+        return True
+    if Trait.SWEPT in scene.traits or not scene.has("partition"):
+        return False
+    if Trait.UNSTRUCK not in scene.traits:
+        return not scene.dice.chance(USUALLY)
+    # A campaign can afford few long attempts, so they must test the open streams too.
+    return Trait.WATCHED in scene.traits and scene.has(WITHHOLD) and length_ns >= tuning.LONG_SURGE_NS
+
+
+def _disconnect(script: Script, node: str, away_ns: int) -> None:
+    """Isolate a node. Its peers first lose their connections to it, which could otherwise hold all that it misses."""
+    window_ns = script.dice.moment_ns
+    params: Parameters = {"window_ns": window_ns, "senders": "reset"}
+    script.add(WITHHOLD, node, window_ns + away_ns, at_ns=-window_ns, params=params)
+    script.light_writes(LEADER, window_ns, at_ns=-window_ns)  # idle connections are not affected
+    script.take_away(node, away_ns, "partition", ISOLATE)
+
+
+def _slow_return(script: Script, node: str, away_ns: int) -> int:
+    """Delay the messages to a returning node, so that its snapshot is old when it arrives, and is all that the node
+    has for a while. Returns how long that usually lasts."""
+    knowledge = script.scene.knowledge
+    lag_ns = script.dice.time(SHORT_HEAD_START)  # after a longer round trip, it would keep starting elections
+    length_ns = script.dice.failover_ns + _CATCH_UP_HOPS * lag_ns
+    receiving = [line for way in (TRANSFER, JOIN) for line in transfer_announcements(knowledge, way)[1]]
+    if receiving:  # it may take long to notice that its connections are dead
+        end: dict[str, Any] = {"until": f"agent {node} {receiving[0]}", "linger_ns": _CATCH_UP_HOPS * lag_ns // 2}
+        script.delay(node, 2 * length_ns, by=lag_ns, at_ns=away_ns, **end)
+    else:
+        script.delay(node, length_ns, by=lag_ns, at_ns=away_ns)
+    return length_ns
 
 
 def _probe_on_return(script: Script, node: str, away_ns: int) -> None:

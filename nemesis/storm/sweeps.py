@@ -6,6 +6,7 @@ a *strike* is a fault at the site.
 
 from collections import defaultdict
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 
 from nemesis.disk_risks import SEND_UNSYNCED, SYNC_UNORDERED, risk_of
@@ -24,6 +25,7 @@ from nemesis.storm.episode import Episode
 from nemesis.storm.kinds import ACTION, CRASHES, INTERLEAVE, STALL, WITHHOLD
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import BASELINE, LEADING, OTHER, STALL_AND_CRASH, STEADY, SUBJECT
+from nemesis.storm.old_messages import after_one_round
 from nemesis.storm.parts import Part, Trait
 from nemesis.storm.races import LINES_PER_RACE, race, untried_meetings
 from nemesis.storm.scenario import Stimulus, scenario
@@ -37,7 +39,7 @@ from nemesis.storm.strikes import (
     at_given_site,
     cut_after_first_sync,
 )
-from nemesis.storm.tuning import CENTRAL, DOMINANT, LESS, MAJOR, MINOR, NEVER, NORMAL, PAIR, SMALLEST_CLUSTER
+from nemesis.storm.tuning import CENTRAL, DOMINANT, LESS, LOW_COST, MAJOR, MINOR, NEVER, NORMAL, PAIR, SMALLEST_CLUSTER
 
 _KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": NORMAL}
 """A power cut usually undoes these operations, so only a kill tests a restart from the state after them."""
@@ -205,7 +207,21 @@ def crashed_action(scene: Scene) -> Episode:
     return with_strike(stimulus, scene, {ON_EVERY_NODE: STRIKES[ON_EVERY_NODE]}, Trait.CHECKS_FIRST)
 
 
-@scenario(AFTER_AN_ELECTION, weight=CENTRAL, needs=(WITHHOLD,), min_nodes=SMALLEST_CLUSTER, model="etcd 20418")
+@scenario(
+    "paused leader",
+    weight=CENTRAL,
+    needs_all=(WITHHOLD, "pause"),
+    min_nodes=SMALLEST_CLUSTER,
+    affinity={Trait.NO_SURGES: NEVER, Trait.NO_FAILOVER: NEVER},
+    cost=LOW_COST,
+    model="etcd 20418",
+)
+def paused_leader(scene: Scene) -> Episode:
+    strike = replace(STRIKES[AFTER_AN_ELECTION], build=after_one_round)
+    return with_strike(STIMULI[STEADY], scene.having(Trait.PLAIN), {"paused leader": strike})
+
+
+@scenario(AFTER_AN_ELECTION, weight=MAJOR, needs=(WITHHOLD,), min_nodes=SMALLEST_CLUSTER)
 def old_messages(scene: Scene) -> Episode:
     return with_strike(STIMULI[STEADY], scene, {AFTER_AN_ELECTION: STRIKES[AFTER_AN_ELECTION]})
 

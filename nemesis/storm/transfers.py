@@ -25,7 +25,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.slow_snapshot import can_slow_snapshot, with_slow_snapshot
 from nemesis.storm.traps import own_steps, traps_at
-from nemesis.storm.tuning import CENTRAL, DOMINANT, HIGH_COST, MAJOR, MEDIUM, NORMAL
+from nemesis.storm.tuning import CENTRAL, DOMINANT, HIGH_COST, LESS, MAJOR, MEDIUM, NORMAL, SMALLEST_CLUSTER
 
 _SWEPT = (Trait.UNDISTURBED, Trait.SWEPT)
 
@@ -101,6 +101,22 @@ def leaderless_join(scene: Scene) -> Episode:
 def kill_sweep(scene: Scene) -> Episode:
     """Unlike a new member, this follower has an old state to mix up with the new one."""
     return _during(TRANSFER, scene, partial(_at_each_step, "kill"))
+
+
+@scenario(
+    "live transfer",
+    weight=DOMINANT,
+    needs=("partition",),
+    min_nodes=SMALLEST_CLUSTER,
+    affinity={Trait.NO_SURGES: LESS},
+    requires=Trait.WATCHED,
+    after=(NODE_RESTART,),
+    ladder=STATE_TRANSFER,
+    model="etcd 15271",
+)
+def live_transfer(scene: Scene) -> Episode:
+    """A snapshot replaces the state beneath open streams. A new or restarted node would have none."""
+    return alone(STIMULI[TRANSFER], scene.having(*_SWEPT, Trait.STAYS_UP))
 
 
 @scenario("io_error sweep", needs=("io_error",), cost=HIGH_COST, untested=_can_transfer)

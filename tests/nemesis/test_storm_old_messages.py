@@ -1,5 +1,7 @@
 """A deposed leader can serve a stale read only if one is waiting when its old messages arrive."""
 
+from dataclasses import replace
+
 import pytest
 
 from nemesis.draws import stream
@@ -8,7 +10,7 @@ from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STRIKE, Aim, Opening
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.offer import Offer
-from nemesis.storm.old_messages import after_an_election
+from nemesis.storm.old_messages import after_an_election, after_one_round
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 
@@ -47,3 +49,14 @@ def test_deposed_leader_gets_several_reads_between_the_election_and_its_old_mess
         surges = [fault for fault in faults if (fault.kind, fault.target, fault.trigger) == ("surge", LEADER, ELECTED)]
         assert withheld.until == ELECTED
         assert sum(reads_before(surge, withheld.linger_ns) for surge in surges) >= 4
+
+
+def test_paused_leader_gets_forwarded_reads_but_no_reply_to_its_round():
+    scene = new_scene()
+    scene = replace(scene, kinds={**scene.kinds, "delay": 1.0})
+    script = Script(scene, STRIKE)
+    after_one_round(script, Aim("withhold", Opening(SECOND, SECOND)))
+    timed = {fault.kind: fault for fault in script.faults if fault.trigger is None}
+    reads, delay, withheld = timed["surge"], timed["delay"], timed["withhold"]
+    assert reads.target == "agent:@follower1,@follower2"
+    assert delay.at_ns <= reads.at_ns < withheld.at_ns <= reads.at_ns + delay.params["delay_ns"]

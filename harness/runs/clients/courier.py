@@ -39,18 +39,18 @@ class Courier:
 
     def close(self) -> None:
         for probe in self._probes.values():
-            _dismiss(probe)
+            dismiss(probe)
 
     def _probe(self) -> Client:
         probe = self._probes.get(self._position)
         if probe is not None and not probe.timed_out:
             return probe
         if probe is not None:
-            _dismiss(probe)
+            dismiss(probe)
         self._probes[self._position] = self._clients.probe_client(self._position)
         return self._probes[self._position]
 
 
-def _dismiss(probe: Client) -> None:
-    probe.replaced = True
-    close(probe.connection)
+def dismiss(client: Client) -> None:
+    client.replaced = True
+    close(client.connection)

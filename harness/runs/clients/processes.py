@@ -81,7 +81,7 @@ class _Load:
                 self._clients.start()
                 start_survey(self._clients)
                 self._verifier.streams = start_streams(self._clients)
-                start_side_loads(self._clients)
+                start_side_loads(self._clients, self._verifier.streams)
             case ["mark"]:
                 self._clients.mark()
             case ["finale"]:

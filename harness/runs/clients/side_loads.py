@@ -1,7 +1,7 @@
 """The clients of the side loads (``harness/workloads/extras.py``). Each has a thread, which ends with the load.
 
 They send little, but hold what they have for long, so that faults meet old subscriptions and old leases.
-``streams.py`` has the watchers.
+``streams.py`` and ``arrivals.py`` have the watchers.
 """
 
 import threading
@@ -9,14 +9,18 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 
+from harness.runs.clients.arrivals import Arrivals
 from harness.runs.clients.black_box import BlackBoxClients
 from harness.runs.clients.courier import Courier
+from harness.runs.clients.streams import Streams
 from harness.workloads.lease import KEY, Leases
-from harness.workloads.watch import Watches
+from harness.workloads.version_replies import WRITE
+from harness.workloads.watch import STREAM_KEY, Watches
 from harness.workloads.workload import Request
 
 CHANGE_S = 1.0
-"""The interval between changes of the watched key."""
+HURRIED_CHANGE_S = 0.1
+"""The pause between changes of the watched key: as a rule, and while a node lags."""
 CONTENDERS = 2
 RENEW_AFTER = 0.4
 ACQUIRE_AFTER = 0.8
@@ -25,19 +29,29 @@ MEAN_RENEWALS = 50
 
 
 class _Changer:
-    """Gives the open watches something to deliver during the faults."""
+    """Gives the open watches something to deliver during the faults, and takes each new version to the lagging nodes."""
 
-    def __init__(self, clients: BlackBoxClients, watches: Watches) -> None:
+    def __init__(self, clients: BlackBoxClients, watches: Watches, streams: Streams) -> None:
         self._clients = clients
         self._watches = watches
+        self._streams = streams.streams
+        self._arrivals = [Arrivals(clients, stream) for stream in streams.streams]
 
     def step(self, courier: Courier) -> float:
-        if not self._clients.workload.is_verifying:  # a further event could flush one that the store withholds
-            with self._clients.lock:
-                function = self._watches.choose(*self._watches.stream_changes())
-                request = self._watches.change_of_stream(function)
-            courier.ask(request)
-        return CHANGE_S
+        for arrivals in self._arrivals:
+            arrivals.collect()
+        if self._clients.workload.is_verifying:  # a further event could flush one that the store withholds
+            return CHANGE_S
+        has_lagging_node = any(stream.is_behind for stream in self._streams)
+        with self._clients.lock:
+            # A delete may find nothing to change.
+            function = WRITE if has_lagging_node else self._watches.choose(*self._watches.stream_changes())
+            request = self._watches.change_of_stream(function)
+        if courier.ask(request).type != "ok":
+            return CHANGE_S
+        for arrivals in self._arrivals:
+            arrivals.subscribe_if_behind(self._watches.newest(STREAM_KEY))
+        return HURRIED_CHANGE_S if has_lagging_node else CHANGE_S
 
 
 class _Contender:
@@ -64,11 +78,11 @@ class _Contender:
         return "release" if self._draw() < 1 / MEAN_RENEWALS else "renew"
 
 
-def start_side_loads(clients: BlackBoxClients) -> None:
+def start_side_loads(clients: BlackBoxClients, streams: Streams | None) -> None:
     steps: list[Callable[[Courier], float]] = []
     for workload in clients.side_loads.values():
-        if isinstance(workload, Watches):
-            steps.append(_Changer(clients, workload).step)
+        if isinstance(workload, Watches) and streams:
+            steps.append(_Changer(clients, workload, streams).step)
         elif isinstance(workload, Leases):
             steps += [_Contender(workload).step for _ in range(CONTENDERS)]
     for step in steps:

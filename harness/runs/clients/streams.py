@@ -38,15 +38,18 @@ class Progress(NamedTuple):
     """The nodes whose open stream lacks an acknowledged change."""
 
 
-class _Stream:
+class Stream:
     """The standing watcher of one node."""
 
-    def __init__(self, clients: BlackBoxClients, position: int) -> None:
+    def __init__(self, clients: BlackBoxClients, watches: Watches, position: int) -> None:
         self._clients = clients
-        self._position = position
+        self._watches = watches
+        self.position = position
         self.node = clients.numbers[position]
         self.version = BEGINNING
         self.deliveries = 0
+        self.is_behind = False
+        """Whether its latest watch succeeded, but delivered nothing although a change was due."""
         self.asked_ns = 0
         """When the latest watch that has ended was sent."""
         self.cut_ns = 0
@@ -71,7 +74,7 @@ class _Stream:
             self._client = self._start()
 
     def _start(self) -> Client:
-        client = self._clients.stream_client(self._position)
+        client = self._clients.stream_client(self.position)
         threading.Thread(target=self._watch, args=(client,), name="stream", daemon=True).start()
         return client
 
@@ -82,13 +85,16 @@ class _Stream:
             if not self.is_open:
                 self._disconnect(client)
                 self._sometimes_skip_ahead()
+            due = self._watches.newest(STREAM_KEY)
             asked_ns = time.monotonic_ns()
             outcome = self._clients.ask(client, Request(WATCH, STREAM_KEY, (self.version,)), asked_ns)
             if client.timed_out:
                 break
             if outcome.type == "ok":
                 self._opened_ns = self._opened_ns or asked_ns
-                pause_s = 0 if self._advance(outcome.answer) else IDLE_S
+                has_advanced = self._advance(outcome.answer)
+                self.is_behind = not has_advanced and self.version < due
+                pause_s = 0 if has_advanced else IDLE_S
                 retry_s = RETRY_S
             else:
                 self._disconnect(client)
@@ -100,10 +106,9 @@ class _Stream:
         close(client.connection)
 
     def _sometimes_skip_ahead(self) -> None:
-        """A side load has no watchers that move. So act like one that arrives from a node that is further ahead."""
-        watches = self._clients.side_loads.get(STREAM_KEY)
-        if isinstance(watches, Watches) and watches.draw() < SKIP_SHARE:
-            self.version = max(self.version, watches.newest(STREAM_KEY))
+        """A node that has just restarted may be behind. So act like a watcher that arrives from another one."""
+        if STREAM_KEY in self._clients.side_loads and self._watches.draw() < SKIP_SHARE:
+            self.version = max(self.version, self._watches.newest(STREAM_KEY))
 
     def _advance(self, answer: object) -> bool:
         """Take in the answer to a watch, and return whether it moved the stream on."""
@@ -116,6 +121,7 @@ class _Stream:
 
     def _disconnect(self, client: Client) -> None:
         self._opened_ns = 0
+        self.is_behind = False
         close(client.connection)
         client.connection = None
 
@@ -125,16 +131,16 @@ class Streams:
         """Start the watchers. They end when the load stops."""
         self._clients = clients
         self._workload = workload
-        self._streams = [_Stream(clients, position) for position in range(len(clients.numbers))]
+        self.streams = [Stream(clients, workload, position) for position in range(len(clients.numbers))]
         self._steps = 0
 
     def poll(self) -> None:
-        for stream in self._streams:
+        for stream in self.streams:
             stream.replace_if_stuck()
 
     def test(self, order: Order) -> Iterator[Progress]:
         """Make each kind of change, and wait for it. This blocks, and ends only if all streams deliver."""
-        streams = [stream for stream in self._streams if self._is_in_service(stream.node, order)]
+        streams = [stream for stream in self.streams if self._is_in_service(stream.node, order)]
         for stream in streams:
             cuts_ns = [time_ns for node, time_ns in order.cut_ns.items() if stream.node in (node, UNKNOWN_NODE)]
             stream.cut_ns = self._clients.started_ns + max(cuts_ns, default=0)
@@ -157,7 +163,7 @@ class Streams:
             request = self._workload.change_of_stream(function)
         return courier.ask(request).type == "ok"
 
-    def _await_delivery(self, streams: list[_Stream]) -> Iterator[Progress]:
+    def _await_delivery(self, streams: list[Stream]) -> Iterator[Progress]:
         """Wait until each stream has reached the newest acknowledged change, or has failed once more."""
         self._steps += 1
         began_ns = time.monotonic_ns()
@@ -174,7 +180,7 @@ class Streams:
             waited_s = (time.monotonic_ns() - began_ns) / 1e9
             time.sleep(min(max(CHECK_S, BACKOFF * waited_s), IDLE_S))
 
-    def _progress(self, streams: list[_Stream], silent: list[_Stream]) -> Progress:
+    def _progress(self, streams: list[Stream], silent: list[Stream]) -> Progress:
         deliveries = sum(stream.deliveries for stream in streams)
         return Progress(self._steps + deliveries, [stream.node for stream in silent])
 

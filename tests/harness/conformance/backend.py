@@ -14,6 +14,7 @@ from harness.backends.entry import BackendEntry
 from harness.checkers.verdict import assemble
 from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.clients import (
+    arrivals,
     black_box,
     courier,
     final_reads,
@@ -170,7 +171,7 @@ def run(row, store_class, directory, monkeypatch, *, power_cut, seed=1, rate=60,
         for module in (black_box, final_reads, finale, side_loads, streams, survey, verifier):
             monkeypatch.setattr(module, "time", loop.time)
             monkeypatch.setattr(module, "threading", loop.threading)
-        for module in (courier, lease):
+        for module in (arrivals, courier, lease):
             monkeypatch.setattr(module, "time", loop.time)
         monkeypatch.setattr(processes, "open_system", lambda _: (plan, backend.system, None))
         entry = BackendEntry("memory", "", lambda: backend, ("system",))
