@@ -244,8 +244,10 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
     faults = [fault for plan in campaign[2] for fault in plan.faults]
     assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
     parts = {part for fault in faults for part in parts_of(fault)}
+    assert campaign[0].scenarios["quiet period"].played
     assert parts >= {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
         "",
+        "quiet period",  # without a strike, it leaves no fault in the plan
         "long outage",
         "replaced member",  # this model has no `replace`
         "repeated action",
