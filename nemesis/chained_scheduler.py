@@ -11,6 +11,7 @@ It handles the fields ``from_ns``, ``wait_ns``, ``within_ns``, ``until``, ``leas
   sampled at fixed times (``GRID_NS``), so a run on a deterministic backend does not depend on the size of the steps in
   which it is advanced.
 * A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
+* A fault with ``until: verified`` lasts until a verification of all nodes is over, which runs while it is active.
 """
 
 from collections.abc import Mapping
@@ -25,8 +26,8 @@ from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import UNPLANNED, Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.timetable import Timetable
-from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, Triggers, event_of, parse_trigger
-from nemesis.verification import Verification
+from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, Triggers, event_of, parse_trigger
+from nemesis.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, Verification
 
 GRID_NS = 50 * MILLISECOND
 REPORT_DELAY_NS = 150 * MILLISECOND
@@ -64,7 +65,7 @@ class ChainedScheduler(Scheduler):
         self._write = record
         self.verification = Verification(self.nodes, plan.settle_ns)
         self._verifying: int | None = None
-        """The index of the active ``verify`` step."""
+        """The index of the active ``verify`` step, or of the fault that waits for ``verified``."""
         self._end_triggers = Triggers({}, {view.id: view.name for view in backend.agents()})
         """The ``until`` triggers of the active faults."""
         self._windows = Timetable()
@@ -258,7 +259,8 @@ class ChainedScheduler(Scheduler):
     def _await_end(self, index: int, now_ns: int) -> None:
         """Start watching for whatever ends the fault before its duration is over."""
         fault = self._fault(index)
-        if fault.kind == VERIFY:
+        if fault.kind == VERIFY or fault.until == VERIFIED:
+            self._cancel_verification(f"fault {index} ({fault.kind}) began its own")
             self._verifying = index
             self._next_sample_ns = _next_grid_ns(now_ns)
             self._verify()
@@ -283,7 +285,11 @@ class ChainedScheduler(Scheduler):
             if exited := self.verification.exited():
                 names = tuple(self.nodes.names(exited))
                 self._write("note", UNPLANNED, "restart", names, self.nodes.restart(exited, active))
-            self.verification.start(active.targets, active.fault.duration_ns)
+            if active.fault.kind == VERIFY:
+                self.verification.start(active.targets, active.fault.duration_ns)
+            else:
+                everyone = [view.id for view in self.backend.agents()]
+                self.verification.start(everyone, self.verification.default_limit_ns + DEAD_CONNECTION_NS)
 
     def _cancel_verification(self, why: str) -> None:
         if self._verifying is not None:
@@ -291,10 +297,15 @@ class ChainedScheduler(Scheduler):
 
     def _end_verification(self, evidence: Evidence) -> None:
         assert self._verifying is not None
-        active = self._active.pop(self._verifying)
+        active = self._active[self._verifying]
         self._verifying = None
-        self._due.cancel(END, active.index)
-        self._write("note", active.index, VERIFY, active.names, evidence)
+        if active.fault.kind == VERIFY:
+            del self._active[active.index]
+            self._due.cancel(END, active.index)
+            self._write("note", active.index, VERIFY, active.names, evidence)
+        else:
+            self._write("note", UNPLANNED, VERIFY, active.names, evidence | {DEAD_CONNECTIONS: list(active.names)})
+            self._end(active.index)
         self._set_leader_polling(refresh=True)
         if self.verification.failed:
             self._due.clear()
@@ -340,6 +351,9 @@ class ChainedScheduler(Scheduler):
     def _end(self, index: int) -> None:
         if self.plan.faults[index].kind == VERIFY and isinstance(self.backend, ClientHost):
             return  # a verify step's duration is a timeout that counts from the start of the verification
+        if index == self._verifying and self.plan.faults[index].kind != VERIFY:
+            self._cancel_verification("its fault ended")  # which calls this method again
+            return
         active = self._active.get(index)
         super()._end(index)
         if active is not None:

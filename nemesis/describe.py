@@ -110,6 +110,8 @@ def _when(fault: Fault) -> str:
         when = f"when {fault.trigger}"
     if fault.trigger is not None and fault.from_ns:
         when += f" (counted from {human_ns(fault.from_ns + fault.wait_ns)})"
+    if fault.while_forming:
+        when += " while the cluster forms"
     return when
 
 

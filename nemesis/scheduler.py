@@ -41,6 +41,9 @@ BEGIN, END = 1, 0  # at equal times, faults end before others begin
 class Scheduler:
     """Executes one plan once. Times are those of the run (``FaultHost.now_ns``)."""
 
+    while_forming = False
+    """It executes only the faults that have this value in their field of the same name."""
+
     def __init__(self, plan: Plan, backend: FaultHost, record: Record) -> None:
         """Raises ``triggers.TriggerError`` for an invalid trigger."""
         self.plan = plan
@@ -58,13 +61,17 @@ class Scheduler:
         """Index of a fault that has yet to begin -> the node that triggered it."""
         self._active: dict[int, Active] = {}
         self._triggers = Triggers(
-            {index: fault.trigger for index, fault in enumerate(plan.faults) if fault.trigger is not None},
+            {index: fault.trigger for index, fault in self._own_faults() if fault.trigger is not None},
             {view.id: view.name for view in backend.agents()},
         )
         self.nodes = Nodes(backend, plan.client_links_faulty, self._triggers.on_restart)
-        for index, fault in enumerate(plan.faults):
+        for index, fault in self._own_faults():
             if fault.at_ns is not None:
                 self._due.add(fault.at_ns, BEGIN, index)
+
+    def _own_faults(self) -> list[tuple[int, Fault]]:
+        faults = enumerate(self.plan.faults)
+        return [(index, fault) for index, fault in faults if fault.while_forming == self.while_forming]
 
     @property
     def watched_kinds(self) -> frozenset[str]:

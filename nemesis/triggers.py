@@ -97,6 +97,8 @@ ENDED = ":ended"
 FAILOVER = "failover"
 SERVED = "served"
 """Events that the scheduler derives: the leader has changed; a write has succeeded (only as ``until``)."""
+VERIFIED = "verified"
+"""Only as ``until`` of a ``withhold``: a verification has passed although its connections are dead."""
 BLACK_BOX_ONLY = frozenset({"created", "renamed", "sent"})
 """Events that only the nodes of a system file report."""
 BLACK_BOX_EVENTS = frozenset({"started", "leader", "appended", "synced"}) | BLACK_BOX_ONLY
@@ -155,7 +157,7 @@ def parse_trigger(text: str) -> Trigger:
     if not words:
         raise TriggerError(f"trigger {text!r}: names no event; allowed: {', '.join(WATCHABLE)}")
     kind = words.pop()
-    if kind not in (*WATCHABLE, FAILOVER, SERVED) and not kind.startswith((SAID, FAULT, *PREFIXES)):
+    if kind not in (*WATCHABLE, FAILOVER, SERVED, VERIFIED) and not kind.startswith((SAID, FAULT, *PREFIXES)):
         raise TriggerError(
             f"trigger {text!r}: unknown event {kind!r}{did_you_mean(kind, WATCHABLE)}; allowed: {', '.join(WATCHABLE)}"
             f", or a word that begins with {', '.join((SAID, FAULT, *PREFIXES))}"

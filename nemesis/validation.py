@@ -33,6 +33,7 @@ from nemesis.triggers import (
     ROLES,
     SAID,
     SERVED,
+    VERIFIED,
     WATCHABLE,
     TriggerError,
     parse_trigger,
@@ -46,6 +47,7 @@ LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
 """A week. Anything longer is assumed to be a mistake."""
 MAX_MESSAGE_BYTES = 131_072
 """The size limit of a message: one frame of the link proxy."""
+KINDS_WHILE_FORMING = ("kill", "power", "pause", "partition")
 
 _MAY_BE_ZERO = (
     *("settle_ns", "cluster.spares", "limits.snapshot_every", "limits.keep_slots", "limits.checksum_every"),
@@ -107,6 +109,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         with_names = _without_aliases(fault, members)
         yield from _process(where, fault, plan)
         yield from _damage(where, fault, plan)
+        yield from _while_forming(where, fault, plan)
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
         yield from _observable(f"{where}.trigger", fault.trigger, black_box=not plugin.traces_protocol)
@@ -161,6 +164,17 @@ def _damage(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
         yield f'{where}.params.unsynced: "reordered" needs a plan with a system; for the built-in Paxos, use "scattered"'
 
 
+def _while_forming(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
+    if not fault.while_forming:
+        return
+    if plan.cluster.deployment != "system":
+        yield f"{where}.while_forming: needs a plan with a system"
+    if fault.kind not in KINDS_WHILE_FORMING:
+        yield f"{where}.while_forming: only for {_list(KINDS_WHILE_FORMING)}, not for {fault.kind}"
+    if fault.until is not None or fault.from_ns is not None or fault.name:
+        yield f"{where}.while_forming: such a fault has a time or a trigger, and a duration; remove until, from and name"
+
+
 def _storm(plan: Plan) -> Iterator[str]:
     if plan.storm is None:
         return
@@ -199,8 +213,11 @@ def _chained(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator
         yield f"{where}.wait_ns: delays the counting of a trigger's events; give trigger and from_ns too"
     if fault.name and not re.fullmatch(r"[\w-]+", fault.name):
         yield f"{where}.name: must be one word of letters, digits, _ and -, not {fault.name!r}"
-    if trigger.split()[-1:] == [SERVED]:
-        yield f"{where}.trigger: {SERVED!r} can only end a fault; use it as until"
+    for event in (SERVED, VERIFIED):
+        if trigger.split()[-1:] == [event]:
+            yield f"{where}.trigger: {event!r} can only end a fault; use it as until"
+    if until.split()[-1:] == [VERIFIED] and (fault.kind != "withhold" or fault.until != VERIFIED or fault.linger_ns):
+        yield f"{where}.until: {VERIFIED!r} is only for withhold, with no other words and without linger_ns"
     yield from _until(where, fault, plan, members)
 
 

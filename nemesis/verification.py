@@ -27,6 +27,10 @@ TIMED_OUT = "timed_out"
 """In the evidence of a skipped verification: it was not cancelled, but its timeout proved nothing."""
 
 MAX_TCP_BACKOFF_NS = 120 * SECOND
+DEAD_CONNECTION_NS = 180 * SECOND
+"""The extra time for noticing a dead connection. Many programs probe their peers only once a minute."""
+DEAD_CONNECTIONS = "dead_connections"
+"""In the evidence of a verification during a ``withhold``: the targets of that fault."""
 STREAM = "stream"
 """In place of a kind of operation: an open watch has not delivered a change."""
 CLOSES_CONNECTIONS = ("kill", "terminate", "upgrade", "reset", "disk_full", "sync_error", "io_error")

@@ -18,6 +18,7 @@ from harness.backends.contract import BlackBoxBackend, HasDisks
 from harness.backends.open_files import written_elsewhere
 from harness.backends.output import FIRST_BYTES
 from harness.backends.stray_data import StrayData
+from harness.checkers.blackbox.runtime_errors import reason
 from harness.errors import UserError
 from harness.runs.record import assertions
 from harness.runs.record.log_lines import last_lines
@@ -110,6 +111,20 @@ class SetUp:
     def _ready(self) -> bool:
         states = set(self.backend.clients.nodes.values())
         return "ready" in states and states <= UP_STATES and bool(self.backend.clients.offered)
+
+    def unready_nodes(self) -> dict[str, str]:
+        """Node -> why it keeps the cluster from being ready. Empty if it is ready, or if the system file is at fault."""
+        states = self.backend.clients.nodes
+        if self.ended:
+            return {source: self._exit_in_one_line(source) for source in self.ended}
+        if any(state.startswith(PERMANENT_FAILURES) for state in states.values()):
+            return {}
+        return {node: state for node, state in states.items() if state not in UP_STATES}
+
+    def _exit_in_one_line(self, source: str) -> str:
+        how = self.ended[source]
+        why = _printable(reason(str(how.get("said") or "").splitlines()))
+        return f"exited with code {how.get('code')}: {why or 'no output'}"
 
     def _report_errors(self) -> None:
         """A program may log an error and keep running. Show that now, not only when the start has timed out."""

@@ -7,7 +7,7 @@ from harness.failures.findings.signature import Cause
 from harness.failures.findings.symptoms import is_same
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
-from nemesis.storm.features import LARGE_VALUES, culprit, features_of
+from nemesis.storm.features import FORMING_FAULTS, LARGE_VALUES, culprit, features_of
 
 
 @dataclass
@@ -28,7 +28,9 @@ class Blame:
             failures = _Failures(symptom)
             self._by_symptom.append(failures)
         suspects = {feature for step in before for feature in features_of(step.fault, step.action)}
-        last_episode = (fault for fault in plan.faults if fault.scenario == plan.faults[-1].scenario)
+        last_episode = [fault for fault in plan.faults if fault.scenario == plan.faults[-1].scenario]
+        if any(fault.while_forming for fault in last_episode):
+            suspects.add(FORMING_FAULTS)
         if any(fault.params.get("value_bytes") for fault in last_episode):
             suspects.add(LARGE_VALUES)
         failures.count += 1

@@ -19,6 +19,7 @@ from harness.checkers.blackbox import (
     failovers,
     log_agreement,
     lost_writes,
+    not_formed,
     protocol,
     recovery,
     set_up,
@@ -63,6 +64,8 @@ def check_case(case: Case) -> tuple[CheckResult, ...]:
 
 
 def check_black_box(case: Case) -> tuple[CheckResult, ...]:
+    if case.notes(not_formed.NOTE):  # there was no load
+        return tuple(run_all(entries((crashes, recovery)), case))
     maelstrom = [MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else []
     results = run_all([*BLACK_BOX_CHECKS, *maelstrom], case)
     results += user_checkers.check_all(case, taken=[result.name for result in results])

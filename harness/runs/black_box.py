@@ -13,10 +13,12 @@ import msgspec
 from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
 from harness.backends.startup import SetUp
+from harness.checkers.blackbox import not_formed
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.runs.clients.finale import FINALE_IS_OVER
 from harness.runs.early_end import have_diverged
+from harness.runs.forming import Forming
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
 from harness.runs.record.rows import NOT_TESTED
 from harness.runs.record.unstarted import NOTE as UNSTARTED
@@ -126,7 +128,7 @@ class BlackBoxProcedure:
         return kind != "background" or self._run.phase != "stop"  # at shutdown, a node's processes exit in any order
 
     def start(self) -> None:
-        """Start the nodes and clients. Triggers are not armed yet, so they ignore events during start-up."""
+        """Start the nodes and clients. Only faults with ``while_forming`` see the events of the start-up."""
         self._run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(self._system)))
         plan = self._run.plan
         check_targets(plan, self._system, self._backend.cluster)
@@ -135,6 +137,8 @@ class BlackBoxProcedure:
         if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
             self._run.note(NOT_TESTED, (), missing)
         self._start_nodes()
+        if self._run.abandoned:
+            return
         self._set_up.before_load()
         self._start_clients()
         if plan.durable_first_boot and isinstance(self._backend, HasDisks):
@@ -148,11 +152,20 @@ class BlackBoxProcedure:
             raise self._set_up.not_started(error) from error
         if self._start_order:
             self._start_order.start_the_rest()
+        forming = Forming(self._run, self._backend, self._set_up)
+        forming.inject_faults()
         hooks = (has_hook(self._system, name) for name in ("setup", "client_command"))
         if any(hooks) and self._backend.nodes_listen:  # so that the first call is likely to work
             self._run.wait_until(self._set_up.all_listen, LISTEN_NS)
         self._backend.start_probe()
-        self._run.wait_until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
+        limit_ns = int(self._system.start_timeout_s * SECOND)
+        if forming.has_struck:
+            limit_ns += self._run.plan.settle_ns
+        self._run.wait_until(self._set_up.settled, limit_ns)
+        if forming.has_struck and (unready := self._set_up.unready_nodes()):
+            self._run.note(not_formed.NOTE, tuple(unready), {"states": unready, "limit_ns": limit_ns})
+            self._run.abandoned = True
+            return
         self._set_up.must_be_ready()
         if self._start_order:
             self._start_order.await_health()

@@ -13,10 +13,22 @@ from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import Evidence
+from nemesis.scheduler import Scheduler
 
 MAX_OVERTIME_NS = 60 * SECOND
 """How long a run may continue after its planned end, until the faults of a generated plan have taken effect."""
 OVERTIME_STEP_NS = 50 * MILLISECOND
+
+
+def deliver_events(backend: Backend, scheduler: Scheduler, watchdog: Watchdog) -> None:
+    """Pass each trigger event to the scheduler while its node is paused at that event, then resume the node."""
+    while backend.events:
+        event = backend.events.popleft()
+        view = backend.agents()[event.agent]
+        scheduler.observe(event.agent, view.role, event.kind, event.slot, backend.now_ns())
+        backend.watch(scheduler.watched_kinds)
+        backend.release_hold(event)
+        watchdog.beat()
 
 
 @dataclass(kw_only=True)
@@ -42,7 +54,7 @@ class FaultPhase:
         backend, scheduler = self.backend, self.scheduler
         while (step_ns := self._next_step_ns()) is not None:
             step(step_ns)
-            self._deliver_events()
+            deliver_events(backend, scheduler, self.watchdog)
             if should_end():
                 return
             so_far, was_active = scheduler.plan, list(scheduler.active())
@@ -68,17 +80,6 @@ class FaultPhase:
         # In a valid plan, every fault starts before the end.
         last_start_ns = max((fault.at_ns or 0 for fault in plan.faults), default=0)
         return replace(plan, duration_ns=max(self.original_plan.duration_ns, self.backend.now_ns(), last_start_ns + 1))
-
-    def _deliver_events(self) -> None:
-        """Pass each trigger event to the scheduler while its node is paused at that event, then resume the node."""
-        backend, scheduler = self.backend, self.scheduler
-        while backend.events:
-            event = backend.events.popleft()
-            view = backend.agents()[event.agent]
-            scheduler.observe(event.agent, view.role, event.kind, event.slot, backend.now_ns())
-            backend.watch(scheduler.watched_kinds)
-            backend.release_hold(event)
-            self.watchdog.beat()
 
     def _finished_episodes(self, so_far: Plan, was_active: list[int]) -> Plan | None:
         """If an episode has just ended and another one follows: the plan up to here."""

@@ -230,7 +230,7 @@ class Run:
         self.adaptive = adaptive
         self.phase = "start"
         self.abandoned = False
-        """Set by the procedure if waiting for the system to settle would be pointless."""
+        """Set by the procedure if the load, or waiting for the system to settle, would be pointless."""
         self.errors: list[str] = []
         self.refusal: UserError | None = None
         """Why the system did not come up, or why the backend cannot run it."""
@@ -270,7 +270,10 @@ class Run:
         with self.watchdog:
             try:
                 self._run_phase(self._procedure.start)
-                if self.on_track:
+                if self.abandoned:
+                    self._run_phase(self.scheduler.heal_all)
+                    self._run_phase(self._stop)
+                elif self.on_track:
                     self._run_phase(self._inject_faults)
                     self._run_phase(self._heal)
                     if not self.errors and not self.abandoned:
@@ -385,11 +388,11 @@ class Run:
             note=self.note,
         )
         try:
-            fault_phase.run(self._step, self._procedure.should_end_early)
+            fault_phase.run(self.step, self._procedure.should_end_early)
         finally:
-            self._save_plan(fault_phase.executed_plan())
+            self.save_plan(fault_phase.executed_plan())
 
-    def _save_plan(self, executed: Plan) -> None:
+    def save_plan(self, executed: Plan) -> None:
         """Replace the stored plan with what really ran, if that differs."""
         if executed is not self.plan:
             self.plan = executed
@@ -461,7 +464,7 @@ class Run:
             left_ns = until_ns - self.backend.now_ns()
             if left_ns <= 0:
                 return False
-            self._step(left_ns)
+            self.step(left_ns)
         return True
 
     def wait_for_recovery(self, done: Callable[[], bool], limit_ns: int) -> tuple[bool, Evidence]:
@@ -474,13 +477,14 @@ class Run:
             left_ns = deadline.left_ns()
             if left_ns <= 0:
                 return False, deadline.starvation()
-            self._step(left_ns)
+            self.step(left_ns)
         return True, {}
 
     def sleep(self, duration_ns: int) -> None:
         self.wait_until(lambda: False, duration_ns)
 
-    def _step(self, longest_ns: int) -> None:
+    def step(self, longest_ns: int) -> None:
+        """Let time pass until the next event, for at most ``longest_ns``."""
         self.backend.step(max(0, longest_ns))
         self.watchdog.beat()
         if self.interrupted and not self._interrupt_seen:

@@ -9,15 +9,16 @@ from pathlib import Path
 from typing import cast
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
 from harness.runs.record.search_files import SITES, write_json
 from harness.systems.declared import quorums_of
-from harness.systems.hooks import has_hook, undoing_actions
-from harness.systems.incarnation import process_names
+from harness.systems.hooks import has_hook, images_of, undoing_actions
+from harness.systems.incarnation import commands_of, process_names
 from harness.systems.resolve import system_of
-from harness.systems.system import Cluster, System, defines_leader, replaces_nodes
+from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.children import CHILD, ChildHost, is_child
@@ -35,6 +36,7 @@ from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import ROLES, event_of
+from nemesis.validation import KINDS_WHILE_FORMING
 
 _KNOWN_SITES: ContextVar[Callable[[], Memory | None]] = ContextVar("known_sites", default=lambda: None)
 
@@ -77,6 +79,8 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
     """
     sees_code = "stall" not in unsupported  # both need a backend that can stop a thread at a source line
     for index, fault in enumerate(plan.faults):
+        if fault.while_forming and not sees_code:
+            raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
         for event in (event_of(fault.trigger), event_of(fault.until)):
             is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
             if (event.startswith(CODE) or is_written_step) and not sees_code:
@@ -166,10 +170,24 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         outage_limit_ns=max(plan.settle_ns, int(system.failover_s * SECOND)),
         quorums=tuple((len(nodes), size) for nodes, size in quorums_of(system, cluster)),
         replaces_nodes=replaces_nodes(system) and system.test_first_boot,
+        forming_kinds=_forming_kinds(system, cluster) if "stall" not in unsupported else (),
         prepares_nodes=has_hook(system, "prepare"),
         max_value_bytes=system.max_value_bytes,
         child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
     )
+
+
+def _forming_kinds(system: System, cluster: Cluster) -> tuple[str, ...]:
+    """A node whose first start is special, as with a flag that founds the cluster, must not crash before that is done."""
+    if not system.test_first_boot or images_of(system):  # services start in an order of their own
+        return ()
+
+    def launch(node: Node) -> object:
+        return commands_of(system, node, cluster), system.environment(node, cluster)
+
+    if all(launch(node) == launch(replace(node, incarnation=2)) for node in cluster.nodes):
+        return KINDS_WHILE_FORMING
+    return ("pause", "partition")
 
 
 def _child_kinds(system: System) -> tuple[str, ...]:

@@ -29,7 +29,7 @@ class Ovsdb(System):
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"reads": ("writing", "local"), "disk_errors": ("yes", "no")}
     version_command = ("ovsdb-server", "--version")
     agreement: ClassVar[dict[str, str]] = {"leader of term": r"term (?P<key>\d+): elected leader"}
-    actions = ("compact", "convert", "change_timer")
+    actions = ("compact", "convert", "change_timer", "move_leader")
 
     @property
     def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]
@@ -92,6 +92,10 @@ class Ovsdb(System):
     def change_timer(self, node: Node, cluster: Cluster) -> None:
         timer_ms = 800 + 100 * node.number
         self._control(leading_node(self, cluster), "cluster/change-election-timer", "db", str(timer_ms))
+
+    def move_leader(self, node: Node, cluster: Cluster) -> None:
+        """If this node leads, it hands over, as it does before a snapshot of its own accord. 2.15 lacks the command."""
+        self._control(node, "cluster/failure-test", "transfer-leadership")
 
     def _control(self, node: Node, *command: str) -> str:
         self._planned_load.require_operator()

@@ -149,7 +149,8 @@ class System:
     """The most operations a second that a generated plan sends outside surges, unless ``--rate`` is given."""
     test_first_boot: ClassVar[bool] = True
     """If True, then in one of three generated runs a power cut can lose the files that a node has never synced since
-    its first start. In all other runs, those files are made durable before the faults begin."""
+    its first start. In all other runs, those files are made durable before the faults begin. Some runs of a
+    campaign in virtual time also get faults while the cluster first forms."""
     isolated: ClassVar[bool] = False
     """In boxes, hide the other nodes' disks from each node. Virtual time and images always do."""
     shared_directories: ClassVar[tuple[str, ...]] = ()

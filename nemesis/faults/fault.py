@@ -69,6 +69,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
 
     The run fails if they do so at first, and then serve none for both `recovery_s` and `failover_s`.
     """
+    while_forming: bool = False
+    """Inject this `kill`, `power`, `pause` or `partition` before the load, while the cluster first forms.
+
+    Its time or trigger counts from the nodes' first start. In virtual time only.
+    """
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):

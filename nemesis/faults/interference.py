@@ -124,8 +124,9 @@ WITHHOLD = Kind(
         ),
         "senders": ParameterSpec(
             "wait",
-            choices=("wait", "reset"),
-            about="reset: after the window, the senders lose those connections, as they do behind a failing proxy",
+            choices=("wait", "reset", "silence"),
+            about="reset: after the window, the senders lose those connections, as they do behind a failing proxy; "
+            "silence: those connections lose all packets in both directions, so keepalive and TCP's timeouts end them",
         ),
         "spread_ns": ParameterSpec(
             0, 0, LONGEST_NS, about="each connection but one delivers up to this long after the end of the fault, ns"

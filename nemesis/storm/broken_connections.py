@@ -15,7 +15,9 @@ from nemesis.storm.parameters import Parameters
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import Script
 from nemesis.storm.sizes import value_bytes
-from nemesis.storm.tuning import HIGH_COST, MAJOR, MINOR, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER
+from nemesis.storm.tuning import MAJOR, MINOR, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER
+from nemesis.triggers import VERIFIED
+from nemesis.verification import DEAD_CONNECTION_NS
 
 
 @scenario("broken connections", weight=MINOR, needs=(SEVER,), min_nodes=PAIR, traits=COMPLETE, after=("large batch",))
@@ -42,19 +44,20 @@ def broken_connections(script: Script) -> Opening:
     needs=(WITHHOLD,),
     min_nodes=SMALLEST_CLUSTER,
     traits=COMPLETE,
-    cost=HIGH_COST,
     model="Open vSwitch 14b2b0aad",
 )
 def dead_connections(script: Script) -> Opening:
-    """The open connections to one node go silent, as behind a proxy that hangs, while new ones work.
+    """The open connections to one node go silent, as behind a firewall that has forgotten them, while new ones work.
 
-    That lasts long enough for the warning ``outage/lasting``, unless the program notices it and connects again.
+    The program must notice that and connect again. The fault ends as soon as all nodes serve.
     """
-    dice = script.dice
-    node = script.scene.take_turns("silenced", {script.cluster.follower: MAJOR, LEADER: NORMAL})
-    length_ns = tuning.DEAD_CONNECTION_NS + dice.patience_ns
-    script.add(WITHHOLD, node, length_ns, params={"window_ns": dice.failover_ns // 2})
-    script.surge("all", length_ns, params={"clients": 2, "per_second": 1})
+    scene, dice = script.scene, script.dice
+    node = scene.take_turns("silenced", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+    window_ns = dice.failover_ns // 2
+    params: Parameters = {"window_ns": window_ns, "senders": "silence"}
+    limit_ns = 2 * (scene.offer.outage_limit_ns + DEAD_CONNECTION_NS)  # the verification's own limit comes first
+    script.add(WITHHOLD, node, limit_ns, params=params, until=VERIFIED, least_ns=window_ns + dice.failover_ns)
+    script.probe_all(window_ns)  # only connections in use go silent
     return script.opening(subject=node, grace_ns=0)
 
 

@@ -15,8 +15,10 @@ from nemesis.storm.tuning import RARELY, USUALLY
 
 POWER_CUTS = "power cuts"
 LARGE_VALUES = "large values"
+FORMING_FAULTS = "faults while the cluster forms"
 _ACTION = "the action "
 FEATURES: dict[str, tuple[str, ...]] = {
+    FORMING_FAULTS: (),
     "replaced members": (WIPE,),
     "disk errors": ERRORS,
     "wrong clocks": ("clock_jump", "clock_drift"),
@@ -73,5 +75,7 @@ def offer_without(offer: Offer, features: Collection[str]) -> Offer:
     kinds = tuple(kind for kind in offer.kinds if kind not in lost_kinds)
     if not features or not kinds:
         return offer
+    if FORMING_FAULTS in features:
+        offer = replace(offer, forming_kinds=())
     value_bytes = 0 if LARGE_VALUES in features else offer.max_value_bytes
     return replace(offer, kinds=kinds, actions=actions, undoes=undoes, max_value_bytes=value_bytes)

@@ -12,12 +12,13 @@ from nemesis.disk_risks import risk_of
 from nemesis.draws import between
 from nemesis.phases import changes_directory
 from nemesis.plan import MILLISECOND
+from nemesis.removed_nodes import REMOVES_NODE
 from nemesis.sites import CODE
 from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
 from nemesis.storm.effects import STATE_WORDS
 from nemesis.storm.endurance import tolerated_outages
-from nemesis.storm.episode import STRIKE, TRAP, Episode, Hit, Opening
+from nemesis.storm.episode import STRIKE, TRAP, TRIGGER_NODE, Episode, Hit, Opening
 from nemesis.storm.kinds import WIPE
 from nemesis.storm.memory import JOIN, LEADING, NODE_RESTART, SUBJECT
 from nemesis.storm.parts import Trait
@@ -25,7 +26,18 @@ from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.traps import traps_at
-from nemesis.storm.tuning import BEYOND_FAILOVER, CENTRAL, EVENLY, FAR_LESS, FAR_MORE, FLASH, MAJOR, MORE, NORMAL
+from nemesis.storm.tuning import (
+    BEYOND_FAILOVER,
+    CENTRAL,
+    EVENLY,
+    FAR_LESS,
+    FAR_MORE,
+    FLASH,
+    MAJOR,
+    MORE,
+    NORMAL,
+    USUALLY,
+)
 
 STEPS_PER_JOIN = (2, 8)
 """How many steps one episode interrupts. An early crash may change the later steps, so it does not take them all."""
@@ -87,7 +99,10 @@ def crash_joiner(script: Script, join: Opening) -> None:
 
 
 def depose_during_join(script: Script, join: Opening) -> None:
-    """The leader is lost within a few messages of one step, so its successor must complete the join."""
+    """The leader is lost within a few messages of one step, so its successor must complete the join.
+
+    Often the successor at once runs an operator action. Some hand the leadership on, perhaps to the new node.
+    """
     scene, dice = script.scene, script.dice
     steps = join_steps(scene, own=False)
     sites = scene.knowledge.sites_in(JOIN)
@@ -98,6 +113,12 @@ def depose_during_join(script: Script, join: Opening) -> None:
     step = scene.choose("step without a leader", steps)
     after_ns = int(script.fix_message_delay() * dice.uniform(*tuning.REQUEST_HOPS))
     script.take_away(LEADER, BEYOND_FAILOVER, on=step, at_ns=join.strike_ns, after_ns=after_ns, name=TRAP)
+    offer, election = scene.offer, scene.election()
+    actions = [name for name in offer.actions if not offer.is_undo(name) and not offer.has_undo(name)]
+    actions = [name for name in actions if not REMOVES_NODE.search(name)]
+    if election and actions and dice.chance(USUALLY):
+        action = scene.choose("successor's action", dict.fromkeys(actions, NORMAL))
+        script.act(action, TRIGGER_NODE, on=election, at_ns=join.strike_ns, name=TRAP)
 
 
 def sparing_preparation(episode: Episode, scene: Scene) -> Episode:

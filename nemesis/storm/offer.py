@@ -47,6 +47,8 @@ class Offer(msgspec.Struct, frozen=True):
     """Whether the clients of this run keep streams open."""
     lease_ns: int = 0
     """The time to live of the leases that they hold; 0 if they hold none."""
+    forming_kinds: tuple[str, ...] = ()
+    """The kinds that may strike while the cluster first forms."""
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

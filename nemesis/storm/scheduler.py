@@ -36,6 +36,7 @@ from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, failed_tries
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
 from nemesis.storm.features import POWER_CUTS, avoided_features, offer_without, omitted_features
 from nemesis.storm.fitting import Throughput, note_load, note_saturation, starts_slowly
+from nemesis.storm.forming import forming_faults
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES, WIPE
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
@@ -61,7 +62,7 @@ from nemesis.storm.sizes import note_trial
 from nemesis.storm.stimuli import action_stimulus
 from nemesis.storm.survey import Survey
 from nemesis.storm.tuning import ANY_LENGTH, EVENLY, KIND_WEIGHTS, MARGINAL, NORMAL, PAIR, SOMETIMES, WITHIN_FAILOVER
-from nemesis.triggers import FAILOVER, SERVED
+from nemesis.triggers import FAILOVER, SERVED, VERIFIED
 from nemesis.verification import PASSED
 
 MEASURED = "failover measured"
@@ -116,6 +117,15 @@ class StormScheduler(LivePlan):
         """Whether required episodes remain, for which the run may exceed its planned duration."""
         self._steps = self._generate() if self._extending else iter(())
         self._awaited: Callable[[], bool] = lambda: True
+        self._plan_forming_faults()
+
+    def _plan_forming_faults(self) -> None:
+        """Only once the system is known to start. Otherwise a mistake in its set-up would pass for a bug."""
+        if self._knowledge.known.episodes:
+            dice = Dice(stream(f"{self.plan.seed}/storm/forming"), self._knowledge.failover_ns)
+            kinds = self._kinds.keys() - ({"power"} if self.plan.durable_first_boot else set())
+            faults = forming_faults(self._offer, kinds, self.names, dice)
+            self.plan = replace(self.plan, faults=(*self.plan.faults, *faults))
 
     def _switch_features_off(self, offer: Offer) -> Offer:
         if self._storm.kinds:  # the user has chosen them
@@ -147,7 +157,11 @@ class StormScheduler(LivePlan):
 
     def needs_more_time(self) -> bool:
         limit_ns = self._planned_ns + tuning.LONGEST_EXTENSION_NS + 2 * self._offer.failover_ns
-        return self._extending and self.now_ns < limit_ns and not self.verification.failed
+        is_unfinished = (self._extending and self.now_ns < limit_ns) or self._awaits_verification()
+        return is_unfinished and not self.verification.failed
+
+    def _awaits_verification(self) -> bool:
+        return any(active.fault.until == VERIFIED for active in self._active.values())
 
     def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
         if not self.healed:
@@ -245,9 +259,10 @@ class StormScheduler(LivePlan):
             self._slow_actions += [(index, node) for node, outcome in outcomes.items() if outcome == RUNNING]
 
     def _end_verification(self, evidence: Evidence) -> None:
+        is_under_fault = self._awaits_verification()
         super()._end_verification(evidence)
         self._verified = evidence["outcome"] == PASSED
-        if self._verified:
+        if self._verified and not is_under_fault:
             self._knowledge.add(Memory(recoveries_ns=[evidence["took_ns"]]))
 
     # The sequence of episodes in a run.

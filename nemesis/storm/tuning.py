@@ -148,7 +148,6 @@ PAGE_SPANNING_BYTES = 5000
 SEVERED_BYTES = (300, 5000, 40_000)  # at least, and at most twice that
 BYTES_BEFORE_CRASH = 1000  # likewise; more than a greeting, and less than most snapshots
 SHORTEST_HOLD_NS = 8 * SECOND
-DEAD_CONNECTION_NS = 12 * SECOND
 NO_QUORUM_NS = 5500 * MILLISECOND  # outlasts the usual timeouts of requests
 NO_QUORUM_REQUESTS = 150
 HOLD_FAILOVERS = 5

@@ -5,13 +5,13 @@ import dataclasses
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.lasting_outages import LASTING_NS
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.damage import replacement_evidence
 from nemesis.plan import SECOND, Storm, validate
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
-from nemesis.triggers import event_of
+from nemesis.triggers import VERIFIED, event_of
+from nemesis.verification import DEAD_CONNECTION_NS
 from tests.nemesis.test_storm import Model, favouring, plan_of
 from tests.nemesis.test_storm_snapshots import SAVE, end_ns, of_kind, play, scene_with
 
@@ -108,8 +108,9 @@ def test_interrupted_action_is_run_again_after_writes_and_before_a_restart():
     assert end_ns(writes) <= action.at_ns < end_ns(action) <= restart.at_ns
 
 
-def test_connections_stay_dead_until_that_counts_as_a_lasting_outage():
+def test_connections_stay_dead_until_a_verification_has_passed_or_failed():
     scene = dataclasses.replace(scene_with(), kinds={"withhold": 1.0})
     (silence,) = play(scene, "dead connections").faults
     assert silence.params["window_ns"] < scene.dice.failover_ns
-    assert silence.duration_ns - silence.params["window_ns"] > LASTING_NS
+    assert silence.until == VERIFIED and silence.least_ns > silence.params["window_ns"]
+    assert silence.duration_ns - silence.least_ns > scene.offer.outage_limit_ns + DEAD_CONNECTION_NS

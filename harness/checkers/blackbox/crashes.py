@@ -23,7 +23,7 @@ from itertools import takewhile
 from msgspec.structs import replace
 
 from harness.abridging import abridged
-from harness.checkers.blackbox import runtime_errors
+from harness.checkers.blackbox import not_formed, runtime_errors
 from harness.checkers.blackbox.excused_exits import (
     CLEAN_CODES,
     CRASH_CODES,
@@ -67,8 +67,7 @@ def check(case: Case) -> CheckResult:
     violations = _endless_loop(case, run)
     excused: list[Excuse] = []
     for node in dict.fromkeys(ended.node for ended in run.exits):
-        # A negative time is before the load, when the cluster is still starting.
-        exits = [ended for ended in run.exits if ended.node == node and ended.time_ns >= 0]
+        exits = [ended for ended in run.exits if ended.node == node and _counts(case, ended)]
         violation, excuses = _check_exits(case, run, exits, reported)
         excused += excuses
         if violation:
@@ -87,6 +86,13 @@ def check(case: Case) -> CheckResult:
         summary += f", apart from {len(excused):,} excused"
     coverage = all_of(len(run.nodes), "nodes")
     return conclude(NAME, ABOUT, case, (), violations, summary, {"exits": len(run.exits)}, coverage, excused)
+
+
+def _counts(case: Case, ended: Exit) -> bool:
+    """Before the load, a node may give up because its peers are away. It is started again, and must then get ready."""
+    if ended.time_ns >= 0 and not case.notes(not_formed.NOTE):
+        return True
+    return ended.code in CRASH_CODES and any(fault.while_forming for fault in case.plan.faults)
 
 
 def _check_exits(

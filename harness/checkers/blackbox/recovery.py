@@ -4,13 +4,14 @@ Rules
 -----
 * recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
 * recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it,
-  within `recovery_s` after the faults are healed and in each `verify` step.
+  within `recovery_s` after the faults are healed and in each `verify` step. With dead connections, it has 180 s more.
 * recovery/majority-stalled: nodes that have served writes during a fault with `must_serve` keep serving them.
   They may pause for `recovery_s` or `failover_s`, whichever is longer.
 * recovery/consumer-stalled: after the faults are healed, every consumer reaches the end from its own offset,
   and every open watch delivers new changes.
 * recovery/node-ended: no node exits after the faults are healed,
   and none ever exits after printing the system's `bug_line`.
+* recovery/not-formed: after faults with `while_forming`, every node is ready within `start_timeout_s` plus `recovery_s`.
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 
 An outage that the harness has caused is no violation, and makes the check inconclusive: the nodes were starved of the
@@ -21,7 +22,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from harness.checkers.blackbox import damaged_disks, excused_outages, stalled_majority
+from harness.checkers.blackbox import damaged_disks, excused_outages, not_formed, stalled_majority
 from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
 from harness.checkers.blackbox.facts import (
     final_fault,
@@ -42,7 +43,7 @@ from harness.runs.record.excuses import Excuse, in_one_run
 from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.runs.record.rows import NO_NODE
 from nemesis.deadline import STARVED
-from nemesis.verification import FAILED
+from nemesis.verification import DEAD_CONNECTIONS, FAILED
 
 NAME = "recovery"
 ABOUT = "After the faults, every kind of operation succeeds again and every node is back, within the recovery time."
@@ -56,6 +57,8 @@ _REFUSES = "refuses"
 
 def check(case: Case) -> CheckResult:
     """The harness did the waiting during the run. This reads its notes, which ``facts.py`` describes."""
+    if unready := list(not_formed.unready_nodes(case)):
+        return conclude(NAME, ABOUT, case, ("end",), unready, "")
     if case.healed_ns is None:
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, "the record does not show when the faults were healed", about=ABOUT
@@ -136,7 +139,8 @@ def _summary(case: Case, coverage: Coverage, bound_s: float, excuses: set[str]) 
     if "outage/damaged-node" in excuses:
         back = "every undamaged node was"
     summary = f"every client was served and {back} back within {bound_s:g} s"
-    final = [row.evidence for row in verifications(case) if not row.is_planned]
+    unplanned = (row.evidence for row in verifications(case) if not row.is_planned)
+    final = [evidence for evidence in unplanned if DEAD_CONNECTIONS not in evidence]
     skipped = [evidence["why"] for evidence in final if "why" in evidence]
     if skipped:
         summary += f"; not every kind of operation was verified, because {skipped[0]}"

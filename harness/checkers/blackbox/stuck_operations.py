@@ -15,7 +15,7 @@ from harness.runs.record.results import Violation
 from harness.runs.record.rows import NO_NODE, FaultEvent
 from harness.workloads.version_replies import DELETE, WATCH, WRITE, parse_batch
 from harness.workloads.watch import STREAM_KEY
-from nemesis.verification import STREAM
+from nemesis.verification import DEAD_CONNECTIONS, STREAM
 
 
 def stuck_operations(case: Case, verification: FaultEvent) -> Iterable[Violation]:
@@ -41,12 +41,18 @@ def stuck_operations(case: Case, verification: FaultEvent) -> Iterable[Violation
         error, times = _commonest_error(attempts)
         outcome = f"{times:,} of them ending in `{error}`" if error else "no answer"
         text = (
-            f"{_what_is_missing(case, kind, names, last_success)}, although no fault was active {period}; "
+            f"{_what_is_missing(case, kind, names, last_success)}, although {_conditions(verification)} {period}; "
             f"{len(attempts):,} attempts in that time, {outcome}"
         )
         proof = tuple(call.as_dict() for call in (last_success, *attempts[:1]) if call)
         details = {"operation": kind, "error": error}
         yield Violation(rule, text, ended_ns, agents=tuple(names), operations=proof, details=details)
+
+
+def _conditions(verification: FaultEvent) -> str:
+    if targets := verification.evidence.get(DEAD_CONNECTIONS):
+        return f"only old connections to {listed(targets)} were silent, and new ones worked"
+    return "no fault was active"
 
 
 def _silent_streams(case: Case, calls: list[Call], nodes: list[int], ended_ns: int) -> Violation:

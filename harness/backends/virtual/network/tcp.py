@@ -475,6 +475,9 @@ class TcpSocket(InetSocket):
         self.close_end()
         self.unbind()
 
+    def peer_transmitter(self) -> Transmitter | None:
+        return self.peer.transmitter if self.peer else None
+
     def lose_power(self) -> None:
         if self.state == ACCEPTING and self.transmitter.unsent and self.peer is not None:
             self.peer._retransmit_syn_later()  # the SYN-ACK will never be sent now
@@ -492,10 +495,13 @@ class TcpSocket(InetSocket):
         from_peer_ns = self.peer.transmitter.last_arrival_ns if self.peer else 0
         return max(self.transmitter.last_arrival_ns, from_peer_ns)
 
+    def keepalive_gives_up_after_ns(self) -> float:
+        return self._keepalive.gives_up_after_ns()
+
     def probe_peer(self) -> bool:
         """Send a keepalive probe, and return whether it is acknowledged. Both can be lost, but take no time."""
         assert self.peer is not None
-        if not self.network.delays(self.machine, self.target):
+        if self.transmitter.is_silenced or not self.network.delays(self.machine, self.target):
             return False
         if self.peer._connection_lost:
             self._answer_with_reset()

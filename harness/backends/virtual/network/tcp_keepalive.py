@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import math
 import socket
 from typing import Protocol
 
@@ -41,6 +42,17 @@ class Keepalive:
         due_ns = max(self._idle_until_ns(), self._scheduler.now)
         if self._due_ns is None or due_ns < self._due_ns:
             self._check_at(due_ns, unanswered=0)
+
+    def gives_up_after_ns(self) -> float:
+        """How long an idle connection outlives its peer."""
+        option = self._socket.option
+        if not option(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
+            return math.inf
+        idle_ns = option(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S) * 10**9
+        interval_ns = option(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S) * 10**9
+        if limit_ms := option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
+            return max(idle_ns + interval_ns, limit_ms * 10**6)
+        return idle_ns + interval_ns * option(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, KEEPALIVE_PROBES)
 
     def _check_at(self, due_ns: int, unanswered: int) -> None:
         self._due_ns = due_ns

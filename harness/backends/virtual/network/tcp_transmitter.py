@@ -14,6 +14,10 @@ from nemesis.faults.messages import CLIENTS
 
 FIRST_RETRY_NS = 200_000_000
 MAX_RETRY_NS = 120 * 10**9
+CHOSEN_TIMEOUT_NS = 900 * 10**9
+"""Linux's defaults are longer, so a program that has a shorter keepalive or user timeout has chosen it."""
+HASTENED_NS = 3 * 10**9
+"""On a silenced connection, such a timeout expires after this long. Waiting for minutes would only cost time."""
 
 
 class _Socket(Protocol):
@@ -25,8 +29,10 @@ class _Socket(Protocol):
 
     def arrive(self, segment: Segment) -> None: ...
     def give_up_after_ns(self) -> int: ...
+    def keepalive_gives_up_after_ns(self) -> float: ...
     def fail(self, error: int) -> None: ...
     def linux_state(self) -> int: ...
+    def peer_transmitter(self) -> Transmitter | None: ...
 
 
 class Transmitter:
@@ -47,6 +53,8 @@ class Transmitter:
         """The segments that a fault keeps in the network, each with the times of its ``send`` and of its arrival."""
         self._severed_by: Severing | None = None
         """The fault that has broken the connection, so no more data arrives."""
+        self.is_silenced = False
+        """Every packet of the connection is lost, as behind a firewall that has forgotten it."""
 
     def is_idle(self) -> bool:
         return not (self.unsent or self._holds or self._withheld)
@@ -83,7 +91,7 @@ class Transmitter:
         self._awaits_retry = False
         while unsent and not self._holds:
             sent_ns, segment = unsent[0]
-            delays = network.delays(sock.machine, sock.target)
+            delays = [] if self.is_silenced else network.delays(sock.machine, sock.target)
             if not delays:  # the link has lost it
                 self._retry(sent_ns, segment)
                 return
@@ -151,6 +159,33 @@ class Transmitter:
         for sent_ns, arrives_ns, segment in self._withheld:
             self._deliver(sent_ns, max(now_ns, arrives_ns), segment)
         self._withheld.clear()
+        for transmitter in self._both_directions():
+            if transmitter.is_silenced:
+                transmitter.is_silenced = False
+                transmitter._transmit()
+
+    def go_silent(self) -> None:
+        """Lose all packets in both directions until ``deliver_withheld``, so that the kernels' timeouts run."""
+        scheduler = self._socket.machine.scheduler
+        for transmitter in self._both_directions():
+            transmitter.is_silenced = True
+            scheduler.at(scheduler.now + HASTENED_NS, transmitter._hasten_timeout)
+        scheduler.at(scheduler.now + self._socket.give_up_after_ns(), self._time_out_if_silenced)
+
+    def _hasten_timeout(self) -> None:
+        """As on Linux, keepalive applies only while no data waits for an acknowledgement."""
+        sock = self._socket
+        timeout_ns = sock.keepalive_gives_up_after_ns() if self.is_idle() else sock.give_up_after_ns()
+        if timeout_ns <= CHOSEN_TIMEOUT_NS:
+            self._time_out_if_silenced()
+
+    def _time_out_if_silenced(self) -> None:
+        if self.is_silenced and self._socket.linux_state() != CLOSE:
+            self._socket.fail(errno.ETIMEDOUT)
+
+    def _both_directions(self) -> list[Transmitter]:
+        reverse = self._socket.peer_transmitter()
+        return [self, reverse] if reverse else [self]
 
     def lose_connection(self) -> None:
         """As behind a proxy that gives up: the sender sees a reset, and the receiver an end after the withheld data."""

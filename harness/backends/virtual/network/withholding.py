@@ -12,28 +12,30 @@ class Sender(Protocol):
 
     def deliver_withheld(self) -> None: ...
     def lose_connection(self) -> None: ...
+    def go_silent(self) -> None: ...
 
 
 class Withholding:
     """Collects the connections that carry a message within ``window_ns`` of the first one.
 
-    ``after(delay_ns, function)`` schedules a call.
+    ``senders`` is the fault's parameter of that name. ``after(delay_ns, function)`` schedules a call.
     """
 
-    def __init__(
-        self, window_ns: int, resets_senders: bool, after: Callable[[int, Callable[[], None]], object]
-    ) -> None:
+    def __init__(self, window_ns: int, senders: str, after: Callable[[int, Callable[[], None]], object]) -> None:
         self.is_open = True
         """Whether further connections may join."""
         self.senders: list[Sender] = []
         self._window_ns = window_ns
-        self._resets_senders = resets_senders
+        self._resets_senders = senders == "reset"
+        self._silences_senders = senders == "silence"
         self._after = after
 
     def add(self, sender: Sender) -> None:
         if not self.senders:
             self._after(self._window_ns, self._close_window)
         self.senders.append(sender)
+        if self._silences_senders:
+            sender.go_silent()
 
     def _close_window(self) -> None:
         if self.is_open and self._resets_senders:

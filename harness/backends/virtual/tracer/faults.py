@@ -150,7 +150,7 @@ def withhold(machine: Machine, params: Params, seed: int) -> Injection:
     def after(delay_ns: int, function: Callable[[], None]) -> None:
         scheduler.at(scheduler.now + delay_ns, function)
 
-    withholding = Withholding(int(params["window_ns"]), params["senders"] == "reset", after)
+    withholding = Withholding(int(params["window_ns"]), str(params["senders"]), after)
     machine.network.withholdings[withholding] = machine
     yield {"withholds": True}
     del machine.network.withholdings[withholding]

@@ -327,7 +327,7 @@ class Simulation:
         is_first = process.pid == first_pid
         in_background = process.parent is None and all(other.pid != first_pid for other in others)
         if is_first or not others or (in_background and code in CRASHES):
-            refused = self._suspect_calls(machine, name)
+            refused = self._suspect_calls(machine, name, was_killed=code == -signal.SIGKILL)
             self.ended.append(Ended(machine.number, name, code, is_first, len(others), refused, self._loop))
             self.scheduler.events.append((machine.number, PROCESS_ENDED))
         if machine.observer is not None and machine.is_node and not machine.processes:
@@ -335,11 +335,11 @@ class Simulation:
         if not others:
             self._close_output(machine, self._running.pop((machine, name)))
 
-    def _suspect_calls(self, machine: Machine, name: str) -> list[str]:
-        """The refused calls that may have caused the program's exit. Adds the older ones to ``_survived``."""
+    def _suspect_calls(self, machine: Machine, name: str, *, was_killed: bool) -> list[str]:
+        """The refused calls that may have caused the program's exit. Adds the others to ``_survived``."""
         suspects = []
         for call, calls_before in machine.refused.items():
-            if machine.non_print_calls - calls_before >= RECENT_CALLS:
+            if was_killed or machine.non_print_calls - calls_before >= RECENT_CALLS:
                 self._survived.add((machine, name, call))
             elif (machine, name, call) not in self._survived:
                 suspects.append(call)

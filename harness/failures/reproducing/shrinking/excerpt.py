@@ -96,7 +96,9 @@ class FailedRun:
         return ",".join(alias_of.get(node, node) for node in nodes)
 
     def timed(self, index: int) -> Fault:
-        """The fault at the time at which it began, instead of at its trigger."""
+        """The fault at the time at which it began, instead of at its trigger. One before the load has no such time."""
+        if self.plan.faults[index].while_forming:
+            return self.plan.faults[index]
         fault = self.with_named_targets(index)
         at_ns = max(fault.from_ns or 0, self.begun[index].time_ns)
         return replace(fault, trigger=None, at_ns=at_ns, after_ns=0, wait_ns=0, within_ns=0)
@@ -132,6 +134,7 @@ class FailedRun:
         if same_nodes:
             faults = [_counted_from(faults[0].from_ns, fault) for fault in faults]
         quiet_ns = max((end - shift for end, shift in zip(ends_ns, shifts_ns, strict=True)), default=warm_up_ns or 0)
+        quiet_ns = max(0, quiet_ns)  # all faults may be before the load
         duration_ns = quiet_ns + self._tail_ns(faults, max(ends_ns, default=0))
         return replace(self.plan, faults=tuple(faults), duration_ns=duration_ns // MILLISECOND * MILLISECOND)
 
@@ -224,7 +227,7 @@ def is_throughout(fault: Fault) -> bool:
 
 def shifts(faults: Sequence[Fault], ends_ns: Sequence[int], warm_up_ns: int) -> list[int]:
     """How much earlier each fault can be. An episode moves as a whole, and faults that overlapped still do."""
-    movable = [place for place, fault in enumerate(faults) if not is_throughout(fault)]
+    movable = [place for place, fault in enumerate(faults) if not (is_throughout(fault) or fault.while_forming)]
     order = sorted(movable, key=lambda place: start_ns(faults[place]))
     busy_until_ns = start_ns(faults[order[0]]) if order else 0
     shift_ns = busy_until_ns - warm_up_ns

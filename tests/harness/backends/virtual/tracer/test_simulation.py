@@ -145,6 +145,37 @@ def test_withheld_message_arrives_after_its_sender_has_lost_the_connection(talki
     assert "b" in talking.lines(0)
 
 
+def test_silenced_connection_ends_when_tcp_gives_up(talking):
+    withhold(talking, "silence")
+    talking.advance(900)
+    assert talking.lines(1) == ["a 0"]
+    talking.advance(30)
+    assert talking.lines(1)[1] == "ETIMEDOUT"
+
+
+def test_silenced_connection_works_again_as_soon_as_the_fault_ends(talking):
+    withhold(talking, "silence")
+    talking.advance(100)
+    talking.simulation.undo(7)
+    talking.advance(0.1)
+    assert talking.lines(1)[1].startswith("b ")
+
+
+@pytest.mark.parametrize(("idle_s", "lines"), [(30, ["ETIMEDOUT", "b'new'"]), (7200, [])])
+def test_chosen_keepalive_soon_ends_a_silenced_connection_while_new_ones_work(cluster, idle_s, lines):
+    accept = "server = socket.create_server(('', PORT))", "old, _ = server.accept()"
+    keepalive = [f"old.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, {idle_s})"]
+    keepalive.append("old.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)")
+    report = "print(errno.errorcode[error_of(old.recv, 1)])", "print(server.accept()[0].recv(3))"
+    cluster.start(0, "execute", *accept, *keepalive, *report)
+    cluster.advance(0.1)
+    withhold(cluster, "silence")
+    send_old = "old = socket.create_connection((N1, PORT))", "old.send(b'old')", "time.sleep(1)"
+    cluster.start(1, "execute", *send_old, "socket.create_connection((N1, PORT)).send(b'new')", "time.sleep(60)")
+    cluster.advance(8)
+    assert cluster.lines(0) == lines
+
+
 def test_withholding_spares_the_other_direction_and_reports_that_it_had_no_effect(talking):
     talking.simulation.inject(7, "withhold", [1], {"window_ns": 10**8, "senders": "wait", "spread_ns": 0}, 1)
     assert talking.simulation.undo(7) == {"n2": {"connections": 0}}
@@ -258,6 +289,15 @@ def test_refused_call_that_a_program_has_survived_does_not_explain_its_exit_afte
     assert cluster.refused == ["io_uring_setup"]
     cluster.run(1, "execute", probe)
     assert cluster.refused == ["io_uring_setup", "perf_event_open"]
+
+
+def test_program_that_was_killed_soon_after_a_refused_call_has_survived_it(cluster):
+    probe = f"libc.syscall({x86_64.NUMBERS['perf_event_open']}, 0, 0)"
+    cluster.start(0, "execute", probe, "time.sleep(60)")
+    cluster.advance(1)
+    cluster.simulation.kill(0)
+    cluster.run(0, "execute", probe)
+    assert cluster.refused == []
 
 
 @pytest.mark.slow

@@ -1,0 +1,30 @@
+"""Reports a cluster that has not become ready after faults with ``while_forming``, for the check ``recovery``.
+
+Such a run has no load, so most other checks have nothing to look at.
+"""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.facts import node_of, notes
+from harness.checkers.case import Case
+from harness.checkers.recording import Recording
+from harness.runs.record.results import Violation
+from nemesis.plan import SECOND
+
+NOTE = "not_formed"
+"""Its evidence has the ``states`` of the nodes that were not ready, and the ``limit_ns`` of the wait."""
+RULE = "recovery/not-formed"
+
+
+def unready_nodes(case: Case) -> Iterator[Violation]:
+    for row in notes(case, NOTE):
+        run = Recording(case)
+        for source, state in row.evidence["states"].items():
+            text = (
+                f"{source} did not become ready within {row.evidence['limit_ns'] / SECOND:g} s after the faults during "
+                f"the first start had ended: `{state}`"
+            )
+            violation = run.violation(text, *run.faults, rule=RULE, anomaly="Cluster not formed")
+            yield replace(violation, time_ns=row.time_ns, agents=(node_of(source),))
