@@ -7,6 +7,7 @@ times before the start of the load.
 from harness.backends.contract import BlackBoxBackend
 from harness.backends.startup import SetUp
 from harness.runs.fault_phase import deliver_events
+from harness.runs.record.store import write_plan
 from harness.runs.run import Run
 from harness.systems.hooks import has_hook
 from nemesis.plan import MILLISECOND, SECOND
@@ -37,7 +38,7 @@ class Forming:
         plan = self._run.scheduler.plan
         if not any(fault.while_forming for fault in plan.faults):
             return
-        self._run.save_plan(plan)
+        write_plan(self._run.directory, plan)  # the search has added these faults, and the run may end with them
         scheduler = _FormingScheduler(plan, self._backend, self._record)
         if self._await_programs():
             self._play(scheduler)

@@ -390,9 +390,9 @@ class Run:
         try:
             fault_phase.run(self.step, self._procedure.should_end_early)
         finally:
-            self.save_plan(fault_phase.executed_plan())
+            self._save_plan(fault_phase.executed_plan())
 
-    def save_plan(self, executed: Plan) -> None:
+    def _save_plan(self, executed: Plan) -> None:
         """Replace the stored plan with what really ran, if that differs."""
         if executed is not self.plan:
             self.plan = executed

@@ -27,4 +27,4 @@ def unready_nodes(case: Case) -> Iterator[Violation]:
                 f"the first start had ended: `{state}`"
             )
             violation = run.violation(text, *run.faults, rule=RULE, anomaly="Cluster not formed")
-            yield replace(violation, time_ns=row.time_ns, agents=(node_of(source),))
+            yield replace(violation, time_ns=row.time_ns, agents=(node_of(source),), details={"error": state})

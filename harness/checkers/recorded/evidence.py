@@ -127,7 +127,8 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
         if weakened is not None and not planned[fault.index].scenario:
             return f"fault {fault.index} ({fault.kind}): {weakened}"
     is_cluster = len(case.roster.names) > 1  # a single node cannot serve while it is down
-    if is_cluster and not any(fault.operations_ok_inside for fault in faults):
+    had_load = not faults or not all(case.plan.faults[fault.index].while_forming for fault in faults)
+    if is_cluster and had_load and not any(fault.operations_ok_inside for fault in faults):
         return "no operation succeeded while a fault was active"
     return ""
 
