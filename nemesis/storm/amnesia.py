@@ -1,4 +1,4 @@
-"""Tests whether a node has stored what it has told others. It loses power just after it has sent that.
+"""Tests whether a node has stored what it has told others. Mostly it loses power just after it has sent that.
 
 Its peers would hide the loss by telling it again. So those that know are cut off in the same instant, and the node is
 left with those that do not. A partition suits that best, because it still delivers the messages that are under way.
@@ -13,8 +13,8 @@ from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit, Op
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
-from nemesis.storm.script import ISOLATE, Script
-from nemesis.storm.tuning import FLASH, MINOR, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
+from nemesis.storm.script import ISOLATE, Script, group
+from nemesis.storm.tuning import FLASH, MAJOR, MINOR, NEVER, NORMAL, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
 from nemesis.triggers import ordinal
 
 _LOST: Parameters = {"unsynced": "lost"}
@@ -62,6 +62,34 @@ def forgotten_term(script: Script) -> Opening:
     script.light_writes(LEADER, dice.short_ns, on=election)
     _cut_off_winner(script, election)
     return script.opening(subject=LEADER, grace_ns=0)
+
+
+@scenario(
+    "staggered restart",
+    weight=MAJOR,
+    needs=("kill", "power"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    affinity={Trait.NO_FAILOVER: NEVER},
+    model="PySyncObj 201",
+)
+def staggered_restart(script: Script) -> Opening:
+    """All nodes crash, and a bare majority returns and serves writes. It crashes again as soon as the others return.
+
+    Those then form a quorum with a single node that knows the new writes, and only the disks say whose log is newer.
+    """
+    scene, dice, cluster = script.scene, script.dice, script.cluster
+    kind = scene.take_turns("crash", {kind: NORMAL for kind in ("kill", "power") if scene.has(kind)})
+    late = [LEADER, *cluster.minority[1:]]
+    early = [node for node in cluster.members if node not in late]
+    script.add(kind, group(early), FLASH)
+    script.take_away_until_served(group(late), dice.short_ns, kind)
+    script.light_writes(group(early), dice.short_ns, on=f"agent {early[0]} started", after_ns=dice.failover_ns)
+
+    returned = f"agent {LEADER} started"
+    script.add(kind, group(early[len(late) :]), FLASH, on=returned)
+    script.take_away_until_served(group(early[: len(late)]), SHORT, kind, on=returned)
+    return script.opening(subject=LEADER)
 
 
 def _cut_off_winner(script: Script, election: str) -> None:

@@ -5,13 +5,14 @@ range, so that it crosses them wherever they lie.
 """
 
 import math
+from functools import partial
 
 from nemesis.aliases import LEADER
 from nemesis.damage import minority_of
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import SECOND
 from nemesis.storm import sizes, tuning
-from nemesis.storm.episode import Opening
+from nemesis.storm.episode import FOLLOW_UP, Opening
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
@@ -23,10 +24,12 @@ from nemesis.storm.tuning import (
     CENTRAL,
     EVENLY,
     FAR_MORE,
+    FLASH,
     HIGH_COST,
     LEASE,
     MAJOR,
     MINOR,
+    MORE,
     NEVER,
     NORMAL,
     PAIR,
@@ -138,15 +141,22 @@ def growing_lag(script: Script) -> Opening:
     return script.opening(subject=node, window_ns=at_ns)
 
 
-@scenario("large batch", needs=("surge",), traits=INTRICATE)
+@scenario("large batch", needs=("surge",), traits=INTRICATE, affinity={Trait.JUST_BOOTED: MORE}, model="PySyncObj 196")
 def large_batch(script: Script) -> Opening:
-    """Many writes with large values arrive at once. Usually a follower misses them, and gets them all on its return."""
+    """Many writes with large values arrive at once. Usually a follower misses them, and gets them all on its return.
+
+    Files and buffers that grow on demand are smallest in a new cluster. A node may serve from its memory what it has
+    failed to store, so the followers restart afterwards.
+    """
     scene, dice = script.scene, script.dice
+    restart = Script(scene, FOLLOW_UP)
+    restart.add(scene.kind("kill") or scene.crash_kind(), group(script.cluster.followers or [LEADER]), FLASH)
+    opening = partial(script.opening, afterwards=tuple(restart.faults))
     trials = sizes.sizes_to_try(scene)
     for size in trials:
         script.surge("all", dice.failover_ns, at_ns=-dice.failover_ns, params={"value_bytes": size, "trial": 1})
     if trials and not sizes.largest_value(scene.knowledge):
-        return script.opening()
+        return opening()
 
     writes = int(scene.choose("batch", tuning.BATCH_WRITES))
     size = sizes.value_bytes(scene, writes, dice.log_uniform(*tuning.BATCH_BYTES))
@@ -155,12 +165,12 @@ def large_batch(script: Script) -> Opening:
     load: Parameters = {"clients": writes, "together": writes, "per_second": rate, "value_bytes": size}
     script.surge(LEADER, tuning.BURST_NS, params=load)
     if len(script.cluster.members) < SMALLEST_CLUSTER or not dice.chance(USUALLY):
-        return script.opening(window_ns=tuning.BURST_NS)
+        return opening(window_ns=tuning.BURST_NS)
     away_ns = tuning.BURST_NS + 2 * dice.short_ns + dice.time(BRIEF)  # the leader may sync each write by itself
     node = script.cluster.follower
     is_down = Trait.UNSTRUCK in scene.traits or dice.chance(USUALLY)  # a connection would keep the messages apart
     script.take_away(node, away_ns, scene.crash_kind() if is_down else None)
-    return script.opening(subject=node, strike_ns=away_ns)
+    return opening(subject=node, strike_ns=away_ns)
 
 
 @scenario(

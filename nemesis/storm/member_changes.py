@@ -1,15 +1,46 @@
-"""Changes the members while a follower is away, so that it must learn of that from a snapshot."""
+"""Changes the members, and makes a node learn of that from its own disk or from a snapshot."""
 
 from nemesis.storm.compaction import compacting_action
+from nemesis.storm.episode import FOLLOW_UP, Opening
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scene import Scene
-from nemesis.storm.script import Script
+from nemesis.storm.script import Script, group
 from nemesis.storm.tuning import CENTRAL, FLASH, MAJOR, NEVER, NORMAL, SMALLEST_CLUSTER
 
 
+@scenario(
+    "stored members",
+    weight=MAJOR,
+    needs_all=(ACTION, "kill"),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    requires=Trait.REMOVES_MEMBERS,
+    model="PySyncObj 133",
+)
+def stored_members(script: Script) -> Opening:
+    """A follower restarts after another was removed, and again after that one was added back.
+
+    The first change contradicts its command line, and the second its latest snapshot. It is verified after each.
+    """
+    scene, dice, cluster = script.scene, script.dice, script.cluster
+    additions = scene.offer.additions()
+    addition = dice.pick(list(additions))
+    changed = cluster.members[-1]
+    script.act(additions[addition], changed)
+    script.add("kill", cluster.follower, FLASH, at_ns=dice.short_ns)
+
+    afterwards = Script(scene, FOLLOW_UP)
+    if compaction := compacting_action(scene):
+        afterwards.act(compaction, group(cluster.peers_of(changed)))
+    afterwards.act(addition, changed, at_ns=dice.short_ns)
+    afterwards.add("kill", cluster.follower, FLASH, at_ns=3 * dice.short_ns)
+    return script.opening(subject=cluster.follower, afterwards=tuple(afterwards.faults))
+
+
 def change_members(script: Script, absent: str) -> str:
-    """Add or remove a member at the start of an outage.
+    """Add or remove a member at the start of an outage, so that the absent node must learn of that from a snapshot.
 
     That member may be the absent node itself, as when a node joins a cluster. Returns the kind of change.
     """

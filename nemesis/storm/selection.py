@@ -14,7 +14,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.storm import sweeps, transfers, tuning
+from nemesis.storm import replaced_files, sweeps, transfers, tuning
 from nemesis.storm.avoidance import acceptance, causes_in, site_of
 from nemesis.storm.catalogue import stimuli_for
 from nemesis.storm.compaction import compacting_action, likely_stimuli, snapshot_steps
@@ -30,7 +30,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.traps import with_traps
 from nemesis.storm.tuning import EVENLY, FAR_LESS, TRIES
 
-SWEEPS: dict[str, Playable] = declared_in(sweeps, transfers)
+SWEEPS: dict[str, Playable] = declared_in(sweeps, transfers, replaced_files)
 UNTRIED_NOVELTY = 3
 JITTER = (1, 2)
 """A random factor on each priority, so that runs which start from the same memory differ."""

@@ -241,7 +241,7 @@ def restart(script: Script) -> Opening:
     return script.opening(subject=node, strike_ns=down_ns, grace_ns=grace_ns)
 
 
-@scenario("blackout", weight=MAJOR, needs=CRASHES, min_nodes=PAIR, model="PySyncObj 201")
+@scenario("blackout", weight=MAJOR, needs=CRASHES, min_nodes=PAIR)
 def blackout(script: Script) -> Opening:
     """All nodes crash at once, and the leader tends to return last."""
     kind = script.scene.crash_kind()
