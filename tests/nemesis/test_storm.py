@@ -253,7 +253,6 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
         "repeated action",
         "finished action",
         "overtaken action",
-        "stored members",  # this model removes no member
         "failed snapshot",  # this model's action takes no snapshot
         "interrupted snapshot",
         "tail behind a snapshot",
