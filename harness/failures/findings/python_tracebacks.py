@@ -34,6 +34,7 @@ ANNOUNCEMENTS = (
     "Fatal error: protocol.",
     "Exception occurred during processing of request",  # socketserver
     "Process Process-",  # multiprocessing
+    "failed _onTick in ",  # the event loop of PySyncObj, which goes on like that of asyncio
 )
 """Python prints one of these before the traceback that ends a thread or task, while its process keeps running."""
 PROGRAMMING_ERROR = r"(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b"

@@ -24,6 +24,7 @@ ASAN = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x602"
         (THREAD + "AttributeError: 'NoneType' object has no attribute 'send'", "panic"),
         (TASK + "KeyError: 'peer'", "panic"),
         (f"Exception in callback tick()\nhandle: <TimerHandle>\n{TRACEBACK}TypeError: no", "panic"),
+        (f"failed _onTick in _autoTickThread\n{TRACEBACK}IndexError: no", "panic"),
         (f"{THREAD}OSError: down{CHAINED}NameError: name 'retry' is not defined", "panic"),
         ("panicked at src/net.rs:25:8:\nno key", "panic"),
         ("start.sh: line 3:    12 Segmentation fault      ./server", "panic"),
