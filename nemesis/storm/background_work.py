@@ -10,7 +10,7 @@ from nemesis.plan import SECOND
 from nemesis.storm import tuning
 from nemesis.storm.compaction import action_steps, compacting_action, interruptible_actions, rewriting_actions
 from nemesis.storm.effects import STATE_WORDS
-from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, WHOLE_EPISODE, Opening
+from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
 from nemesis.storm.kinds import ACTION, STALL
 from nemesis.storm.memory import SURGE
 from nemesis.storm.parts import Trait
@@ -36,7 +36,7 @@ def _announced_actions(scene: Scene) -> list[str]:
 @scenario(
     "finished action",
     weight=MAJOR,
-    needs_all=(ACTION, "kill"),
+    needs_all=(ACTION, "kill", "client_partition"),
     traits=COMPLETE,
     cost=LOW_COST,
     untested=lambda scene: bool(_announced_actions(scene)),
@@ -51,9 +51,10 @@ def finished_action(script: Script) -> Opening:
     action = scene.choose("action", dict.fromkeys(_announced_actions(scene), NORMAL))
     script.writes_in_flight()
     script.act(action, node)
-    script.add("client_partition", "all", WHOLE_EPISODE, at_ns=tuning.IN_FLIGHT_NS)
-    script.add("kill", TRIGGER_NODE, FLASH, on=f"agent {node} {SAID}{action}")
-    return script.opening(subject=node, grace_ns=LONGEST_WORK_NS)
+    script.add("client_partition", "all", LONGEST_WORK_NS, at_ns=tuning.IN_FLIGHT_NS, until=f"agent {node} started")
+    # It stays down until the clients are away, or they would wait in vain for its start.
+    script.add("kill", TRIGGER_NODE, 2 * tuning.IN_FLIGHT_NS, on=f"agent {node} {SAID}{action}")
+    return script.opening(subject=node, grace_ns=0)
 
 
 @scenario(
@@ -102,7 +103,19 @@ def _actions_on_files(scene: Scene) -> list[str]:
     return [action for action in actions if any(map(changes_directory, scene.knowledge.sites_in(f"{ACTION} {action}")))]
 
 
-@scenario("slow shutdown", needs_all=("terminate", "slow_sync"), traits=COMPLETE, cost=HIGH_COST, model="etcd 11308")
+def _has_tried_actions(scene: Scene) -> bool:
+    actions = (action for action in scene.action_weights() if not scene.offer.is_undo(action))
+    return all(scene.knowledge.tally(f"{ACTION} {action}").tries for action in actions)
+
+
+@scenario(
+    "slow shutdown",
+    needs_all=("terminate", "slow_sync"),
+    traits=COMPLETE,
+    cost=HIGH_COST,
+    untested=_has_tried_actions,
+    model="etcd 11308",
+)
 def slow_shutdown(script: Script) -> Opening:
     """A node's disk is so slow during its shutdown that timers fire while it has closed only some of its parts.
 

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 
 from nemesis.plan import SECOND
 from nemesis.storm.catalogue import STIMULI
-from nemesis.storm.episode import WHOLE_EPISODE
 from nemesis.triggers import event_of
 from tests.nemesis.test_storm_snapshots import SAVE, end_ns, of_kind, play, scene_with, targets_of
 
@@ -21,9 +20,8 @@ def test_one_node_is_killed_at_the_event_of_an_action_while_no_client_writes():
     episode = play(scene_having("client_partition", log_events=("snapshot", "report")), "finished action")
     (action,), (kill,), (rest,) = (of_kind(episode, kind) for kind in ("action", "kill", "client_partition"))
     assert action.params["name"] == "snapshot" and event_of(kill.trigger) == "said:snapshot"
-    assert (rest.target, rest.duration_ns) == ("all", WHOLE_EPISODE)
+    assert rest.target == "all" and rest.duration_ns > 5 * SECOND and event_of(rest.until) == "started"
     assert end_ns(*of_kind(episode, "surge")) <= action.at_ns
-    assert episode.opening.grace_ns > 5 * SECOND
 
 
 def test_no_crash_waits_for_an_action_without_a_log_event():
@@ -44,6 +42,9 @@ def test_action_begins_on_an_isolated_follower_and_is_held_until_after_its_retur
 
 def test_slow_shutdown_has_time_for_several_syncs_and_follows_only_actions_on_files():
     scene = scene_having("terminate", "slow_sync")
+    assert not STIMULI["slow shutdown"].untested(scene)
+    for action in scene.offer.actions:
+        play(scene, f"action {action}")
     episodes = [play(scene, "slow shutdown") for _ in range(4)]
     assert {action.params["name"] for episode in episodes for action in of_kind(episode, "action")} == {"snapshot"}
     (disk,), (shutdown,) = (of_kind(episodes[0], kind) for kind in ("slow_sync", "terminate"))
