@@ -22,12 +22,12 @@ DIVERGENCES = (etcd.skipped_entry, etcd.applied_twice, etcd.lost_revision, etcd.
 def accepted(tmp_path, monkeypatch):
     """Whether a sign accepts a run in which n1 has these incarnations and this revision, and its peers have 100."""
 
-    def check(sign, logs, revision=100, crash_s=4.0, operations=()):
+    def check(sign, logs, revision=100, crash_s=4.0, operations=(), seen=None):
         (tmp_path / "logs").mkdir(exist_ok=True)
         for incarnation, log in enumerate(logs, 1):
             (tmp_path / f"logs/n1.{incarnation}.log").write_text(log)
         sentence = f"`revision {revision}, keys aa` on n1, `revision 100, keys bb` on n2 and n3. n1 was killed."
-        violation = Violation("agreement/states-differ", sentence, agents=("n1",), operations=operations)
+        violation = seen or Violation("agreement/states-differ", sentence, agents=("n1",), operations=operations)
         crash = FaultEvent(int(crash_s * SECOND), "begin", 0, "kill", ("n1",), {})
         monkeypatch.setattr(etcd, "read_results", lambda run: SimpleNamespace(violations=[violation], started_ns=0))
         monkeypatch.setattr(etcd, "RecordedRun", lambda run: SimpleNamespace(faults=lambda: [crash]))
@@ -79,3 +79,13 @@ def test_snapshot_must_overlap_the_defragmentation(accepted, log, overlaps):
 def test_lone_member_must_crash_just_after_it_has_acknowledged_a_write(accepted, function, crash_s, counts):
     operation = {"f": function, "call_ns": SECOND, "ret_ns": 2 * SECOND}
     assert accepted(etcd.acknowledged_before_crash, ["", ""], crash_s=crash_s, operations=(operation,)) == counts
+
+
+@pytest.mark.parametrize(("low", "high", "counts"), [("n1", "n2", True), ("n2", "n1", False), ("n1", "n1", False)])
+def test_without_digests_two_answers_show_which_member_is_behind(accepted, low, high, counts):
+    sentence = (
+        f"Duplicate: the write of s6 (version 100) also appeared with version 102: {low} answered "
+        f"`watch stream 102 → [[100 s6]]` at 4.480 s; {high} acknowledged `vwrite stream s6 → 102` at 4.480 s."
+    )
+    seen = Violation(etcd.TWO_VERSIONS, sentence)
+    assert accepted(etcd.lost_revision, ["", RESUMED], seen=seen) == counts

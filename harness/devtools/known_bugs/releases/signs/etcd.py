@@ -11,9 +11,13 @@ from harness.runs.record.results import Violation, read_results, times_ns
 from harness.runs.record.rows import RecordedRun
 
 CRASHES = ("kill", "power", "terminate")
+STATES_DIFFER = "agreement/states-differ"
+TWO_VERSIONS = "linearizability/two-versions"
 UNCOMMITTED_S = 1.0
 """For how long a member may keep a change only in memory: its batch interval, plus a slow sync."""
 _DIGEST = re.compile(r"`revision (\d+), keys \w+` on (n\d+(?:(?:, | and )n\d+)*)")
+_REVISIONS = re.compile(r"\(version (\d+)\) also appeared with version (\d+)")
+_ANSWER = re.compile(r"(n\d+) (?:answered|acknowledged) `[^`]*→ ([^`]*)`")
 _DEFRAGMENTING = re.compile(r"^ *(-?\d+\.\d+) .*(?:starting (?:to )?defragment|finished defragment)", re.MULTILINE)
 _BEGUN = r"starting (?:to )?defragment"
 _FINISHED = r"finished defragment"
@@ -46,7 +50,7 @@ def lost_revision(violation: Violation, run: Path) -> bool:
 
 def reused_leftover(violation: Violation, run: Path) -> bool:
     """An odd member has been interrupted in a defragmentation, has run a later one, and has then restarted."""
-    divergence = _divergence(run)
+    divergence = _first(run, STATES_DIFFER) or _first(run, TWO_VERSIONS)
     if divergence is None or lost_revision(violation, run):
         return False
     return any(_has_defragmented_again(_logs(run, node)) for node in divergence.agents)
@@ -67,20 +71,38 @@ def acknowledged_before_crash(violation: Violation, run: Path) -> bool:
     return any(_crashed_soon_after(run, "n1", return_ns / 1e9) for return_ns in returns_ns if return_ns is not None)
 
 
-def _divergence(run: Path) -> Violation | None:
-    violations = read_results(run).violations
-    return next((violation for violation in violations if violation.rule == "agreement/states-differ"), None)
+def _first(run: Path, rule: str) -> Violation | None:
+    return next((violation for violation in read_results(run).violations if violation.rule == rule), None)
 
 
 def _behind_and_ahead(run: Path) -> tuple[list[str], list[str]]:
     """The members at the lowest revision and those at the highest. Both are empty unless the revisions differ."""
-    divergence = _divergence(run)
-    members: dict[int, list[str]] = {}
-    for revision, nodes in _DIGEST.findall(divergence.sentence if divergence else ""):
-        members.setdefault(int(revision), []).extend(re.findall(r"n\d+", nodes))
+    members = _members_by_digest(run) or _members_by_answer(run)
     if len(members) < 2:
         return [], []
     return members[min(members)], members[max(members)]
+
+
+def _members_by_digest(run: Path) -> dict[int, list[str]]:
+    divergence = _first(run, STATES_DIFFER)
+    members: dict[int, list[str]] = {}
+    for revision, nodes in _DIGEST.findall(divergence.sentence if divergence else ""):
+        members.setdefault(int(revision), []).extend(re.findall(r"n\d+", nodes))
+    return members
+
+
+def _members_by_answer(run: Path) -> dict[int, list[str]]:
+    """Two members that gave one write different revisions. A watch then stalls, and the run compares no digests."""
+    violation = _first(run, TWO_VERSIONS)
+    revisions = _REVISIONS.search(violation.sentence) if violation else None
+    if violation is None or revisions is None:
+        return {}
+    members = {}
+    for node, result in _ANSWER.findall(violation.sentence):
+        named = set(revisions.groups()).intersection(re.findall(r"\b\d+\b", result))
+        if len(named) == 1:
+            members[int(named.pop())] = [node]
+    return members if len({node for (node,) in members.values()}) == 2 else {}
 
 
 def _logs(run: Path, node: str) -> list[str]:
