@@ -213,11 +213,16 @@ def _lost_nodes(case: Case, bound_s: float) -> tuple[list[Violation], list[Excus
     silent = {name: state for name, state in states.items() if state not in (_ALL_ANSWERED, _SOME_ANSWERED)}
     timed_out = reads.get("read_back") is False and STARVED not in reads
     after = "the final power loss" if final_fault(case) else "the end of the load"
+    verified = [row for row in verifications(case) if "took_ns" in row.evidence]
+    removed = verified[-1].evidence.get("removed", {}) if verified else {}
     violations = []
     excused = []
     for name, state in silent.items():
         why = "no answer" if state == _NO_REPLY else state
-        if damaged_disks.lasting_damage(case, name, case.ended_ns) or may_stay_down(case, name, case.ended_ns):
+        if name in removed and len(silent) < len(states):
+            text = f"{name} did not answer the final reads, after `{removed[name]}`: {why}"
+            excused.append(Excuse("outage/removed-node", text))
+        elif damaged_disks.lasting_damage(case, name, case.ended_ns) or may_stay_down(case, name, case.ended_ns):
             excused.append(Excuse("outage/damaged-node", f"{name} did not answer the final reads: {why}"))
         elif state == _REFUSES and len(silent) < len(states):
             excused.append(excuse_for_refusal(case, name, answering=states.keys() - silent.keys()))

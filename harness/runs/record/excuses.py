@@ -99,7 +99,7 @@ RULES = {
         is_routine=True,
     ),
     "outage/removed-node": Rule(
-        "a node that serves nothing in a verification",
+        "a node that serves nothing in a verification, or in the final reads",
         "an operator action may have removed it, and has not been undone",
     ),
     "outage/read-only": Rule(

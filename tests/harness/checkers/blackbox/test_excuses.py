@@ -327,6 +327,12 @@ def only_the_damaged_node_may_be_lost(run, damaged):
     final_reads(run, n2="asked")
 
 
+@edge("outage/removed-node", "recovery/node-lost", "n2", "n3")
+def only_the_removed_node_may_miss_the_final_reads(run, removed):
+    verification(run, 20.5, removed={removed: "remove"})
+    final_reads(run, n2="asked")
+
+
 @edge("outage/refusing-node", "recovery/node-lost", NODES[1:], NODES)
 def some_node_must_answer_the_final_reads(run, refusing):
     final_reads(run, **dict.fromkeys(refusing, "refuses"))
