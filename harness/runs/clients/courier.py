@@ -13,7 +13,7 @@ class Courier:
 
     def __init__(self, clients: BlackBoxClients) -> None:
         self._clients = clients
-        self._position = 0
+        self.position = 0
         self._probes: dict[int, Client] = {}
 
     def ask(self, request: Request) -> Outcome:
@@ -35,20 +35,20 @@ class Courier:
 
     def move_on(self) -> None:
         """Send the next request to the next node."""
-        self._position = (self._position + 1) % len(self._clients.numbers)
+        self.position = (self.position + 1) % len(self._clients.numbers)
 
     def close(self) -> None:
         for probe in self._probes.values():
             dismiss(probe)
 
     def _probe(self) -> Client:
-        probe = self._probes.get(self._position)
+        probe = self._probes.get(self.position)
         if probe is not None and not probe.timed_out:
             return probe
         if probe is not None:
             dismiss(probe)
-        self._probes[self._position] = self._clients.probe_client(self._position)
-        return self._probes[self._position]
+        self._probes[self.position] = self._clients.probe_client(self.position)
+        return self._probes[self.position]
 
 
 def dismiss(client: Client) -> None:

@@ -25,7 +25,9 @@ CONTENDERS = 2
 RENEW_AFTER = 0.4
 ACQUIRE_AFTER = 0.8
 """The pauses of a holder and of its rival, as shares of the time to live."""
-MEAN_RENEWALS = 50
+MEAN_RENEWALS = 150
+BLOCKED_S = 0.1
+"""A contender avoids a node that has not answered its rival for this long."""
 
 
 class _Changer:
@@ -57,20 +59,31 @@ class _Changer:
 class _Contender:
     """Tries to get the lease at one node after another, and then keeps renewing it there."""
 
-    def __init__(self, leases: Leases) -> None:
+    def __init__(self, leases: Leases, asked_s: dict[int, float]) -> None:
+        """``asked_s`` is shared by the contenders: when each request in flight was sent, by the node's position."""
+        self._asked_s = asked_s
         self._draw = leases.draw
         self._ttl_s = leases.settings["ttl_ms"] / 1000
         self._holds = False
 
     def step(self, courier: Courier) -> float:
         function = self._next_function()
+        asked_s = time.monotonic()
+        is_blocked = asked_s - self._asked_s.get(courier.position, asked_s) > BLOCKED_S
+        if is_blocked and not self._holds:
+            courier.move_on()
+        position = courier.position
+        self._asked_s.setdefault(position, asked_s)
         outcome = courier.ask_once(Request(function, KEY))
+        waited_s = time.monotonic() - asked_s
+        self._asked_s.pop(position, None)
+
         held = self._holds
         self._holds = function != "release" and outcome.type == "ok" and outcome.answer is not False
         if self._holds:
             return RENEW_AFTER * self._ttl_s
         # Only a prompt new grant proves that a lease has ended early.
-        return 0.0 if held else ACQUIRE_AFTER * self._ttl_s
+        return 0.0 if held else max(0.0, ACQUIRE_AFTER * self._ttl_s - waited_s)
 
     def _next_function(self) -> str:
         if not self._holds:
@@ -84,7 +97,8 @@ def start_side_loads(clients: BlackBoxClients, streams: Streams | None) -> None:
         if isinstance(workload, Watches) and streams:
             steps.append(_Changer(clients, workload, streams).step)
         elif isinstance(workload, Leases):
-            steps += [_Contender(workload).step for _ in range(CONTENDERS)]
+            asked_s: dict[int, float] = {}
+            steps += [_Contender(workload, asked_s).step for _ in range(CONTENDERS)]
     for step in steps:
         threading.Thread(target=_repeat, args=(clients, step), name="side load", daemon=True).start()
 

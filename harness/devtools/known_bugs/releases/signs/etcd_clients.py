@@ -8,7 +8,7 @@ from harness.runs.record.rows import RecordedRun
 
 def repeats_own_events(violation: Violation, run: Path) -> bool:
     watch = violation.operations[0]
-    received = set()
+    received: set[int] = set()
     for operation in RecordedRun(run).history():
         is_earlier = operation.process == watch["process"] and operation.seq < watch["seq"]
         if is_earlier and operation.type == "ok" and isinstance(operation.value, list):
