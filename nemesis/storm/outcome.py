@@ -30,6 +30,8 @@ class Outcome:
     traps_fired: int = 0
     restarts: int = 0
     operations: int = 0
+    is_batched: bool = False
+    """Whether most of those have come in groups."""
     bytes_sent: int = 0
     duration_ns: int = 0
 
@@ -38,7 +40,8 @@ class Outcome:
         """An estimate of the processor time. A measured time would make campaigns unrepeatable."""
         idling = self.duration_ns // tuning.IDLE_NS_PER_OPERATION
         copying = self.bytes_sent // tuning.BYTES_PER_OPERATION
-        return self.operations + idling + copying + self.restarts * tuning.RESTART_COST
+        serving = int(self.operations * tuning.BATCHED_COST) if self.is_batched else self.operations
+        return serving + idling + copying + self.restarts * tuning.RESTART_COST
 
 
 def _gain(discoveries: Sequence[Discovery]) -> float:

@@ -210,6 +210,7 @@ class Player:
         discoveries = self._survey.finish_episode()
         if completed:
             self._outcome.operations = max(0, self._throughput().invoked)
+            self._outcome.is_batched = self._episode.opening.attempt is not None
             self._outcome.bytes_sent = self._live.bytes_sent() - self._bytes_before
             self._check_effect(visitors)
             learn(self._scene, self._episode, self._outcome, discoveries)

@@ -178,7 +178,10 @@ class Script:
         """Send many writes to the leader. They come in groups, because a batch costs little more than one write."""
         together = self.dice.pick(tuning.WRITES_TOGETHER)
         size = self._value_bytes(length_ns, self.scene.knowledge.surge_rate)
-        self.surge(LEADER, length_ns, params={"together": together, "value_bytes": size}, **when)
+        params: Parameters = {"together": together, "value_bytes": size}
+        if length_ns >= tuning.LONG_SURGE_NS:
+            params |= {"together": tuning.LONG_SURGE_BATCH, "clients": tuning.LONG_SURGE_BATCH}
+        self.surge(LEADER, length_ns, params=params, **when)
 
     def _value_bytes(self, length_ns: int, rate: int) -> int:
         """Some surges write large values, which span pages and packets."""

@@ -52,7 +52,7 @@ def priority(scenario: Playable, scene: Scene, cost_scale: float) -> float:
     usual_cost = knowledge.cost(scenario.name, guess=scenario.cost * cost_scale)
     next_cost = usual_cost
     if scenario.ladder and scene.has("surge"):
-        next_cost = max(usual_cost, scenario.ladder.next_writes(knowledge))
+        next_cost = max(usual_cost, scenario.ladder.next_writes(knowledge) * tuning.BATCHED_COST)
     value = scenario.weight_with(scene.traits) * scenario.untested(scene) * novelty(tally)
     return value / (tally.tries * usual_cost + next_cost)
 

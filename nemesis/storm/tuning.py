@@ -142,6 +142,7 @@ BATCH_WRITES = {"4": NORMAL, "24": MAJOR, "100": MAJOR, "300": MINOR}
 BATCH_BYTES = (128_000, 1_000_000)
 SURGE_BYTES = (16_000, 256_000)  # of an ordinary surge with large values
 LONG_SURGE_NS = 8 * SECOND  # from here on, values grow too, for the systems whose thresholds are in bytes
+LONG_SURGE_BATCH = 32
 LONG_SURGE_BYTES = 2_000_000
 UNCOMMITTED_BYTES = 1_500_000
 PAGE_SPANNING_BYTES = 5000
@@ -186,6 +187,7 @@ OVERDUE_EPISODES = 100  # from then on, the weight of a kind that has never stru
 
 # Cost, in client operations.
 RESTART_COST = 40
+BATCHED_COST = 0.5  # a write of a surge shares its messages and syncs with others
 LOW_COST = 150
 USUAL_COST = 300
 HIGH_COST = 500  # an operator action whose episodes cost more is used less, in proportion
