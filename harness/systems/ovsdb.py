@@ -29,7 +29,7 @@ class Ovsdb(System):
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"reads": ("writing", "local"), "disk_errors": ("yes", "no")}
     version_command = ("ovsdb-server", "--version")
     agreement: ClassVar[dict[str, str]] = {"leader of term": r"term (?P<key>\d+): elected leader"}
-    actions = ("compact", "convert", "change_timer", "move_leader")
+    actions: tuple[str, ...] = ("compact", "convert", "change_timer", "move_leader")
 
     @property
     def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]

@@ -299,11 +299,17 @@ def state_transfer(script: Script) -> Opening:
     # One snapshot is enough if the leader keeps no entries behind it, and a backlog contains two.
     guess_ns = script.backlog_ns() // 2
     attempt = STATE_TRANSFER.attempt(scene.knowledge, dice, guess_ns, must_work=Trait.SWEPT in scene.traits)
+    restarts_peers = _restarts_peers(scene)
+    if restarts_peers:
+        attempt = attempt._replace(length_ns=script.backlog_ns())
     away_ns = attempt.length_ns + _without_quorum_ns(script)
     compaction = compacting_action(scene)
     if compaction:  # then the writes need only outnumber the entries that the leader keeps
         script.act(compaction, LEADER, at_ns=attempt.length_ns)
         away_ns += dice.short_ns
+    if restarts_peers:
+        script.add("kill", group(script.cluster.peers_of(node)), FLASH, at_ns=away_ns)
+        away_ns += scene.knowledge.restart_ns + dice.failover_ns
     grace_ns = _rejoin_ns(script)
     if _stays_up(scene, attempt.length_ns):
         misses_all = scene.has(WITHHOLD)
@@ -319,8 +325,15 @@ def state_transfer(script: Script) -> Opening:
     change = change_members(script, node)
     _probe_on_return(script, node, away_ns)
     # A node that fails to join gets no snapshot either, which says nothing about the length.
-    counted = attempt if misses_all and scene.has("surge") and change not in ("join", "rejoin") else None
+    shows_length = misses_all and not restarts_peers and change not in ("join", "rejoin")
+    counted = attempt if shows_length and scene.has("surge") else None
     return script.opening(subject=node, strike_ns=away_ns, grace_ns=grace_ns, attempt=counted)
+
+
+def _restarts_peers(scene: Scene) -> bool:
+    """A leader may keep thousands of entries behind its snapshot, but only in its memory. A restart drops those."""
+    is_out_of_reach = STATE_TRANSFER.sufficient_ns(scene.knowledge) is None
+    return Trait.STAYS_UP in scene.traits and is_out_of_reach and scene.has("kill")
 
 
 def _stays_up(scene: Scene, length_ns: int) -> bool:

@@ -2,14 +2,11 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.storm import tuning
 from nemesis.storm.broken_connections import lose_sender, sever_transfer
 from nemesis.storm.catalogue import STIMULI
-from nemesis.storm.compaction import rewriting_actions
 from nemesis.storm.composer import alone, scene_of
 from nemesis.storm.effects import transfer_announcements
 from nemesis.storm.episode import RELEASED, STIMULUS, STRIKE, TRAP, Aim, Episode, Hit, Opening
@@ -19,13 +16,12 @@ from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import JOIN, NODE_RESTART, TRANSFER
 from nemesis.storm.old_messages import overtaken_snapshot
 from nemesis.storm.parts import Trait
-from nemesis.storm.promotion import recovery
 from nemesis.storm.scenario import scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.slow_snapshot import can_slow_snapshot, with_slow_snapshot
 from nemesis.storm.traps import own_steps, traps_at
-from nemesis.storm.tuning import CENTRAL, DOMINANT, HIGH_COST, LESS, MAJOR, MEDIUM, NORMAL, SMALLEST_CLUSTER
+from nemesis.storm.tuning import CENTRAL, DOMINANT, HIGH_COST, LESS, MAJOR, SMALLEST_CLUSTER
 
 _SWEPT = (Trait.UNDISTURBED, Trait.SWEPT)
 
@@ -111,7 +107,6 @@ def kill_sweep(scene: Scene) -> Episode:
     affinity={Trait.NO_SURGES: LESS},
     requires=Trait.WATCHED,
     after=(NODE_RESTART,),
-    ladder=STATE_TRANSFER,
     model="etcd 15271",
 )
 def live_transfer(scene: Scene) -> Episode:
@@ -141,22 +136,6 @@ def withhold_sweep(scene: Scene) -> Episode:
         overtaken_snapshot(script, Aim(WITHHOLD, transfer))
 
     return replace(_during(_cheapest_way(scene), scene, withhold, STRIKE), hit=Hit(WITHHOLD, RELEASED))
-
-
-@scenario(
-    "busy receiver", untested=lambda scene: bool(_announcements(scene) and rewriting_actions(scene)), model="etcd 20653"
-)
-def busy_receiver(scene: Scene) -> Episode:
-    """An action rewrites the follower's files while a snapshot replaces them. Slow syncs make the two overlap."""
-
-    def act(script: Script, transfer: Opening) -> None:
-        step = script.scene.choose("busy step", dict.fromkeys(_announcements(scene), NORMAL))
-        when: dict[str, Any] = {"on": step, "at_ns": transfer.strike_ns, "name": TRAP}
-        script.add("slow_sync", transfer.subject, MEDIUM, params={"delay_ns": tuning.IN_FLIGHT_NS}, **when)
-        script.act(scene.dice.pick(rewriting_actions(scene)), transfer.subject, **when)
-
-    episode = _during(_cheapest_way(scene), scene, act)
-    return replace(episode, after_recovery=recovery(scene, episode.opening.subject).faults)
 
 
 @scenario("stall sweep", ladder=STATE_TRANSFER, untested=lambda scene: _can_lag(scene) and can_slow_snapshot(scene))
