@@ -17,7 +17,7 @@ It handles the fields ``from_ns``, ``wait_ns``, ``within_ns``, ``until``, ``leas
 from collections.abc import Mapping
 from typing import Protocol, runtime_checkable
 
-from nemesis import aliases
+from nemesis import aliases, halted_nodes
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
@@ -89,6 +89,9 @@ class ChainedScheduler(Scheduler):
         self._polls_lazily = False
         self._is_healing = False
         """Whether the final heal has begun. The faults that it ends must not trigger others."""
+        self.restarts_halted_nodes = False
+        """Whether the system has the log event of ``halted_nodes.py``."""
+        self._disk_errors = halted_nodes.DiskErrors()
         self.waited_ns: dict[int, int] = {}
         """Fault -> how long it took until its ``until`` fired."""
         for index, fault in enumerate(plan.faults):
@@ -100,8 +103,10 @@ class ChainedScheduler(Scheduler):
     def watched_kinds(self) -> frozenset[str]:
         if self.healed:
             return frozenset()
-        leader = {"leader"} if self._follows_leader else set()
-        return (super().watched_kinds | self._end_triggers.watched_kinds | leader) - {FAILOVER, SERVED}
+        own = {"leader"} if self._follows_leader else set()
+        if self.restarts_halted_nodes:
+            own.add(halted_nodes.EVENT)
+        return (super().watched_kinds | self._end_triggers.watched_kinds | own) - {FAILOVER, SERVED}
 
     def next_time_ns(self) -> int | None:
         times = [self._due.next_time_ns(), self._windows.next_time_ns()]
@@ -144,6 +149,19 @@ class ChainedScheduler(Scheduler):
                 else:
                     self._end_soon(index, now_ns)
             super().observe(agent, role, event_kind, slot, now_ns)
+        if kind == halted_nodes.EVENT and not self.healed:
+            self._restart_halted(agent, now_ns)
+
+    def _restart_halted(self, node: int, now_ns: int) -> None:
+        """While its disk still fails, it stays down. The end of that fault then starts it."""
+        is_failing = self._disk_errors.are_active(node)
+        has_reason = is_failing or self._disk_errors.have_just_ended(node, now_ns)
+        if not has_reason or not self.backend.agents()[node].up:
+            return
+        names = tuple(self.nodes.names([node]))
+        self._write("note", UNPLANNED, halted_nodes.NEEDS_RESTART, names, self.backend.kill([node]))
+        if not is_failing:
+            self._write("note", UNPLANNED, "restart", names, self.backend.restart([node]))
 
     def _awaits_other_leader(self, index: int, leader: int) -> bool:
         """A fault's own target does not end it by taking over, unless ``until`` names that node."""
@@ -241,6 +259,8 @@ class ChainedScheduler(Scheduler):
         # Find this node first: the injection may change which nodes the target selects.
         event_node = self._event_node(index, trigger_node) if planned.name else None
         super()._begin(index, now_ns, trigger_node)
+        if index in self._active and planned.kind in halted_nodes.DISK_ERRORS:
+            self._disk_errors.begin(index, self._active[index].targets)
         if index in self._active and planned.least_ns and planned.until:
             self._windows.add(now_ns + planned.least_ns, ARM_END, index)
         elif index in self._active:
@@ -356,6 +376,7 @@ class ChainedScheduler(Scheduler):
             return
         active = self._active.get(index)
         super()._end(index)
+        self._disk_errors.end(index, self.backend.now_ns())
         if active is not None:
             self.verification.note_fault(active)
         if self.plan.faults[index].until is not None:

@@ -36,6 +36,7 @@ from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
+from nemesis.halted_nodes import NEEDS_RESTART
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, Workload
 from nemesis.port import UNPLANNED, Evidence
 from nemesis.storm.scheduler import StormScheduler
@@ -92,6 +93,7 @@ class BlackBoxProcedure:
         self._has_finale = False
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
         run.scheduler.verification.removed.undoes = undoing_actions(self._system, with_cycles=True)
+        run.scheduler.restarts_halted_nodes = NEEDS_RESTART in self._system.log_events
         run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
         run.scheduler.verification.backs_off = run.plan.workload.generation >= 5
         if run.plan.workload.generation >= 5:

@@ -216,6 +216,7 @@ class System:
     """Event name -> regular expression for the log lines that mark it, such as ``{"elected": r"became leader"}``.
     Faults can wait for an event (trigger ``said:NAME``), and reports show it. The default strategy takes an event with
     ``elect``, ``leader``, ``promot``, ``primary`` or ``master`` in its name as the sign of a new leader.
+    If a node answers an injected disk error with the event ``needs_restart``, the harness restarts it.
     """
     bug_line: ClassVar[str] = ""
     """Regular expression for a line with which the program reports a bug.

@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator
 
-from harness.checkers.blackbox.facts import declared, verifications
+from harness.checkers.blackbox.facts import declared, notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording, seconds
 from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.excuses import Excuse
 from harness.runs.record.rows import FaultEvent
+from nemesis.halted_nodes import NEEDS_RESTART
 from nemesis.verification import PASSED, TIMED_OUT
 
 
@@ -15,6 +16,9 @@ def excuses(case: Case) -> Iterator[Excuse]:
     for row in verifications(case):
         yield from _in_verification(case, row)
     yield from _read_only(case)
+    for row in notes(case, NEEDS_RESTART):
+        when = seconds(row.time_ns - case.started_ns)
+        yield Excuse("outage/needs-restart", f"{row.targets[0]} halted after a disk error at {when}, and was restarted")
 
 
 def _in_verification(case: Case, row: FaultEvent) -> Iterator[Excuse]:

@@ -102,6 +102,10 @@ RULES = {
         "a node that serves nothing in a verification, or in the final reads",
         "an operator action may have removed it, and has not been undone",
     ),
+    "outage/needs-restart": Rule(
+        "a node that stops working without exiting, and that the harness restarts",
+        "it logs the event `needs_restart` during an injected disk error, or within 5 s after one",
+    ),
     "outage/read-only": Rule(
         "no successful write after the final heal",
         "a kind of fault in `read_only_after` took effect, and its target has served no write 5 s or more after it",

@@ -457,6 +457,12 @@ def test_leniency_of_a_verification_is_listed_only_if_it_was_needed(tmp_path, ex
         assert [one.rule for one in run.results().excused] == expected
 
 
+def test_restart_of_a_halted_node_is_listed(tmp_path):
+    run = Run(tmp_path)
+    run.note(2.5, "needs_restart", "n2")
+    assert [one.rule for one in run.check("recovery").excused] == ["outage/needs-restart"]
+
+
 @pytest.mark.parametrize(
     ("kind", "last", "listed"), [("disk_full", "read", 1), ("disk_full", "write", 0), ("kill", "read", 0)]
 )
@@ -490,7 +496,7 @@ def test_fault_must_take_effect_unless_it_was_generated(tmp_path, evidence, scen
 def test_every_excuse_is_tested():
     """Those of the built-in Paxos are in tests/harness/paxos/checkers."""
     tested = {case.values[0] for case in EDGES} | {excuse for excuse, *_ in LISTED}
-    tested |= {"outage/read-only", "unknown/action", "fault/no-effect"}
+    tested |= {"outage/read-only", "outage/needs-restart", "unknown/action", "fault/no-effect"}
     tested.add("exit/reordered-writes")  # in test_refused_disks.py
     tested |= {"outage/lasting", "outage/unusual-refusal"}  # in test_outage_warnings.py
     assert tested == {rule for rule in RULES if not rule.startswith("paxos/")}
