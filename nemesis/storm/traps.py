@@ -127,7 +127,7 @@ def _share(knowledge: Knowledge, site: str) -> float:
 
 
 def _may_interrupt(episode: Episode, phase: _Phase) -> bool:
-    """A scenario with exactly timed faults gives way only to rare work on files. Other traps wait until it is over."""
+    """During a scenario with exactly timed faults, only traps on rare file changes are active. The others wait."""
     if Trait.SELF_CONTAINED in episode.traits or Trait.RACES in episode.traits:
         return False
     is_delicate = not _DELICATE.isdisjoint(episode.traits)
