@@ -49,6 +49,7 @@ PAST_TENSE = {
 }
 """Kind of fault -> what it did. Every message about a fault that has happened takes its words from here."""
 MOST_PLACES = 3
+_SILENCED = "open connections to {who} went silent"
 _OTHER_KIND = "{who} had a fault ({kind})"
 _NOUNS = {
     "power": "power cut",
@@ -61,7 +62,7 @@ _NOUNS = {
     "reorder": "reordering",
     "reset": "connection reset",
     "hold": "held connection",
-    "withhold": "late delivery",
+    "withhold": "blocked delivery",
     "sever": "broken connection",
     "corrupt": "disk corruption",
     "disk_full": "full disk",
@@ -77,11 +78,22 @@ def noun(kind: str) -> str:
     return _NOUNS.get(kind, kind.replace("_", " "))
 
 
-def what_happened(kind: str, nodes: Sequence[str], *, action: str = "", everywhere: bool = False) -> str:
-    """One clause, such as "a sync failed on n3". ``action``: the name of an operator action."""
+def silences_connections(fault: Fault) -> bool:
+    """Whether it is a ``withhold`` that loses packets instead of delaying messages."""
+    return fault.kind == "withhold" and fault.params.get("senders") == "silence"
+
+
+def what_happened(
+    kind: str, nodes: Sequence[str], *, action: str = "", everywhere: bool = False, silences: bool = False
+) -> str:
+    """One clause, such as "a sync failed on n3".
+
+    ``action``: the name of an operator action. ``silences``: see ``silences_connections``.
+    """
     if kind == "partition" and not nodes:
         return "the network was partitioned"
-    return PAST_TENSE.get(kind, _OTHER_KIND).format(
+    template = _SILENCED if silences else PAST_TENSE.get(kind, _OTHER_KIND)
+    return template.format(
         who="all nodes" if everywhere else _names(nodes),
         was="were" if len(nodes) > 1 else "was",
         kind=kind,
@@ -113,7 +125,8 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
             continue
         nodes = () if ignores_target(fault) else targets
         nodes = processes_of(nodes, fault.process)
-        clause = what_happened(fault.kind, nodes, action=str(fault.params.get("name", "")))
+        action = str(fault.params.get("name", ""))
+        clause = what_happened(fault.kind, nodes, action=action, silences=silences_connections(fault))
         subject = f"{_names(nodes)} "
         if not clause.startswith(subject):
             subject = ""
@@ -126,7 +139,7 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
 
 def _capitalized(clause: str) -> str:
     """Capitalize the first word, unless it may be a node's name."""
-    return clause[0].upper() + clause[1:] if clause.startswith(("a ", "an ", "the ", "some ")) else clause
+    return clause[0].upper() + clause[1:] if clause.startswith(("a ", "an ", "the ", "some ", "open ")) else clause
 
 
 def place_in_words(fault: Fault) -> str:

@@ -216,9 +216,19 @@ def _chained(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator
     for event in (SERVED, VERIFIED):
         if trigger.split()[-1:] == [event]:
             yield f"{where}.trigger: {event!r} can only end a fault; use it as until"
-    if until.split()[-1:] == [VERIFIED] and (fault.kind != "withhold" or fault.until != VERIFIED or fault.linger_ns):
-        yield f"{where}.until: {VERIFIED!r} is only for withhold, with no other words and without linger_ns"
+    if until.split()[-1:] == [VERIFIED]:
+        yield from _until_verified(where, fault)
     yield from _until(where, fault, plan, members)
+
+
+def _until_verified(where: str, fault: Fault) -> Iterator[str]:
+    if fault.kind != "withhold":
+        yield f"{where}.until: {VERIFIED!r} is only for withhold, not for {fault.kind}"
+        return
+    if fault.until != VERIFIED:
+        yield f"{where}.until: write {VERIFIED!r} alone, not {fault.until!r}"
+    if fault.linger_ns:
+        yield f"{where}.linger_ns: a fault with until {VERIFIED!r} ends with its verification; remove linger_ns"
 
 
 def _until(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[str]:

@@ -220,7 +220,8 @@ def _single(task: Task, backend: str | None, store: Path, listener: Listener) ->
     if explained:
         results = explained
         for warning in render(done.directory):
-            listener.warning(warning)
+            if warning not in done.warnings:
+                listener.warning(warning)
     result = RunResult(done.directory, results)
     if done.results.interrupted:
         raise Interrupted(result)

@@ -22,7 +22,7 @@ from harness.checkers.blackbox.runtime_errors import reason
 from harness.errors import UserError
 from harness.runs.record import assertions
 from harness.runs.record.log_lines import last_lines
-from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, images_of
+from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, default_nodes, images_of, other_sizes
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
@@ -165,7 +165,18 @@ class SetUp:
         """Raises UserError with what is wrong, and what to do about it."""
         if self.ended or not self._ready():
             lines = [f"{self.name}: {self._why_not_ready()}", *self._certificate_advice(), *misspelt_hooks(self.system)]
-            raise UserError("\n  ".join(lines))
+            raise UserError("\n  ".join([*lines, *self._size_advice()]))
+
+    def _size_advice(self) -> list[str]:
+        """The seed may have chosen a size that the user has never tried."""
+        sizes = other_sizes(self.system)
+        if not sizes or len(self.backend.cluster.nodes) not in sizes:
+            return []
+        size = len(self.backend.cluster.nodes)
+        return [
+            f"this run has {size} node{'s' if size > 1 else ''} instead of the usual {default_nodes(self.system)}; "
+            f"if your system does not support that, remove {size} from cluster_sizes"
+        ]
 
     def _certificate_advice(self) -> list[str]:
         """A certificate error may be in any node's log, or come from a client."""

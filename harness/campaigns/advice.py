@@ -1,7 +1,7 @@
 """Names the one hook or setting whose absence has limited a campaign most.
 
 Each rule needs a gap in the system file, and a measurement that shows that the gap has mattered. The first rule that
-applies wins: code that never ran comes before faults that were not aimed, and those before damage that may be unseen.
+applies wins. The rules about snapshots come last, because they are guesses: the program may take none.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
 from nemesis.storm.memory import Memory
 from reports.wording import count
 
-MIN_EPISODES = 10
+MIN_EPISODES = 5
 """A shorter campaign has measured too little."""
 
 
@@ -73,16 +73,8 @@ def _applicable(gaps: Gaps, memory: Memory) -> Iterator[str]:
     file_strikes = sum(sum(kinds.values()) for site, kinds in memory.strikes.items() if site.startswith(FILE))
     at_files = f"{count(file_strikes, 'fault')} struck at file operations"
 
-    if no_snapshot and gaps.threshold and gaps.snapshot_action:
-        yield (
-            "if your program takes snapshots, put its threshold in `settings`, as `Between(10, 500)`; "
-            f"{episodes} saw none, even under a surge of writes"
-        )
     if no_transfer and gaps.replace:
         yield f"define `replace()`, so that an empty node must fetch the state; {episodes} saw no state transfer"
-    if (no_snapshot or no_transfer) and gaps.snapshot_action:
-        unseen = "snapshot" if no_snapshot else "state transfer"
-        yield f"list a method `snapshot` in `actions`, if an operator can ask for one; {episodes} saw no {unseen}"
     if gaps.leader:
         yield f"define `leader()`, if your system has one; {episodes} had to guess which node leads"
     if file_strikes and gaps.digest:
@@ -93,3 +85,11 @@ def _applicable(gaps: Gaps, memory: Memory) -> Iterator[str]:
         yield f"give your client `delete(key)`; {at_files}, but no deleted data could come back"
     if gaps.cluster_sizes:
         yield f"list the numbers of nodes that work, as `cluster_sizes = (1, 3, 5)`; all {episodes} had the same number"
+    if no_snapshot and gaps.threshold and gaps.snapshot_action:
+        yield (
+            "if your program takes snapshots, put its threshold in `settings`, as `Between(10, 500)`; "
+            f"{episodes} saw none, even under a surge of writes"
+        )
+    if (no_snapshot or no_transfer) and gaps.snapshot_action:
+        unseen = "snapshot" if no_snapshot else "state transfer"
+        yield f"list a method `snapshot` in `actions`, if an operator can ask for one; {episodes} saw no {unseen}"

@@ -10,6 +10,7 @@ from __future__ import annotations
 import functools
 import itertools
 import os
+import re
 import shutil
 import threading
 import time
@@ -197,7 +198,13 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
 
 def undecided_row(task: Task, verdict: Verdict, sentence: str) -> RunRow:
     """The row of a task that ended without a record."""
-    return _row(task, task.make_plan(), Attempt("", sentence, verdict=verdict))
+    return _row(task, task.make_plan(), Attempt("", _on_one_line(sentence), verdict=verdict))
+
+
+def _on_one_line(message: str) -> str:
+    """Summaries have one line for a sentence, but an error may quote a program's output on further ones."""
+    lines = (line.strip() for line in re.sub(r":\n\s*", ": ", message).splitlines())
+    return "; ".join(filter(None, lines))
 
 
 def unpack(row: RunRow, scratch: Path) -> RunRow:

@@ -17,7 +17,7 @@ from harness.runs.record.log_lines import LogLine
 from harness.runs.record.results import Coverage, Violation
 from harness.runs.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
 from nemesis.evidence import took_effect
-from nemesis.narrative import processes_of, what_happened
+from nemesis.narrative import processes_of, silences_connections, what_happened
 
 MAX_QUOTED_CHARACTERS = 300
 """The most characters of a log line or an operation that a violation quotes."""
@@ -118,6 +118,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
     """The name of an operator action."""
     process: str = ""
     """The fault's field ``process``, if it hit only one process of each node."""
+    silences: bool = False
+    """Whether it is a ``withhold`` with ``senders: silence``."""
 
     @property
     def label(self) -> str:
@@ -148,9 +150,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
             links = f"the links of {who}" if who else "some links"
             return f"{links} were partly cut"
         everywhere = self.everywhere and not self.process
-        return what_happened(
-            self.kind, processes_of(self.nodes, self.process), action=self.action, everywhere=everywhere
-        )
+        targets = processes_of(self.nodes, self.process)
+        return what_happened(self.kind, targets, action=self.action, everywhere=everywhere, silences=self.silences)
 
 
 class Exit(msgspec.Struct, frozen=True):
@@ -230,6 +231,7 @@ class Recording:
                 everywhere=len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes),
                 action=self._action_name(begin),
                 process=evidence.get("process", ""),
+                silences=self._silences(begin),
             )
             faults.append(fault)
         return faults
@@ -239,6 +241,10 @@ class Recording:
         if row.kind == "action" and row.is_planned and row.fault < len(planned):
             return str(planned[row.fault].params.get("name", ""))
         return ""
+
+    def _silences(self, row: FaultEvent) -> bool:
+        planned = self._case.plan.faults
+        return row.is_planned and row.fault < len(planned) and silences_connections(planned[row.fault])
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
         """Turn a partition's recorded groups into disjoint sides.

@@ -107,7 +107,7 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     print_log_warnings(result.log_warnings)
     for group in result.undecided:
         click.echo(f"  {group.count:5} × {group.rule}")
-        sentence = shown(group.first.sentence, MAX_SENTENCE)
+        sentence = printed(group.first.sentence, MAX_SENTENCE)
         click.echo(
             wrapped(" " * 10, f"first: seed {group.first.seed}, {descriptive(group.first.strategy)}: {sentence}")
         )

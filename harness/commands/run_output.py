@@ -68,7 +68,7 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
     if failed and terminal_columns() is not None:
         _print_folded_checks(results.checks)
     else:  # scripts expect a line for each check
-        _print_checks(results.checks, only_rules=failed is not None)
+        _print_checks(results.checks, only_rules=failed is not None, headline=results.sentence)
     print_excuses(caveats)
     for line in coverage_lines(directory):
         print_note(line)
@@ -206,13 +206,18 @@ def _print_folded_checks(checks: Sequence[CheckResult]) -> None:
     _print_checks([check for check in tested if check.verdict is Verdict.ERROR])
 
 
-def _print_checks(checks: Sequence[CheckResult], *, only_rules: bool = False) -> None:
-    """``only_rules``: the failure has been described, so a failed check only names the rules that were broken."""
+def _print_checks(checks: Sequence[CheckResult], *, only_rules: bool = False, headline: str = "") -> None:
+    """``only_rules``: the failure has been described, so a failed check only names the rules that were broken.
+
+    A check that tested nothing does not repeat the advice that the ``headline`` has given.
+    """
     is_piped = terminal_columns() is None
     name_columns = PIPED_NAME_COLUMNS if is_piped else max((len(check.name) + 1 for check in checks), default=0)
     for check in checks:
         mark, colour = ("-", None) if check.not_tested else MARKS[check.verdict]
         text = check.summary
+        if check.not_tested and text in headline:
+            text = text.partition("; ")[0]
         if only_rules and check.violations:
             text = ", ".join(dict.fromkeys(violation.rule for violation in check.violations))
         coverage = check.coverage

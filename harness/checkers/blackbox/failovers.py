@@ -72,7 +72,7 @@ def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> 
 def _without_leader(case: Case) -> CheckResult:
     """Infer the failovers from the writes that the other nodes served while one was away."""
     outages = partial_outages(Recording(case))
-    expects_none = _expects_no_failover(case)
+    expects_none = expects_no_failover(case)
     resumed_ns = [outage.resumed_after_ns for outage in outages if outage.resumed_after_ns is not None]
     times_ns = [] if expects_none else resumed_ns
     median_ns = int(statistics.median(times_ns)) if times_ns else None
@@ -106,7 +106,7 @@ def _without_leader(case: Case) -> CheckResult:
     return _result(case, summary, len(times_ns), median_ns)
 
 
-def _expects_no_failover(case: Case) -> bool:
+def expects_no_failover(case: Case) -> bool:
     return bool(note(case, "workload").get("failover_s") == 0)
 
 
@@ -141,7 +141,7 @@ def _why_no_failover(case: Case, leader: FaultEvent) -> str:
     interruption = _interruption(case, leader)
     observation = interruption or f"leader() named only {name}"
     seen = f"no failover was seen during the faults: {observation}"
-    if _expects_no_failover(case):
+    if expects_no_failover(case):
         return f"{seen}; the system file expects none (failover_s = 0)"
     waited_ns = max((fault.duration_ns for fault in case.plan.faults if fault.until == "failover"), default=0)
     if waited_ns:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
+from harness.checkers.blackbox import failovers
 from harness.checkers.blackbox.damaged_disks import can_spare, lasting_damage
 from harness.checkers.blackbox.facts import declared, node_of, note, notes, removals, restarts
 from harness.checkers.calls import Call
@@ -25,6 +26,7 @@ RULE = "outage/lasting"
 LASTING_NS = 10 * SECOND
 LEAST_SERVING_PEERS = 2
 """If only one node serves, the others may be followers."""
+FIXED_LEADER_ADVICE = "; this run saw no failover, so if the system never fails over, set failover_s = 0"
 
 
 class _Trouble(NamedTuple):
@@ -41,7 +43,8 @@ def lasting_outages(case: Case) -> Iterator[Excuse]:
     writes = [call for call in case.calls if kind_of(call.f, call.value) not in READS]
     of_cluster = list(_of_cluster(case, writes))
     for period in of_cluster:
-        yield _warning(case, "no write succeeded", period, "a majority was healthy and connected", writes)
+        advice = FIXED_LEADER_ADVICE if _may_have_fixed_leader(case, period) else ""
+        yield _warning(case, "no write succeeded", period, "a majority was healthy and connected", writes, advice)
     for number, node in enumerate(case.roster.names):
         at_node = [call for call in case.calls if call.node == number]
         for period in _of_node(case, node, at_node, of_cluster):
@@ -49,6 +52,18 @@ def lasting_outages(case: Case) -> Iterator[Excuse]:
             if len(peers) >= LEAST_SERVING_PEERS:
                 although = f"it could connect to {listed(peers)}, which served"
                 yield _warning(case, f"{node} served nothing", period, although, at_node)
+
+
+def _may_have_fixed_leader(case: Case, period: Period) -> bool:
+    """Whether a fault may have hit the leader, and no node has ever taken over, although the system file expects it."""
+    result = failovers.check(case)
+    if result is None or result.stats["failovers"] or failovers.expects_no_failover(case):
+        return False
+    run = Recording(case)
+    begin_ns, end_ns = (time_ns - case.started_ns for time_ns in period)
+    leader = run.leader_at(begin_ns)
+    active = (fault for fault in run.faults if fault.start_ns < end_ns and fault.end_ns > begin_ns)
+    return any(leader is None or fault.hit(leader) for fault in active)
 
 
 def _of_cluster(case: Case, writes: Sequence[Call]) -> Iterator[Period]:
@@ -144,7 +159,7 @@ def _serving(case: Case, period: Period) -> list[str]:
     return [node for number, node in enumerate(case.roster.names) if number in early & late]
 
 
-def _warning(case: Case, what: str, period: Period, although: str, calls: Sequence[Call]) -> Excuse:
+def _warning(case: Case, what: str, period: Period, although: str, calls: Sequence[Call], advice: str = "") -> Excuse:
     begin_ns, end_ns = (time_ns - case.started_ns for time_ns in period)
     active = (fault for fault in Recording(case).faults if fault.start_ns < end_ns and fault.end_ns > begin_ns)
     longest = max(active, key=lambda fault: min(fault.end_ns, end_ns) - max(fault.start_ns, begin_ns), default=None)
@@ -152,6 +167,6 @@ def _warning(case: Case, what: str, period: Period, although: str, calls: Sequen
     [(error, _)] = Counter(call.error or "no answer" for call in _failed_within(period, calls)).most_common(1)
     text = (
         f"{what} for {(end_ns - begin_ns) / SECOND:.0f} s from {seconds(begin_ns)}, {during}, although {although}; "
-        f"most attempts ended in `{error}`"
+        f"most attempts ended in `{error}`{advice}"
     )
     return notable(RULE, text, symptom=f"{masked(what)} {during}")

@@ -22,7 +22,13 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from harness.checkers.blackbox import damaged_disks, excused_outages, not_formed, stalled_majority
+from harness.checkers.blackbox import (
+    damaged_disks,
+    excused_outages,
+    not_formed,
+    stalled_majority,
+    unfinished_verifications,
+)
 from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
 from harness.checkers.blackbox.facts import (
     final_fault,
@@ -96,6 +102,7 @@ def check(case: Case) -> CheckResult:
     if not outages and not doubts:
         excused += lasting_outages(case)
     doubt = doubts[0].example if doubts else _slow_consumers(case)
+    doubt = doubt or next(unfinished_verifications.doubts(case), "")
     if doubt and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT, excused=in_one_run(excused))
     coverage = _coverage(case, case.healed_ns)

@@ -21,6 +21,7 @@ from harness.failures.findings.masking import masked
 from harness.runs.record.excuses import Excuse, notable
 from harness.runs.record.results import Violation
 from harness.runs.record.rows import FaultEvent
+from nemesis.verification import DEAD_CONNECTIONS
 
 MAX_VALUE_LENGTH = 100
 """Messages shorten longer values."""
@@ -35,8 +36,7 @@ class DigestComparison(NamedTuple):
 
 
 def compare_digests(case: Case) -> DigestComparison:
-    with_digests = (row for row in verifications(case) if row.evidence.get("digests"))
-    rows = [replace(row, evidence=row.evidence["digests"]) for row in with_digests]  # a verification nests it
+    rows = [_comparison_in(row) for row in verifications(case) if row.evidence.get("digests")]
     rows += notes(case, "digests")
     if not rows:
         return DigestComparison(gap="the run ended before the state digests were compared")
@@ -61,6 +61,12 @@ def compare_digests(case: Case) -> DigestComparison:
     return DigestComparison(gap=gap, summary=summary, excused=excused)
 
 
+def _comparison_in(verification: FaultEvent) -> FaultEvent:
+    """A verification nests the evidence of the comparison."""
+    cut_off = verification.evidence.get(DEAD_CONNECTIONS, ())
+    return replace(verification, evidence=verification.evidence["digests"] | {DEAD_CONNECTIONS: cut_off})
+
+
 def _missing_digests(case: Case, rows: list[FaultEvent]) -> Iterator[Excuse]:
     """A later digest makes up for a missing one. Without the last one, nothing shows that the node has caught up."""
     for row in rows:
@@ -78,6 +84,9 @@ def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Vi
     sides = [nodes_by_digest[digest] for digest in digests]
     described = ", ".join(f"`{value}` on {listed(nodes)}" for value, nodes in zip(values, sides, strict=True))
     after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
+    if cut_off := row.evidence.get(DEAD_CONNECTIONS):
+        after = f"the load was held, with dead connections to {listed(cut_off)}, although new ones worked"
+        described += "; check that connections between nodes have a timeout or TCP keepalive"
     text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
     minority = tuple(sides[0])
     return Violation("agreement/states-differ", text, row.time_ns, agents=minority, values=values, anomaly="Divergence")

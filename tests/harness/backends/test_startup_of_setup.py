@@ -31,3 +31,16 @@ def test_silent_setup_leaves_the_error_of_a_node_under_its_name(tmp_path):
 def test_node_that_is_not_ready_is_still_quoted(tmp_path):
     text = message(tmp_path, "ConnectionRefusedError", "joining\n")
     assert "metadata" in text and "joining" not in text
+
+
+@pytest.mark.parametrize(("size", "is_mentioned"), [(1, True), (3, False)])
+def test_failed_start_names_an_unusual_cluster_size(tmp_path, size, is_mentioned):
+    class Store(System):
+        nodes = 3
+        cluster_sizes = (1, 3)
+
+    clients = SimpleNamespace(nodes={"n1": "ConnectionRefusedError"}, offered=())
+    backend = SimpleNamespace(clients=clients, nodes_listen=False, cluster=SimpleNamespace(nodes=range(size)))
+    with pytest.raises(UserError) as raised:
+        SetUp(Store(), backend, tmp_path).must_be_ready()
+    assert ("remove 1 from cluster_sizes" in str(raised.value)) == is_mentioned

@@ -1,7 +1,11 @@
 """A campaign asks for one hook, and only if the system lacks it and a measurement speaks for it."""
 
+from msgspec.structs import replace
+
 from harness.campaigns.advice import Gaps, advice, gaps_of
 from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.ladders import PERIODIC_WORK
 from nemesis.storm.memory import Memory
 
 STRUCK = Memory(episodes=40, strikes={"file:sync log": {"power": 7}, "log:started": {"kill": 3}})
@@ -42,3 +46,13 @@ def test_advice_needs_a_measurement():
 
 def test_bundled_system_gets_no_advice():
     assert not any(gaps_of(plan_for(PlanOptions("redis", seed=1))))
+
+
+def test_certain_gaps_come_before_the_guess_about_snapshots():
+    knowledge = Knowledge(Memory())
+    PERIODIC_WORK.note(knowledge, PERIODIC_WORK.rungs_ns[0], worked=False)
+    memory = replace(STRUCK, episodes=9, effects=knowledge.learned.effects)
+    guesses = Gaps(threshold=True, snapshot_action=True)
+    assert "threshold" in advice(guesses, memory)
+    for gap in ("digest", "replace", "delete", "cluster_sizes"):
+        assert f"`{gap}" in advice(guesses._replace(**{gap: True}), memory)

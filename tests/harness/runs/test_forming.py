@@ -4,7 +4,10 @@ import json
 
 import pytest
 
+from harness.api.running import _single
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.campaigns.tasks import Task
+from harness.commands.progress import Terminal
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
@@ -89,3 +92,20 @@ def test_some_runs_get_forming_faults_of_the_kinds_that_system_and_run_both_allo
     runs = [forming_faults(offer, ("kill", "pause"), names, Dice(stream(str(seed)), None)) for seed in range(40)]
     assert 10 < sum(map(bool, runs)) < 30
     assert {(fault.kind, fault.while_forming) for faults in runs for fault in faults} == {("pause", True)}
+
+
+def test_misplaced_until_verified_names_only_its_own_problem(tmp_path):
+    with pytest.raises(PlanError, match="not for kill") as raised:
+        plan_with(tmp_path, {"kind": "kill", "at": "0.1s", "duration": "forever", "until": "verified"})
+    assert "linger" not in str(raised.value)
+
+
+@pytest.mark.slow
+def test_cluster_that_never_formed_warns_once_and_counts_from_its_first_start(tmp_path):
+    if why := why_no_virtual_time():
+        pytest.skip(why)
+    plan = plan_with(tmp_path, KILL, "fragile")
+    terminal = Terminal(quiet=True)
+    result = _single(Task("", plan.seed, plan=plan), "virtual", tmp_path / "store", terminal)
+    assert sum("no operations" in warning for warning in terminal.warnings) == 1
+    assert result.results.violations[0].events[0]["time_ns"] >= 0

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.checkers.blackbox import failovers
+from harness.commands.run_output import print_verdict
 from harness.runs.record.results import CheckResult, Verdict
 from harness.runs.record.rows import FaultEvent
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
@@ -99,3 +100,15 @@ def test_second_node_that_logs_its_election_is_a_failover(
     run.log(3, successor, "role changed")
     stats = checked(run).stats
     assert (stats["failovers"], stats["median_failover_ns"]) == (count, 10**9 if count else None)
+
+
+def test_passing_run_prints_its_advice_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    run = Run(tmp_path)
+    run.op(2.5, "n2", "write", "a")
+    run.op(21.5, "n1", "read", result="a")
+    run.fault("partition", 2, 3, "n1")
+    run.note(-1, "leader", "n1")
+    results = run.results()
+    assert results.verdict == "PASS", results.sentence
+    print_verdict(results, tmp_path, [])
+    assert capsys.readouterr().out.count("to force a failover") == 1

@@ -71,3 +71,17 @@ def test_follower_must_refuse_as_its_peers_do(tmp_path, error, expected):
     (reads,) = [row for row in run.rows if row.kind == "last_reads"]
     reads.evidence["last_reads"].update(n2="refuses", n3="refuses")
     assert warnings(run) == expected
+
+
+@pytest.mark.parametrize(
+    ("victim", "next_leader", "is_advised"), [("n1", None, True), ("n1", "n2", False), ("n3", None, False)]
+)
+def test_outage_of_a_leader_that_was_never_replaced_mentions_failover_s(tmp_path, victim, next_leader, is_advised):
+    run = Run(tmp_path)
+    run.note(-1, "leader", "n1")
+    if next_leader:
+        run.note(18, "leader", next_leader)
+    run.fault("kill", 2, 17, victim)
+    load(run, NODES)
+    [warning] = caveats_of(run.results()).warnings
+    assert ("failover_s = 0" in warning.example) == is_advised

@@ -81,7 +81,7 @@ def check(faults: list[FaultEvent]):
         healed_ns=900,
         ended_ns=2000,
         problems=defaultdict(list),
-        plan=SimpleNamespace(faults=(), settle_ns=20_000_000_000, workload=SimpleNamespace(clients=2)),
+        plan=SimpleNamespace(strategy="", faults=(), settle_ns=20_000_000_000, workload=SimpleNamespace(clients=2)),
         roster=SimpleNamespace(names=["n1", "n2"]),
     )
     return recovery.check(case)
