@@ -79,7 +79,11 @@ class FaultPhase:
             return plan
         # In a valid plan, every fault starts before the end.
         last_start_ns = max((fault.at_ns or 0 for fault in plan.faults), default=0)
-        return replace(plan, duration_ns=max(self.original_plan.duration_ns, self.backend.now_ns(), last_start_ns + 1))
+        duration_ns = max(self.original_plan.duration_ns, self.backend.now_ns(), last_start_ns + 1)
+        has_result = (
+            self.scheduler.verification.failed and self.original_plan.storm is not None and plan.virtual.end_early
+        )
+        return replace(plan, duration_ns=duration_ns, final_power_cut=plan.final_power_cut and not has_result)
 
     def _finished_episodes(self, so_far: Plan, was_active: list[int]) -> Plan | None:
         """If an episode has just ended and another one follows: the plan up to here."""

@@ -109,5 +109,7 @@ def cut_after_send(site: str, script: Script, aim: Aim) -> Hit:
     script.add("slow_sync", node, dice.short_ns, at_ns=at_ns, params={"delay_ns": sync_ns}, name=BACKGROUND)
     script.surge(LEADER, dice.short_ns, at_ns=at_ns, until=STRUCK)
     trigger = f"{ordinal(between(dice.draw, *tuning.SENDS_BEFORE_CUT))} agent {node} {site}"
-    script.add("power", TRIGGER_NODE, FLASH, on=trigger, at_ns=at_ns + 2 * sync_ns, params=_LOST)
+    # A client's reply may pass through a gateway inside the node, which gets half of the sync to send it on.
+    after_ns = sync_ns // 2 if Trait.ALONE in script.scene.traits else 0
+    script.add("power", TRIGGER_NODE, FLASH, on=trigger, at_ns=at_ns + 2 * sync_ns, after_ns=after_ns, params=_LOST)
     return Hit("power")

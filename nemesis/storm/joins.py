@@ -114,7 +114,7 @@ def depose_during_join(script: Script, join: Opening) -> None:
     after_ns = int(script.fix_message_delay() * dice.uniform(*tuning.REQUEST_HOPS))
     script.take_away(LEADER, BEYOND_FAILOVER, on=step, at_ns=join.strike_ns, after_ns=after_ns, name=TRAP)
     offer, election = scene.offer, scene.election()
-    actions = [name for name in offer.actions if not offer.is_undo(name) and not offer.has_undo(name)]
+    actions = [name for name in scene.cheap_actions() if not offer.is_undo(name) and not offer.has_undo(name)]
     actions = [name for name in actions if not REMOVES_NODE.search(name)]
     if election and actions and dice.chance(USUALLY):
         action = scene.choose("successor's action", dict.fromkeys(actions, NORMAL))

@@ -107,6 +107,8 @@ class Trait(StrEnum):
     FAILOVER_UNSEEN = "failover unseen"
     ELECTIONS_VISIBLE = "elections visible"
     SPARE_NODES = "spare nodes"
+    ALONE = "alone"
+    """The cluster has one member."""
     SHRUNK = "shrunk"
     """Removals have left too few members to replace a leader."""
     REPLACES_NODES = "replaces nodes"

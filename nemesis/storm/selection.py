@@ -133,6 +133,7 @@ def with_system_traits(scene: Scene) -> Scene:
         Trait.LEASED: bool(scene.offer.lease_ns),
         Trait.THREADS: has_threads(scene.knowledge),
         Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
+        Trait.ALONE: len(scene.cluster.members) == 1,
         Trait.SHRUNK: scene.cluster.has_shrunk_too_far,
         Trait.NO_FAILOVER: not scene.offer.failover_ns,
         Trait.FAILOVER_UNSEEN: not scene.knowledge.failover_ns,

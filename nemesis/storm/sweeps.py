@@ -39,7 +39,19 @@ from nemesis.storm.strikes import (
     at_given_site,
     cut_after_first_sync,
 )
-from nemesis.storm.tuning import CENTRAL, DOMINANT, LESS, LOW_COST, MAJOR, MINOR, NEVER, NORMAL, PAIR, SMALLEST_CLUSTER
+from nemesis.storm.tuning import (
+    CENTRAL,
+    DOMINANT,
+    FAR_MORE,
+    LESS,
+    LOW_COST,
+    MAJOR,
+    MINOR,
+    NEVER,
+    NORMAL,
+    PAIR,
+    SMALLEST_CLUSTER,
+)
 
 _KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": NORMAL}
 """A power cut usually undoes these operations, so only a kill tests a restart from the state after them."""
@@ -157,22 +169,31 @@ def append_sweep(scene: Scene) -> Episode:
 
 
 def _unsynced_sends(scene: Scene) -> list[str]:
-    """The messages that followers send while their logs are not synced, and that may acknowledge something."""
+    """The messages that may acknowledge something while a log is not synced: a follower's, or those of a lone node."""
     sends = [append.replace("write", SEND_UNSYNCED, 1) for append in _appends(scene.knowledge)]
     contexts = scene.knowledge.known.sites.values()
+    if Trait.ALONE in scene.traits:
+        return [send for send in sends if any(send in sites for sites in contexts)]
+    if len(scene.cluster.members) < SMALLEST_CLUSTER or not scene.has("partition"):
+        return []
     return [send for send in sends if any(OTHER in sites.get(send, ()) for sites in contexts)]
 
 
 @scenario(
     "send sweep",
-    needs_all=("power", "partition"),
-    min_nodes=SMALLEST_CLUSTER,
+    needs=("power",),
+    affinity={Trait.ALONE: FAR_MORE},
     untested=lambda scene: bool(_unsynced_sends(scene)),
+    model="etcd 14370",
 )
 def send_sweep(scene: Scene) -> Episode:
+    """A leader may send before its sync if it has peers. Alone it must not, so tests in a cluster say nothing."""
     site = scene.take_turns("unsynced send", dict.fromkeys(_unsynced_sends(scene), NORMAL))
-    strike: Strike = Part(partial(cut_after_send, site), needs=("power",), traits=(*_CRASH_TEST, Trait.SOLE_WITNESS))
-    return with_strike(STIMULI[STEADY], scene, {"send sweep": strike}, Trait.RELIES)
+    is_alone = Trait.ALONE in scene.traits
+    traits = _CRASH_TEST if is_alone else (*_CRASH_TEST, Trait.SOLE_WITNESS)
+    strike: Strike = Part(partial(cut_after_send, site), needs=("power",), traits=traits)
+    then = Trait.CHECKS_FIRST if is_alone else Trait.RELIES
+    return with_strike(STIMULI[STEADY], scene, {"send sweep": strike}, then)
 
 
 def _known_actions(scene: Scene) -> dict[str, float]:

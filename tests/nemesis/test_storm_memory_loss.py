@@ -119,6 +119,13 @@ def test_follower_that_answers_before_it_syncs_becomes_the_only_witness_of_those
     assert lagging.begin_ns < crash.begin_ns == cut.begin_ns == lagging.end_ns
 
 
+def test_lone_node_that_answers_before_it_syncs_loses_power():
+    model = Appending(careless=True)
+    model.nodes = 1
+    episode = first(episodes_of(model), "send sweep")
+    assert episode.of_kind("power")
+
+
 def test_follower_that_syncs_first_gets_no_send_sweep():
     assert not any("send sweep" in episode.parts for episode in episodes_of(Appending(careless=False)))
 
