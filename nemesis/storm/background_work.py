@@ -17,7 +17,7 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import CENTRAL, FLASH, HIGH_COST, LOW_COST, MAJOR, MINOR, NEVER, NORMAL, SMALLEST_CLUSTER
+from nemesis.storm.tuning import CENTRAL, FLASH, HIGH_COST, LOW_COST, MINOR, NEVER, NORMAL, SMALLEST_CLUSTER
 from nemesis.triggers import SAID
 
 LONGEST_WORK_NS = 10 * SECOND
@@ -35,7 +35,7 @@ def _announced_actions(scene: Scene) -> list[str]:
 
 @scenario(
     "finished action",
-    weight=MAJOR,
+    weight=CENTRAL,
     needs_all=(ACTION, "kill", "client_partition"),
     traits=COMPLETE,
     cost=LOW_COST,

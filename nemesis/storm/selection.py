@@ -35,6 +35,8 @@ UNTRIED_NOVELTY = 3
 JITTER = (1, 2)
 """A random factor on each priority, so that runs which start from the same memory differ."""
 PLAIN_TRIES = 2
+_TRIED_ALONE = "tried alone: "
+"""The prefix of keys in ``Memory.tried``."""
 
 
 def novelty(tally: Tally) -> float:
@@ -54,7 +56,13 @@ def priority(scenario: Playable, scene: Scene, cost_scale: float) -> float:
     if scenario.ladder and scene.has("surge"):
         next_cost = max(usual_cost, scenario.ladder.next_writes(knowledge) * tuning.BATCHED_COST)
     value = scenario.weight_with(scene.traits) * scenario.untested(scene) * novelty(tally)
-    return value / (tally.tries * usual_cost + next_cost)
+    return value / (_tries(scenario, scene) * usual_cost + next_cost)
+
+
+def _tries(scenario: Playable, scene: Scene) -> int:
+    """Those on a lone node count apart. It runs other code, and has no peer whose state could show a difference."""
+    alone = scene.knowledge.count(_TRIED_ALONE + scenario.name)
+    return alone if Trait.ALONE in scene.traits else scene.knowledge.tally(scenario.name).tries - alone
 
 
 def scenarios_for(scene: Scene) -> dict[str, Playable]:
@@ -87,6 +95,8 @@ def episode_of(scenario: Playable, scene: Scene) -> Episode:
     if scene.knowledge.tally(name).tries < PLAIN_TRIES or scene.dice.chance(EVENLY):
         scene = scene.having(Trait.PLAIN)
     scene.knowledge.note_scenario(name, Tally(tries=1))
+    if Trait.ALONE in scene.traits:
+        scene.knowledge.note(_TRIED_ALONE + name)
     episode = scenario.build(scene)
     parts = episode.parts if name in episode.parts else (*episode.parts, name)
     return replace(episode, parts=parts, scenario=name)

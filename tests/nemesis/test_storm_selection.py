@@ -16,7 +16,8 @@ from nemesis.storm.features import FEATURES, avoided_features, features_of, offe
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import Memory, Tally
-from nemesis.storm.selection import choose, episode_of, scenarios_for
+from nemesis.storm.parts import Trait
+from nemesis.storm.selection import choose, episode_of, priority, scenarios_for
 from reports.sites import reached
 from tests.nemesis.test_storm import Model, plan_of, storm
 from tests.nemesis.test_storm_snapshots import scene_with
@@ -54,6 +55,17 @@ def test_scenario_is_played_more_the_more_it_achieves_but_none_starves():
 def test_equal_scenarios_each_get_a_turn_before_any_is_repeated():
     outcomes = dict.fromkeys("abcdefgh", Tally(played=1, effects=1, novel=1, cost=150))
     assert set(order_of(outcomes, 8)) == set(outcomes)
+
+
+def test_tries_on_a_lone_node_do_not_use_up_those_in_a_cluster():
+    scene = scene_with()
+    restart = scenarios_for(scene)["restart"]
+    episode_of(restart, scene)
+    before = priority(restart, scene, 1)
+    alone = scene.having(Trait.ALONE)
+    episode_of(restart, alone)
+    episode_of(restart, alone)
+    assert priority(restart, scene, 1) == before > priority(restart, alone, 1)
 
 
 def test_scenario_that_ends_every_run_does_not_keep_the_others_waiting():
