@@ -126,6 +126,7 @@ nightly: set-up ## start every bundled system, test other packages and toolchain
 	@$(MAKE) --no-print-directory test-oldest test-newest test-toolchains
 	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly --ignore $(STARTS)
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)
+	@$(BIN)/python -m harness.devtools.known_bugs.releases.written_plans
 	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 2
 	@$(BIN)/python -m benchmarks.search findings etcd-paused-leader etcd-compaction-crash --trials 3 --limit 600
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS)

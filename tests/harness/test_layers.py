@@ -94,6 +94,7 @@ MAX_FILES_IN_TYPE_CYCLE = 15
 LOADED_BY_SHORT_NAME = {
     "harness.commands": "harness/cli.py",
     "harness.systems": "harness/systems/find.py",
+    "harness.devtools.known_bugs.releases.signs": "harness/devtools/known_bugs/releases/bugs/*.toml",
     "harness.paxos.meters": "harness/paxos/gate/revision.py",
     "harness.paxos.strategies": "harness/plugins/paxos.toml",
     "nemesis": "nemesis/*.py",
