@@ -18,15 +18,18 @@ scene.py indexes the evidence:
 
 These find the roots, on which the violation depends directly:
 
-    proof.py        its own events
-    answers.py      the messages behind a wrong answer
-    crashes.py      the recovery before a crash, and the work that a kill had interrupted
-    counters.py     a term or an epoch that a restart has set back
-    leftovers.py    a temporary file that a later incarnation has reused
-    trail.py        where a value went, and what destroyed its copies
-    differences.py  the keys in which replicas differ
-    links.py        what a node that stays behind is no longer sent
-    stuck.py        what nodes wait for in an outage; waiting.py has their threads
+    proof.py         its own events
+    answers.py       the messages behind a wrong answer
+    crashes.py       the recovery before a crash, and the work that a kill had interrupted
+    counters.py      a term or an epoch that a restart has set back
+    leftovers.py     a temporary file that a later incarnation has reused
+    replacements.py  a file that was replaced with an outdated or an unsynced copy
+    restarts.py      the restarts of a node whose digest differs; digests.py says which node, and since when
+    holdups.py       a node that was held up while the others moved on
+    trail.py         where a value went, and what destroyed its copies
+    differences.py   the keys in which replicas differ
+    links.py         what a node that stays behind is no longer sent
+    stuck.py         what nodes wait for in an outage; waiting.py has their threads
 
 From the roots to the lines:
 

@@ -35,17 +35,16 @@ def add_answer(scene: Scene, op: Op, clues: Clues) -> None:
     awaited = _awaited_kinds(scene, op)
     chain = (
         _echoed_exchange(scene, op, scene.payloads.identifiers, kinds=None)
+        or _retried_exchange(scene, op)
         or _echoed_exchange(scene, op, scene.payloads.counters, awaited)
         or _chain(scene, op)
     )
     is_suspect = bool(chain) and chain[0].time_ns < op.start_ns
     weight = DIRECT
     for message in chain:
-        remark = ""
+        remark = " again" if is_suspect and _is_sent_again(scene, message, chain) else ""
         if message.time_ns < op.start_ns <= arrival_ns(message):
-            remark = f", {span(op.start_ns - message.time_ns)} before the {op.f} began"
-        elif is_suspect and message.node == op.node and _is_sent_again(scene, message, chain):
-            remark = " again"
+            remark += f", {span(op.start_ns - message.time_ns)} before the {op.f} began"
         is_telling = is_suspect or message is chain[0]
         clues.lines.append(scene.clue(weight if is_telling else weight * POSSIBLE, message, remark))
         clues.states.append(State(weight * (LIKELY if is_suspect else CERTAIN), message.node, message.time_ns))
@@ -115,8 +114,32 @@ def _echoed_exchange(scene: Scene, op: Op, identifiers: Identifiers, kinds: Set[
     return []
 
 
+def _retried_exchange(scene: Scene, op: Op) -> list[Message]:
+    """A late reply, and the retry and the first attempt of the peer's request whose identifier it quotes.
+
+    The reply was sent before the node got the retry, but arrived after it. So the node cannot tell that it is old.
+    """
+    assert op.node is not None
+    answer = scene.traffic.answer_to(op)
+    arrived = scene.traffic.arrived_at(op.node, op.start_ns - ECHO_NS, answer.time_ns if answer else op.time_ns)
+    attempts: dict[Hashable, list[Message]] = {}
+    found: list[Message] = []
+    for message in [one for one in arrived if one.node != CLIENTS][-MAX_SEARCHED:]:
+        for identifier in sorted(scene.payloads.identifiers(message), key=repr):
+            same = attempts.setdefault(identifier, [])
+            if not same or (message.node, message.content) == (same[0].node, same[0].content):
+                same.append(message)
+                continue
+            is_older_than_op = message.time_ns < op.start_ns <= arrival_ns(message)
+            answers_earlier_attempt = arrival_ns(same[0]) <= message.time_ns < arrival_ns(same[-1])
+            if is_older_than_op and answers_earlier_attempt and len(same) <= MAX_REPEATS:
+                found = [message, same[-1], same[0]]
+    return found
+
+
 def _is_sent_again(scene: Scene, message: Message, chain: list[Message]) -> bool:
     earlier = [one for one in chain if one.number < message.number and one.node == message.node]
+    earlier = [one for one in earlier if scene.payloads.kinds(one) & scene.payloads.kinds(message)]
     identifiers = scene.payloads.identifiers(message)
     is_equal = any(one.content == message.content != b"" for one in earlier)
     return is_equal or any(scene.payloads.identifiers(one) & identifiers for one in earlier)

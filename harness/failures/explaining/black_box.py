@@ -19,10 +19,13 @@ from harness.failures.explaining.differences import describe_differences
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
 from harness.failures.explaining.faults import FaultLines, suspects, without_harmless_restarts
+from harness.failures.explaining.holdups import add_holdup
 from harness.failures.explaining.leftovers import add_leftovers
 from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_proof, add_states, add_triggers
+from harness.failures.explaining.replacements import add_outdated_replacement, add_unsynced_replacement
 from harness.failures.explaining.replayer import Replayer, is_exact
+from harness.failures.explaining.restarts import add_restarts
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.selection import SHOWN_WEIGHT, Selection, select
 from harness.failures.explaining.sources import find_sources
@@ -158,13 +161,19 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
     if subject.differences or subject.violation.rule == STATES_DIFFER:
         roots.summary += describe_differences(subject.differences)
         examine_links(scene, subject.until_ns, roots)
+    if subject.has_only_digests:
+        add_restarts(scene, roots)
     add_undone_change(scene, roots)
     is_lost = follow_values(scene, roots)
     if not is_lost:  # otherwise it does not matter how the answer came about
         add_states(subject, roots)
         add_triggers(scene, roots)
+        if subject.answer is not None and not subject.is_outage:
+            add_holdup(scene, subject.answer, roots)
     add_crash(scene, roots)
     add_leftovers(scene, roots)
+    add_outdated_replacement(scene, roots)
+    add_unsynced_replacement(scene, roots)
     add_forgotten_counter(scene, roots)
     if subject.is_outage:
         examine_outage(scene, roots)

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from harness.checkers.recording import InjectedFault, listed, seconds
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, POSSIBLE, STRONG, WEAK, Clue, State
 from harness.failures.explaining.file_history import is_damage
+from harness.failures.explaining.holdups import LONG_NS
 from harness.failures.explaining.phrasing import is_late
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
@@ -104,6 +105,8 @@ def _has_caused(fault: InjectedFault, clue: Clue) -> bool:
             kinds = ["corrupt"]
         case FileCall() | FailedCall() if is_damage(fact):
             kinds = _DISK_ERRORS
+        case FileCall(operation="sync", ended_ns=int(ended_ns)) if ended_ns - fact.time_ns >= LONG_NS:
+            kinds = ["slow_sync"]
         case _:
             return False
     return fault.kind in kinds and fault.hit(fact.node)
@@ -128,6 +131,8 @@ def _influence(fault: InjectedFault, moment: State, subject: Subject) -> float:
     if fault.kind == "action":  # it changes the cluster for good
         if is_recent:
             return STRONG if is_hit else LIKELY
+        if subject.has_only_digests and fault.end_ns > subject.digests.agreed_ns:
+            return LIKELY
         return LIKELY if is_hit and subject.is_outage else WEAK
     if is_hit and is_active:
         return DIRECT

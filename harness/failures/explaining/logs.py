@@ -76,11 +76,22 @@ class Logs:
     def is_change(self, line: LogLine) -> bool:
         return kind_of_line(line) in self._changes[line.node]
 
+    def is_notable(self, line: LogLine) -> bool:
+        """Whether it reports a change, and is neither a network error nor repeated word for word."""
+        return self.is_change(line) and self._strength(line) > WEAK
+
+    def declared(self, node: str, from_ns: int, until_ns: int) -> list[LogLine]:
+        """The lines that match the ``log_events`` of the system file."""
+        return [line for line in self.between(node, from_ns, until_ns) if self._is_declared(line)]
+
+    def _is_declared(self, line: LogLine) -> bool:
+        return any(pattern.search(line.text) for pattern in self._declared)
+
     def _strength(self, line: LogLine) -> float:
         error = _error_kind(line)
         if error == "network":  # faults are expected to cause these
             return WEAK
-        if error or any(pattern.search(line.text) for pattern in self._declared):
+        if error or self._is_declared(line):
             return STRONG
         if self._repeats[line.node, log_text(line.text)] >= USUAL_REPEATS:
             return WEAK

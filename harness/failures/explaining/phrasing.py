@@ -46,7 +46,7 @@ def message_event(message: Message, payloads: Payloads, remark: str = "") -> Eve
     return Event(message.time_ns, message.node, text, until_ns=message.arrived_ns, peer=message.peer, data=data)
 
 
-def call_event(call: FileCall, payloads: Payloads, files: FileHistory) -> Event:
+def call_event(call: FileCall, payloads: Payloads, files: FileHistory, remark: str = "") -> Event:
     text = _call_text(call)
     until_ns = call.ended_ns
     if sync := files.sync_after(call):
@@ -57,7 +57,7 @@ def call_event(call: FileCall, payloads: Payloads, files: FileHistory) -> Event:
         text += f", with {count(sum(write.size for write in unsynced), 'byte')} of it not synced"
     is_unfinished = call.operation == "sync" and (call.ended_ns is None or call.has_failed)
     is_key = is_unfinished or bool(unsynced) or (call.operation == "write" and call.size < call.asked)
-    text += payloads.quoted(call)
+    text += remark + payloads.quoted(call)
     return Event(call.time_ns, call.node, text, "disk", until_ns, data=payloads.unfolded(call), is_key=is_key)
 
 

@@ -38,7 +38,8 @@ def add_states(subject: Subject, clues: Clues) -> None:
             weight = CERTAIN if is_wrong or event["kind"] == "log" else LIKELY
             clues.states.append(State(weight, event["node"], event["time_ns"]))
     if not subject.proof:
-        clues.states += [State(CERTAIN, node, subject.until_ns) for node in subject.nodes]
+        weight = DIRECT if subject.has_only_digests else CERTAIN  # they have differed for long
+        clues.states += [State(weight, node, subject.until_ns) for node in subject.nodes]
 
 
 def _logged_line(subject: Subject, node: str, time_ns: int, text: str) -> LogLine | None:

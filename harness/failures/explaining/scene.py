@@ -39,7 +39,7 @@ class Scene:
         return next(ends_ns, self.subject.until_ns)
 
     def clue(self, weight: float, fact: Fact, remark: str = "") -> Clue:
-        """The usual line for a fact. ``remark`` is for a message."""
+        """The usual line for a fact. ``remark`` is for a message or a file operation."""
         match fact:
             case LogLine():
                 return Clue(weight, phrasing.log_event(fact), fact)
@@ -47,7 +47,7 @@ class Scene:
                 likeness = (fact.node, self.payloads.quoted(fact), remark, phrasing.is_late(fact) and fact.number)
                 return Clue(weight, phrasing.message_event(fact, self.payloads, remark), fact, likeness)
             case FileCall():
-                return Clue(weight, phrasing.call_event(fact, self.payloads, self.files(fact.node)), fact)
+                return Clue(weight, phrasing.call_event(fact, self.payloads, self.files(fact.node), remark), fact)
             case FileUndone() | FileCorrupted() | FailedCall():
                 return Clue(weight, phrasing.damage_event(fact), fact)
         assert isinstance(fact, Lifecycle)

@@ -11,6 +11,7 @@ from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case
 from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
+from harness.failures.explaining.digests import Digests, digests_until
 from harness.failures.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
 from harness.runs.record.observations import Moment, Watch
 from harness.runs.record.results import Results, Violation, leading_violation, read_results
@@ -111,6 +112,15 @@ class Subject:
             return []
         found = (differences_in(history, self.writes, self.until_ns) for history in (self.read_back, self.run.history))
         return next(filter(None, found), [])
+
+    @cached_property
+    def digests(self) -> Digests:
+        return digests_until(RecordedRun(self.run.directory).faults(), self.zero_ns, self.until_ns)
+
+    @property
+    def has_only_digests(self) -> bool:
+        """Whether the replicas have diverged, but no value shows when or how."""
+        return self.violation.rule == STATES_DIFFER and not self.values
 
     @cached_property
     def values(self) -> dict[str, Op]:

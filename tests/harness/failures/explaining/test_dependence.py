@@ -8,11 +8,15 @@ from harness.failures.explaining.clues import CERTAIN, DIRECT, POSSIBLE, STRONG,
 from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences, differences_in
+from harness.failures.explaining.digests import Digests, digests_until
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.faults import suspects
+from harness.failures.explaining.holdups import add_holdup
 from harness.failures.explaining.leftovers import add_leftovers
 from harness.failures.explaining.links import examine_links
 from harness.failures.explaining.proof import add_triggers
+from harness.failures.explaining.replacements import add_outdated_replacement, add_unsynced_replacement
+from harness.failures.explaining.restarts import add_restarts
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.selection import SHOWN_WEIGHT, select
 from harness.failures.explaining.subject import Subject
@@ -22,6 +26,7 @@ from harness.failures.explaining.walk import walk
 from harness.runs.record.explanation import Event
 from harness.runs.record.log_lines import LogLine
 from harness.runs.record.observations import Copy, CopyChange, FileCall, FileUndone, Lifecycle, Message
+from harness.runs.record.rows import FaultEvent
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")
@@ -49,7 +54,7 @@ def scene_of(observations, logs=(), history=(), faults=(), **fields):
     run = SimpleNamespace(nodes=NODES, logs=list(logs), history=list(history), faults=list(faults), grep=lambda _: [])
     usual = {"until_ns": 10_000 * MS, "since_ns": 0, "healthy_ns": 0, "nodes": [], "proof": [], "operations": []}
     usual |= {"values": {}, "writes": {}, "older_value": None, "answer": None, "differences": [], "endangered": ()}
-    usual |= {"log_events": ("elected",), "is_crash": False, "is_outage": False}
+    usual |= {"log_events": ("elected",), "is_crash": False, "is_outage": False, "has_only_digests": False}
     subject = SimpleNamespace(run=run, **usual | fields)
     return Scene(subject, Evidence(ordered, until_ns=subject.until_ns))
 
@@ -315,3 +320,150 @@ def test_uuids_give_way_to_the_other_fields():
     quote = scene_of([reply]).payloads.quoted(reply)
     assert "success:false" in quote
     assert "bbbb" in quote
+
+
+def compared(time_ms, kind="verify", **by_node):
+    evidence = {"digests": by_node}
+    return FaultEvent(time_ms * MS, "note", -1, kind, NODES, {"digests": evidence} if kind == "verify" else evidence)
+
+
+def test_digests_last_agreed_when_the_odd_node_was_compared():
+    rows = [compared(1100, n1="a", n2="a", n3="a"), compared(1200, n2="b", n3="b")]
+    rows.append(compared(1300, "digests", n1="x", n2="c", n3="c"))
+    assert digests_until(rows, 1000 * MS, 300 * MS) == (("n1",), 100 * MS)
+
+
+def test_both_sides_of_a_tie_are_odd():
+    assert digests_until([compared(100, n1="a", n3="b")], 0, 100 * MS) == (("n1", "n3"), 0)
+
+
+def restarted(digests):
+    observations = [Lifecycle("start", time_ns=0, node=node) for node in NODES]
+    observations += [
+        on_disk(1900, FileCall, "write", "db", size=4, asked=4),
+        on_disk(1990, FileCall, "write", "db", offset=4, size=6, asked=6, file_size=4),
+        on_disk(2000, Lifecycle, "end"),
+        on_disk(2100, Lifecycle, "start"),
+    ]
+    logs = [LogLine(MS, node, "listening on port 70") for node in NODES]
+    logs += [LogLine(1950 * MS, "n1", "pruning up to 28"), LogLine(2101 * MS, "n1", "listening on port 70")]
+    logs.append(LogLine(2102 * MS, "n1", "resuming at 28"))
+    clues = Clues()
+    add_restarts(scene_of(observations, logs, digests=digests), clues)
+    return clues
+
+
+def test_divergence_shows_what_a_restart_has_interrupted_and_what_only_that_start_has_logged():
+    clues = restarted(Digests(("n1",), 1000 * MS))
+    assert [text for _, text in shown(clues.lines)] == [
+        "logged `pruning up to 28`",
+        "appended 6 bytes to db at offset 4, its last operation on that file before it went down",
+        "exited with code 0",
+        "started again",
+        "logged `resuming at 28`",
+    ]
+    assert "n2 and n3 had none" in clues.summary[0]
+
+
+def test_restart_is_no_cause_on_another_node_or_if_the_digests_have_agreed_since():
+    assert restarted(Digests(("n2",), 1000 * MS)) == Clues()
+    assert restarted(Digests(("n1",), 3000 * MS)) == Clues()
+
+
+def test_action_counts_in_a_divergence_until_the_digests_have_agreed():
+    actions = [InjectedFault("action", ("n2",), ms * MS, (ms + 10) * MS, 0, action="shrink") for ms in (500, 1500)]
+    digests = Digests(("n1",), 1000 * MS)
+    scene = scene_of([], faults=actions, since_ns=9000 * MS, has_only_digests=True, digests=digests)
+    weighted = suspects(scene.subject, [], [State(DIRECT, "n1", 10_000 * MS)])
+    assert [one.weight >= SHOWN_WEIGHT for one in weighted] == [False, True]
+
+
+def replaced_twice(slow_created_ms, between=()):
+    observations = [
+        on_disk(slow_created_ms, FileCall, "create", "slow"),
+        on_disk(200, FileCall, "create", "quick"),
+        on_disk(300, FileCall, "rename", "quick", "db"),
+        *between,
+        on_disk(600, FileCall, "rename", "slow", "db"),
+    ]
+    clues = Clues()
+    add_outdated_replacement(scene_of(observations), clues)
+    return [text for _, text in shown(clues.lines)]
+
+
+def test_file_that_was_begun_first_and_renamed_last_is_named():
+    assert replaced_twice(100) == ["created slow", "renamed quick to db", "renamed slow to db"]
+
+
+def test_replacements_in_order_or_by_a_recovery_are_no_race():
+    assert not replaced_twice(400)
+    assert not replaced_twice(100, [on_disk(400, Lifecycle, "end"), on_disk(500, Lifecycle, "start")])
+
+
+def rewritten(content=b"v0001", renamed_ms=200, besides=()):
+    path = "new" if renamed_ms > 100 else "block"
+    observations = [
+        on_disk(100, FileCall, "write", path, size=5, asked=5, content=content),
+        on_disk(renamed_ms, FileCall, "rename", "new", "block"),
+        on_disk(800, FileUndone, "power", "block", "block", 5, 0, ((0, 5),)),
+        *besides,
+    ]
+    clues = Clues()
+    add_unsynced_replacement(scene_of(observations, values={"v0001": op("write", "n1", 10, "v0001")}), clues)
+    return [text for _, text in shown(clues.lines)]
+
+
+def test_unsynced_rename_is_named_although_another_file_still_has_the_value():
+    rename, power_cut = rewritten()
+    assert rename == "renamed new to block, with 5 bytes of it not synced"
+    assert power_cut.startswith("the power cut undid")
+
+
+def test_unsynced_file_is_not_named_without_the_value_or_a_later_rename_or_if_the_trail_has_it():
+    assert not rewritten(content=b"v0002")
+    assert not rewritten(renamed_ms=50)
+    assert not rewritten(besides=[on_disk(800, CopyChange, "v0001", Copy.ABSENT, "block", "power")])
+
+
+def held_up(synced_ms=5000, elected_ms=3000, answered_ms=5300):
+    sync = on_disk(2000, FileCall, "sync", "log", ended_ns=synced_ms * MS)
+    slow_disk = InjectedFault("slow_sync", ("n1",), 1900 * MS, 2500 * MS, 0)
+    scene = scene_of([sync], [LogLine(elected_ms * MS, "n2", "elected")], faults=[slow_disk])
+    clues = Clues()
+    add_holdup(scene, op("acquire", "n3", answered_ms), clues)
+    (suspect,) = suspects(scene.subject, clues.lines, clues.absences)
+    return shown(clues.lines), suspect.weight >= SHOWN_WEIGHT
+
+
+def test_node_that_has_waited_through_an_election_is_shown_with_its_fault():
+    assert held_up() == ([("n1", "synced log (done at 5.000 s)"), ("n2", "logged `elected`")], True)
+
+
+def test_holdup_is_left_out_if_it_was_short_or_long_ago_or_nothing_has_happened_meanwhile():
+    assert held_up(synced_ms=2100, elected_ms=2050, answered_ms=2200) == ([], False)
+    assert held_up(answered_ms=9000) == ([], False)
+    assert held_up(elected_ms=1000) == ([], False)
+
+
+def retried(retry_id):
+    observations = [
+        message(100, "n2", "n1", type="index", id="abc/17"),
+        message(110, "n3", "n1", took_ms=892, type="confirm", id="abc/17"),
+        message(600, "n2", "n1", took_ms=401, type="index", id=retry_id),
+        message(700, "n3", "n1", took_ms=302.1, type="vote"),
+        message(1002.2, "n1", "clients", ok="v0001"),
+    ]
+    clues = Clues()
+    add_triggers(scene_of(observations, answer=op("read", "n1", 1000, result="v0001")), clues)
+    return [text for _, text in shown(clues.lines)]
+
+
+def test_late_reply_is_shown_with_the_retry_that_it_seems_to_answer():
+    first, reply, retry = retried("abc/17")
+    assert first.endswith("`{type:index, id:abc/17}`")
+    assert reply.endswith("`{type:confirm, id:abc/17}`")
+    assert " again" in retry
+
+
+def test_retry_with_a_new_identifier_is_not_tied_to_the_late_reply():
+    assert not any("type:index" in text for text in retried("abc/18"))
