@@ -26,18 +26,21 @@ It keeps the campaigns in `store/releases/`, and continues them after an interru
 
 A bug is *found* if a failed run has its symptom, and a retest of that run on the fixed release does not.
 The time is the campaign's processor time at the end of that run.
-Bugs that break the same rule are told apart by their *signs*: traces in the run, such as a member that is behind after an interrupted compaction.
+Bugs that break the same rule are told apart by their *signs*: traces in the run, such as a member that is behind after
+an interrupted compaction.
 A bug counts only in the release under which it is listed, although others may have it too.
 
 The retest is only two runs of a plan that is not shrunk. Its faults may miss their sites in the fixed release, which has many
-other fixes too. So a find is *unconfirmed* if another bug could have the same symptom and no sign tells them apart, or if the fixed release failed
+other fixes too. So a find is *unconfirmed* if another bug could have the same symptom and no sign tells them apart, or
+if the fixed release failed
 in a retest. It does not count as found; read its run.
 
 If a *written plan* triggers a bug that is not found, the harness has the necessary faults,
 and its search or its checks fall short.
 `harness/devtools/known_bugs/releases/bugs/` has each bug's symptom, plan and evidence, or what prevents a plan.
 
-**The score on the bugs in view is no forecast**: several of the search's scenarios are modelled on them. Each figure is from one campaign, and another seed finds other bugs.
+**The score on the bugs in view is no forecast**: several of the search's scenarios are modelled on them. Each figure is
+from one campaign, and another seed finds other bugs.
 """
 
 ScoresBySide = dict[str, dict[str, Score]]
