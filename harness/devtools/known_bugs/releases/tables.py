@@ -107,7 +107,9 @@ def _by_side(scores: Iterable[Score]) -> ScoresBySide:
     return sides
 
 
-def _bug_blocks(bugs: Sequence[Bug], sides: ScoresBySide) -> list[str]:
+def _bug_blocks(bugs: Sequence[Bug], all_sides: ScoresBySide) -> list[str]:
+    """A side that has only searched the newest releases gets no column."""
+    sides = {name: side for name, side in all_sides.items() if any(score.bugs for score in side.values())}
     releases = read_releases()
     rows = []
     for bug in bugs:
