@@ -93,10 +93,10 @@ class BlackBoxProcedure:
         self._has_finale = False
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
         run.scheduler.verification.removed.undoes = undoing_actions(self._system, with_cycles=True)
-        run.scheduler.restarts_halted_nodes = NEEDS_RESTART in self._system.log_events
         run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
         run.scheduler.verification.backs_off = run.plan.workload.generation >= 5
         if run.plan.workload.generation >= 5:
+            run.scheduler.restarts_halted_nodes = NEEDS_RESTART in self._system.log_events
             self._let_excuses_end()
 
     def _let_excuses_end(self) -> None:

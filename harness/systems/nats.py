@@ -41,6 +41,10 @@ class Nats(System):
     missing = "apt install nats-server"
     version_command = ("nats-server", "--version")
     start_timeout_s = 60.0
+    log_events: ClassVar[dict[str, str]] = {
+        "elected": r"JetStream cluster new stream leader for",
+        "needs_restart": "(?i)critical write error",
+    }
     actions = ("large_writes", "step_down")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"sync": ("usual", "always"), "reads": ("leader", "confirmed")}
     """``sync=always`` syncs each write, instead of every two minutes.
@@ -49,11 +53,6 @@ class Nats(System):
     unless the value is the newest.
     """
     minimum_versions: ClassVar[dict[str, str]] = {"sync=always": "2.10", "reads=confirmed": "2.11"}
-
-    @property
-    def log_events(self) -> dict[str, str]:  # type: ignore[override]
-        halting = {"needs_restart": "(?i)critical write error"} if self._planned_load.has_operator else {}
-        return {"elected": r"JetStream cluster new stream leader for"} | halting
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return ["nats-server", "--config", str(node.folder / "nats.conf")]

@@ -25,6 +25,7 @@ class Ovsdb(System):
     about = "database of Open vSwitch in C (Raft)"
     missing = "apt install openvswitch-switch"
     isolated = True
+    log_events: ClassVar[dict[str, str]] = {"elected": "elected leader", "needs_restart": "entering failure mode"}
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"reads": ("writing", "local"), "disk_errors": ("yes", "no")}
     version_command = ("ovsdb-server", "--version")
     agreement: ClassVar[dict[str, str]] = {"leader of term": r"term (?P<key>\d+): elected leader"}
@@ -34,11 +35,6 @@ class Ovsdb(System):
     def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]
         """Either fault can damage its log; see docs/reference/hunt.md."""
         return ("sync_error", "disk_full") if self.setting("disk_errors") == "no" else ()
-
-    @property
-    def log_events(self) -> dict[str, str]:  # type: ignore[override]
-        halting = {"needs_restart": "entering failure mode"} if self._planned_load.has_operator else {}
-        return {"elected": "elected leader"} | halting
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
         return {"schema": json.dumps(SCHEMA)}
