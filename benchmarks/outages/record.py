@@ -1,0 +1,52 @@
+"""Simulates the first plan of `make torture`, and records it: `python record.py DIRECTORY SEED...`.
+
+This file runs with the code of the measured revision, so it may only use names that 59b63bc1 has.
+"""
+
+import shutil
+import sys
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.paxos.backends.simulated.simulation import Simulation
+from harness.paxos.planning import real_time_tasks
+from harness.runs.record.store import write_plan, write_rows
+from nemesis.plan import SECOND, Plan
+
+DURATION_NS = 50 * SECOND
+SETTLE_NS = 3 * SECOND
+"""Outages that begin after the final heal do not count, so most of the usual 10 s would be wasted."""
+ONLY_SIMULATED = ("told_", "sync_")
+"""Real processes do not record the kinds of event that begin like this."""
+
+
+def plan_of(seed: int) -> Plan:
+    plan = real_time_tasks({"duration_ns": DURATION_NS})(seed).plan
+    assert plan is not None
+    return replace(plan, disk=replace(plan.disk, sync_blocks=True), settle_ns=SETTLE_NS, final_power_cut=False)
+
+
+def record(plan: Plan, directory: Path) -> None:
+    """``directory`` appears only when it is complete."""
+    simulation = Simulation(plan, record=True, oracles=False)
+    simulation.cluster.network.on_message = None
+    run = simulation.run()
+    if run.violations:
+        sys.exit(f"seed {plan.seed}: {run.violations[0].sentence}")
+    assert run.recording is not None
+    events = {
+        incarnation: [row for row in rows if not row.kind.startswith(ONLY_SIMULATED)]
+        for incarnation, rows in run.recording.events.items()
+    }
+    partial = directory.with_suffix(".partial")
+    shutil.rmtree(partial, ignore_errors=True)
+    partial.mkdir(parents=True)
+    write_plan(partial, plan)
+    write_rows(partial, run.recording.history, [*run.recording.faults, *run.unstarted], events)
+    partial.rename(directory)
+
+
+if __name__ == "__main__":
+    for seed in sys.argv[2:]:
+        record(plan_of(int(seed)), Path(sys.argv[1], seed))
