@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 BUDGET_S = 210.0
 """With checking out and the reports, a whole gate then stays below five minutes."""
 SECTIONS = {
-    "The change": "--base --head --budget --accept",
+    "The change": "--base --head --budget --seed --accept",
     "System": "--system --build --set --workload --nodes --known",
     "Baseline and plans": "--write-baseline --baseline --salts --plans --draw-plans --duration",
     "Built-in Paxos": "--mutant --calibrate --comparisons",
@@ -59,6 +59,11 @@ EXAMPLES = {
     type=Duration(),
     help="The processor time of each job. Confirming a regression may take longer. "
     "With --system: that of the search alone.  [default: 210s; --system: 90s]",
+)
+@click.option(
+    "--seed",
+    type=click.IntRange(0, 10**12),
+    help="The seed of the search. Another one tries other runs.  [default: a hash of the change]",
 )
 @click.option(
     "--accept",
@@ -147,7 +152,7 @@ def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:
     """``for_baseline`` has the given flags that imply a stored baseline."""
     refused = given_flags("base", "head", "build")
     if not searches:
-        refused += given_flags("budget", "accept", "known")
+        refused += given_flags("budget", "seed", "accept", "known")
     if refused:
         other = for_baseline[0] if for_baseline else "--system without --build"
         raise click.UsageError(f"{', '.join(refused)} cannot be combined with {other}, which uses a stored baseline")
@@ -164,7 +169,7 @@ def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool
 
     ensure_writable(store / "gate")
     budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
-    request = Options(store, budget_s, jobs, options["base"], options["head"], options["accept"])
+    request = Options(store, budget_s, jobs, options["base"], options["head"], options["accept"], options["seed"])
     root = project_root()
     with Terminal(quiet=as_json) as terminal:
         result = judge(request, terminal, root)

@@ -42,7 +42,7 @@ def with_costs_and_search(
     if result.broken or result.interrupted:
         return result
     baseline = read_baseline(baseline_path)
-    if not baseline.costs and options["budget"] is None:
+    if not baseline.costs and options["budget"] is None and options["seed"] is None:
         note = "the baseline has no costs; write it again to compare them, and to search for violations"
         return replace(result, notes=(*result.notes, note))
     with Terminal(quiet=as_json) as terminal:
@@ -53,4 +53,4 @@ def _request(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path
     known = [finding.signature for finding in read_known(options["known"])] if options["known"] else []
     budget_s = options["budget"] / 1e9 if options["budget"] else SEARCH_BUDGET_S
     settings = Settings(store.absolute(), budget_s, known, options["duration"] or DURATION_NS, terminal.busy)
-    return judge.Request(asked, settings, jobs, options["accept"])
+    return judge.Request(asked, settings, jobs, options["accept"], options["seed"])

@@ -12,6 +12,7 @@ from random import Random
 from typing import NamedTuple
 
 from harness.regression.changed_lines import Line
+from harness.regression.seeds import SEEDS
 
 UNAIMED = 0.2
 """The share of runs that ignore the change."""
@@ -32,10 +33,11 @@ class Choice(NamedTuple):
 class Aim:
     """``weights`` has the sources and their shares of an unaimed search. Lines are known by their index in ``lines``."""
 
-    def __init__(self, weights: Mapping[str, float], lines: Sequence[Line]) -> None:
+    def __init__(self, weights: Mapping[str, float], lines: Sequence[Line], seed: int = 0) -> None:
         self._weights = dict(weights)
         self._lines = lines
-        self._random = Random(0)
+        self._random = Random(seed)
+        self._first_seed = self._random.randrange(SEEDS)
         self._untried = deque(weights)
         self._seeds: Counter[str] = Counter()
         self._salts = 0
@@ -85,4 +87,4 @@ class Aim:
         self._seeds[source] += 1
         place = list(self._weights).index(source)
         # Sources get different seeds, because strategies derive the cluster and the load from the seed alone.
-        return Choice(source, seed=self._seeds[source] * len(self._weights) + place)
+        return Choice(source, seed=self._first_seed + self._seeds[source] * len(self._weights) + place)

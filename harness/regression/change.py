@@ -73,7 +73,11 @@ def find_change(
     return msgspec.structs.replace(change, files=tuple(sorted(files)), accepted=tuple(accepted))
 
 
+def may_be_code(path: str) -> bool:
+    return not _PROBABLY_NOT_CODE.fullmatch(path)
+
+
 def _is_code_change(repository: Repository, path: str, older: Commit, newer: Commit | None) -> bool:
-    if _PROBABLY_NOT_CODE.fullmatch(path):
+    if not may_be_code(path):
         return False
     return not path.endswith(".py") or not same_code(repository.text(older, path), repository.text(newer, path))

@@ -124,6 +124,8 @@ class GateResult(msgspec.Struct, frozen=True):
     """What was left out, and why."""
     tracked: tuple[Finding, ...] = ()
     """The metrics in virtual time on a fixed set of plans, if the number of plans in ``comparisons`` varies."""
+    seed: int | None = None
+    """All seeds of the search derive from it. None if there was no search."""
 
     @property
     def exit_code(self) -> int:

@@ -20,6 +20,8 @@ from harness.regression.result import Decision, Finding, is_accepted
 from harness.regression.units import Unit, change_between, written
 from reports.wording import count
 
+FIRST_SEED = 1
+"""The first pair has the same seed for every change, so that its costs can be followed over commits."""
 MIN_PAIRS = 3
 MIN_PAIRS_WITH_FAULTS = 5
 """With faults a cost often jumps between two levels, and three pairs can agree by chance."""
@@ -86,6 +88,11 @@ class Scenario(msgspec.Struct):
         suspects = [cost for cost in suspects if not self._may_be_noise(cost)]
         excesses = (self._excess(cost) for cost in suspects if not is_accepted(self._metric(cost), accepted))
         return max(excesses, default=0.0)
+
+    def next_seeds(self, gate_seed: int) -> list[int]:
+        """The seeds of two more pairs. The first pair has ``FIRST_SEED`` in every gate."""
+        last = gate_seed + len(self.head)
+        return [last + 1, last + 2]
 
     def has_grown(self, name: str) -> bool:
         """Whether the cost is worse, or looks worse but is not confirmed."""

@@ -103,7 +103,8 @@ def notes_of(comparison: Comparison) -> list[str]:
 
 def runs_sentence(result: GateResult) -> str:
     real = f" ({result.reach.real_runs} on real processes)" if result.reach and result.reach.real_runs else ""
-    return f"{count(result.schedules, 'run')} checked{real}, {len(result.broken)} broke a rule"
+    seed = "" if result.seed is None else f"; seed {result.seed}"
+    return f"{count(result.schedules, 'run')} checked{real}, {len(result.broken)} broke a rule{seed}"
 
 
 def reach_sentence(result: GateResult) -> str:

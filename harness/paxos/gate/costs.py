@@ -9,7 +9,7 @@ from harness.paxos.gate.scenarios import CostScenario, LibraryScenario
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import ALLOCATED, Check, Failed, Sample
 from harness.regression.result import Finding, is_accepted
-from harness.regression.samples import Cost, Scenario
+from harness.regression.samples import FIRST_SEED, Cost, Scenario
 from reports.wording import count, joined
 
 CLEAR_SUSPICION = 3.0
@@ -47,14 +47,14 @@ class CostStage:
 
     def run(self, until: float, accepted: Sequence[str]) -> None:
         """Begin scenarios until that share of the budget is spent. Suspects are always decided. Raises Violated."""
-        first_pairs = [_Pair(scenario, seed=1) for scenario in self._scenarios]
+        first_pairs = [_Pair(scenario, FIRST_SEED) for scenario in self._scenarios]
         self._measure(self._session.until(until, first_pairs, at_least=2))
         skipped = [name for name, samples in self._samples.items() if not samples.head]
         if skipped := [name for name in skipped if name not in self._unmeasurable]:
             self._session.notes.append(f"the budget left no time for {_named(skipped)}")
         while not self._has_regression(accepted) and (suspect := self._prime_suspect(accepted)):
-            measured = len(self._samples[suspect.name].head)
-            self._measure(_Pair(suspect, measured + number) for number in (1, 2))
+            seeds = self._samples[suspect.name].next_seeds(self._session.seed)
+            self._measure(_Pair(suspect, seed) for seed in seeds)
         allocating = [scenario for scenario in self._scenarios if self._samples[scenario.name].has_grown(ALLOCATED)]
         if allocating and isinstance(allocating[0], CostScenario):
             self._find_allocating_functions(allocating[0])
@@ -62,7 +62,7 @@ class CostStage:
     def _find_allocating_functions(self, scenario: CostScenario) -> None:
         session = self._session
         assert session.base is not None
-        request = replace(scenario.request(seed=1), by_function=True)
+        request = replace(scenario.request(FIRST_SEED), by_function=True)
         answers = dict(session.each(lambda one: one.ask(request), (session.base, session.head), "finding the cause"))
         base = answers[session.base].value
         head = answers[session.head].value
@@ -100,7 +100,7 @@ class CostStage:
         """A run with all checks shows whether the system or the measuring has failed."""
         what = f"scenario {pair.scenario.name!r}"
         if not self._store and isinstance(pair.scenario, CostScenario):
-            request = Check(plan=pair.scenario.encoded(pair.seed))
+            request = Check(plan=pair.scenario.encoded(pair.seed), as_released=True)
             self._session.count_run(what, request, self._session.head.ask(request).value)
         self.unknown.append(f"the {what} could not be measured: {failure.sentence}")
 

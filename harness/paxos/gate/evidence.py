@@ -3,6 +3,8 @@
 import shutil
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from harness.paxos.gate.revision import CannotRun, Revision, run_torture
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Check, Checked, Failed
@@ -40,7 +42,7 @@ def _base_fails_too(outcome: Checked, base: Revision | None) -> bool:
 
 def _keep_plan(request: Check, head: Revision, store: Path) -> str:
     """A run that hangs or kills its process leaves only its plan."""
-    answer = head.ask(Check(request.strategy, request.seed, request.plan, request.salt, only_plan=True)).value
+    answer = head.ask(replace(request, only_plan=True)).value
     if isinstance(answer, Failed):
         return ""
     directory = new_run_directory(store, "gate", request.seed)

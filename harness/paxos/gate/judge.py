@@ -43,6 +43,7 @@ from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.preconditions import without_base
 from harness.regression.repository import Repository
 from harness.regression.result import Broken, Comparison, GateResult
+from harness.regression.seeds import seed_of
 from harness.runs.record.own_commit import PACKAGE_ROOT
 from harness.temporary import TemporaryDirectory, remove_leftovers
 
@@ -63,6 +64,8 @@ class Options(msgspec.Struct, frozen=True):
     head: str | None = None
     """A commit to judge, in place of the working tree."""
     accepted: tuple[str, ...] = ()
+    seed: int | None = None
+    """By default, it is derived from the change."""
 
 
 def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> GateResult:
@@ -80,13 +83,17 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
     result = _without_runs(change, options)
     if change is not None and change.base is not None and not changed:
         return replace(result, unaffected=True)
+    seed = options.seed
+    if seed is None:
+        seed = seed_of(repository, change, changed) if repository and change else 0
+    result = replace(result, seed=seed)
 
     with TemporaryDirectory() as scratch:
         scratch = scratch.resolve()
         listener.busy("checking out")
         lines = _prepare_trees(scratch, root, repository, change, changed)
         code = root if change is None or change.in_working_tree else scratch / "head"
-        with _session(scratch, len(lines), options, listener, began) as session:
+        with _session(scratch, len(lines), options, listener, began, seed) as session:
             gate = _Gate(session, lines, list(changed), result, ServerSearch(session, code, options.store))
             gate.run(code, options.store)
     remove_leftovers()  # of real processes that were killed
@@ -135,7 +142,9 @@ def _prepare_trees(
 
 
 @contextmanager
-def _session(scratch: Path, probes: int, options: Options, listener: Listener, began: Moment) -> Iterator[Session]:
+def _session(
+    scratch: Path, probes: int, options: Options, listener: Listener, began: Moment, seed: int
+) -> Iterator[Session]:
     head = Revision(scratch / "head")
     probed = Revision(scratch / "probed", probes)
     base = Revision(scratch / "base") if (scratch / "base").exists() else None
@@ -144,7 +153,7 @@ def _session(scratch: Path, probes: int, options: Options, listener: Listener, b
         threads = stack.enter_context(ThreadPoolExecutor(options.jobs + 2))
         for revision in filter(None, (head, probed, base)):
             stack.callback(revision.close)
-        yield Session(head, probed, base, scratch, options.jobs, options.budget_s, listener, threads, began)
+        yield Session(head, probed, base, scratch, options.jobs, options.budget_s, listener, threads, began, seed)
 
 
 def _library_scenarios() -> list[scenarios.LibraryScenario]:

@@ -82,7 +82,7 @@ class RealChecks:
         if name == LIBRARY:
             request = Check(library=True, store=store)
         else:
-            request = Check(plan=msgspec.json.encode(REAL_CHECKS[name] | {"seed": seed}), store=store)
+            request = Check(plan=msgspec.json.encode(REAL_CHECKS[name] | {"seed": seed}), store=store, as_released=True)
         tries = []
         for _ in range(REAL_TRIES):
             tries.append(self._session.probed.ask(request))

@@ -79,7 +79,8 @@ class RecoveryStage:
 
     def _run(self, index: int) -> tuple[Outcomes, Outcomes]:
         salts = self._baseline.salts if self._baseline else 1
-        requests = [Check(plan=self._plans[index], salt=salt * SALT_SEED_STEP, observe=True) for salt in range(salts)]
+        request = Check(plan=self._plans[index], observe=True, as_released=True)
+        requests = [replace(request, salt=salt * SALT_SEED_STEP) for salt in range(salts)]
         return _outcomes(self._session.base, requests), _outcomes(self._session.probed, requests)
 
 

@@ -49,7 +49,7 @@ class Search:
         self._session = session
         self._lines = lines
         self._real = real
-        self._aim = Aim(STRATEGIES | dict.fromkeys(SCENARIOS, SCENARIO_WEIGHT), lines)
+        self._aim = Aim(STRATEGIES | dict.fromkeys(SCENARIOS, SCENARIO_WEIGHT), lines, session.seed)
         self._changed = {index for index, line in enumerate(lines) if line.changed}
         self._runs = 0
         self._on_target = 0
@@ -117,5 +117,5 @@ class Search:
 def _request(choice: Choice) -> Check:
     salt = choice.salt * SALT_STEP
     if choice.source in SCENARIOS:
-        return Check(plan=SCENARIOS[choice.source].encoded(choice.seed), salt=salt)
+        return Check(plan=SCENARIOS[choice.source].encoded(choice.seed), salt=salt, as_released=True)
     return Check(choice.source, choice.seed, salt=salt)

@@ -52,6 +52,7 @@ class Session:
     listener: Listener
     threads: ThreadPoolExecutor
     began: Moment
+    seed: int
     runs: int = 0
     """The checked runs of the newer code."""
     notes: list[str] = field(default_factory=list)

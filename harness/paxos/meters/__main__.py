@@ -20,10 +20,10 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.paxos.meters import library, library_costs, real, server_recovery, simulated
+from harness.paxos.meters.plans import plan_from
 from harness.paxos.meters.requests import Check, Checked, Failed, Measure, MeasureLibrary, MeasureServer, Request
-from nemesis.plan import Plan, decode_plan, encode_plan
+from nemesis.plan import Plan, encode_plan
 from nemesis.strategies import STRATEGIES, generate
-from nemesis.strategies.torture import TIMING
 
 PROCESSOR_LIMIT_S = 60
 WAIT_LIMIT_S = 300
@@ -104,7 +104,10 @@ def _check(request: Check) -> Checked | Failed:
 
 
 def _plan_of(request: Check) -> Plan:
-    plan = generate(request.strategy, request.seed) if request.strategy else decode_plan(request.plan)
+    if request.strategy:
+        plan = generate(request.strategy, request.seed)
+    else:
+        plan = plan_from(request.plan, as_released=request.as_released)
     return replace(plan, name="gate", seed=plan.seed + request.salt)
 
 
@@ -114,9 +117,7 @@ def _measure(request: Measure | MeasureLibrary | MeasureServer) -> object:
         return library_costs.measure(request)
     if isinstance(request, MeasureServer):
         return server_recovery.measure(request)
-    plan = decode_plan(request.plan)
-    if request.real_timeouts:
-        plan = replace(plan, timing=TIMING)
+    plan = plan_from(request.plan, as_released=True, real_timeouts=request.real_timeouts)
     if request.store:
         return real.measure(plan, Path(request.store))
     return simulated.CostMeter(plan, request).run()

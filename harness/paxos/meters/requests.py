@@ -49,6 +49,8 @@ class Check(msgspec.Struct, frozen=True):
     """Whether the answer has ``observed``."""
     only_plan: bool = False
     """Return the plan without running it."""
+    as_released: bool = False
+    """Switch on what the revision's users get, but a stored plan lacks."""
     library: bool = False
     """Run no plan, but use ``paxos_impl`` as a library, with its files in ``store``."""
 

@@ -15,6 +15,7 @@ from harness.regression.gate import Baseline
 from harness.regression.provenance import OtherBuildRan, StaleBuild
 from harness.regression.repository import Repository
 from harness.regression.result import GateResult
+from harness.regression.seeds import seed_of
 from harness.regression.system.builder import Builder
 from harness.regression.system.changed_functions import changed_numbers
 from harness.regression.system.costs import Amounts
@@ -27,6 +28,8 @@ class Request(NamedTuple):
     settings: Settings
     jobs: int
     accepted: tuple[str, ...] = ()
+    seed: int | None = None
+    """By default, it is derived from the change."""
 
 
 def judge_change(request: Request, command: str, base: str | None, head: str | None) -> GateResult:
@@ -50,6 +53,7 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
     )
     if not change.files:
         return replace(result, unaffected=True)
+    result = replace(result, seed=_seed(request, repository, change))
     changed = changed_numbers(repository, change)
     builder = Builder(repository, change, command, request.asked, request.settings, request.jobs)
     with ExitStack() as stack:
@@ -83,7 +87,9 @@ def _must_build(build: AbstractContextManager[Build], name: str, stack: ExitStac
 def judge_with_baseline(request: Request, baseline: Baseline, result: GateResult) -> GateResult:
     """Add the costs and the search to ``result``, which has compared the stored plans."""
     repository = Repository.around(Path.cwd())
-    changed = changed_numbers(repository, _change(repository, request.settings.store, None, None)) if repository else {}
+    change = _change(repository, request.settings.store, None, None) if repository else None
+    changed = changed_numbers(repository, change) if repository and change else {}
+    result = replace(result, seed=_seed(request, repository, change))
     # The history follows these metrics over commits, and would take them for those of a varying number of plans.
     result = replace(result, tracked=tuple(one for comparison in result.comparisons for one in comparison.findings))
     with _in_place(request.asked, request.jobs) as build:
@@ -93,6 +99,12 @@ def judge_with_baseline(request: Request, baseline: Baseline, result: GateResult
 def baseline_costs(asked: PlanOptions, jobs: int) -> dict[str, list[Amounts]]:
     with _in_place(asked, jobs) as build:
         return costs_to_store(build)
+
+
+def _seed(request: Request, repository: Repository | None, change: Change | None) -> int:
+    if request.seed is not None:
+        return request.seed
+    return seed_of(repository, change, change.files) if repository and change else 0
 
 
 def _change(repository: Repository, store: Path, base: str | None, head: str | None) -> Change:

@@ -54,7 +54,9 @@ class Search:
         aimed: Sequence[Aimed],
         known: Sequence[Signature],
         store: Path,
+        first_seed: int,
     ) -> None:
+        self._first_seed = first_seed
         self._workers = workers
         self._aimed = aimed
         unwatched = all_but(coverage, aimed) if aimed else None
@@ -70,7 +72,7 @@ class Search:
     def run(self, until_s: float, progress: Callable[[float], None]) -> Broken | None:
         """Search until each job has used so much processor time in all, or a run breaks a rule."""
         workers = self._workers
-        next_seed = self.runs
+        next_seed = self._first_seed + self.runs
         began_s = time.monotonic() - self._real_s
         while True:
             self._real_s = time.monotonic() - began_s

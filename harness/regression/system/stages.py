@@ -15,7 +15,7 @@ from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan, Provenance
 from harness.regression.result import Broken, Comparison, GateResult
-from harness.regression.samples import USUAL_PAIRS, Scenario
+from harness.regression.samples import FIRST_SEED, USUAL_PAIRS, Scenario
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
 from harness.regression.system.costs import COSTS, SCENARIOS, Amounts, CostRun, measure_costs
 from harness.regression.system.recovery import compare_recovery, measure_plan, numbered_plan
@@ -76,6 +76,7 @@ class Stages:
         self._changed = changed
         self._settings = settings
         self._result = result
+        self._seed = result.seed or 0
         self._scenarios: list[Scenario] = []
         self._coverage = Coverage()
         self._search: Search | None = None
@@ -106,7 +107,7 @@ class Stages:
             why = "the change is in none of its source lines" if self._coverage.programs else "it has no source lines"
             self._note(f"the search covers the whole system evenly, because {why}")
         self._search = Search(
-            head.workers, head.provenance, head.asked, self._coverage, aimed, settings.known, settings.store
+            head.workers, head.provenance, head.asked, self._coverage, aimed, settings.known, settings.store, self._seed
         )
         self._search_until(FIRST_SEARCH_SHARE)
         if isinstance(self._base, Build) and not self._result_so_far().worse:
@@ -126,11 +127,12 @@ class Stages:
         is_first = not self._scenarios
         scenario = Scenario(name, COSTS, headlines=[cost.name for cost in COSTS] if is_first else ())
         self._scenarios.append(scenario)
-        seeds = [1]
+        seeds = [FIRST_SEED]
         while self._add_pairs(scenario, seeds) and scenario.suspicion(self._result.accepted):
             if self._result_so_far().worse:  # one confirmed regression decides the gate
                 return
-            seeds = [len(scenario.head) + 1, len(scenario.head) + 2]
+            # A baseline has stored the first few seeds only.
+            seeds = scenario.next_seeds(self._seed if isinstance(self._base, Build) else 0)
 
     def _add_pairs(self, scenario: Scenario, seeds: Sequence[int]) -> bool:
         """Returns whether all could be measured."""
