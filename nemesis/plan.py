@@ -19,6 +19,7 @@ from nemesis.plan_data import *  # noqa: F403
 from nemesis.plan_data import FUNCTIONS, PLAN_VERSION, Costs, Plan, Plant, Storm, SystemUsed, members
 from nemesis.reproducer import FailingBuild, Packs, Reproducer, SourceLine, Symptom
 from nemesis.shorthand import ShorthandError, expand
+from nemesis.steps import Step
 from nemesis.suggest import unknown_name
 from nemesis.validation import problems
 
@@ -30,6 +31,7 @@ _OMITTED_IF_UNUSED = (
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
     "leader_from_logs",
     "workload.extras",
+    "steps",
 )
 _UNUSED_VALUES = {"cluster.reads": "log", "workload.generation": 1}
 """Any other field is unused while it is empty."""
@@ -147,6 +149,7 @@ def _fields_at(path: str) -> tuple[str, ...]:
     # A record's type is that of its value in the default plan, which has no value for these.
     optional = {
         "faults": Fault,
+        "steps": Step,
         "mutant": Plant,
         "system": SystemUsed,
         "costs": Costs,
@@ -165,6 +168,8 @@ def _fields_at(path: str) -> tuple[str, ...]:
 def _choices_at(path: str) -> tuple[str, ...]:
     """The strings that the field at ``path`` may hold."""
     parent, _, name = path.rpartition(".")
+    if parent.startswith("steps["):
+        return get_args(get_type_hints(Step)[name])
     record: Any = type(getattr(Plan(), parent)) if parent else Plan
     return get_args(get_type_hints(record)[name])
 

@@ -12,6 +12,7 @@ import msgspec
 
 from nemesis.faults import Fault
 from nemesis.reproducer import Reproducer
+from nemesis.steps import Step
 from paxos_impl import defaults
 
 PLAN_VERSION = 1
@@ -398,6 +399,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     It is set for you, except in plans that an older release has stored.
     """
+    steps: tuple[Step, ...] = ()
+    """Simulator: run these steps instead of a load and ``faults``, without a clock. Only safety is checked."""
 
     @property
     def built_in(self) -> bool:
@@ -428,7 +431,7 @@ def playing(cluster: Cluster, role: str) -> list[str]:
 
 def changes_members(plan: Plan) -> bool:
     """Whether an operator may add or remove members."""
-    return any(fault.kind == "members" for fault in plan.faults)
+    return any(fault.kind == "members" for fault in plan.faults) or any(step.do == "members" for step in plan.steps)
 
 
 def with_system_of(plan: Plan, other: Plan) -> Plan:

@@ -24,6 +24,7 @@ from nemesis.faults import (
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan_data import Plan
 from nemesis.sites import PREFIXES
+from nemesis.steps import CLIENTS, step_problems
 from nemesis.suggest import did_you_mean, unknown_name
 from nemesis.triggers import (
     BLACK_BOX_EVENTS,
@@ -104,6 +105,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
     yield from _names(plan)
     yield from _membership_changes(plan)
     yield from _storm(plan)
+    yield from _steps(plan, members)
     for index, fault in enumerate(plan.faults):
         where = f"faults[{index}]"
         with_names = _without_aliases(fault, members)
@@ -183,6 +185,25 @@ def _storm(plan: Plan) -> Iterator[str]:
     for kind in plan.storm.kinds:
         if kind not in KINDS:
             yield f"storm.kinds: {unknown_name('fault', kind, KINDS)}"
+
+
+def _steps(plan: Plan, members: Members) -> Iterator[str]:
+    if not plan.steps:
+        return
+    if not plan.built_in:
+        yield "steps: only the built-in Paxos can be run step by step; give this system faults instead"
+        return
+    if plan.faults:
+        yield "steps: a plan has either steps or faults, because faults need a clock; remove one of them"
+    if plan.costs is not None:
+        yield "costs: a plan with steps has no clock; remove the costs"
+    if plan.cluster.reads == "lease":
+        yield 'cluster.reads: leases rely on clocks, and a plan with steps has none; use "log" or "index"'
+    if plan.cluster.deployment != "collapsed" and any(step.do == "members" for step in plan.steps):
+        yield f'steps: only a collapsed cluster can change its members, and this one is "{plan.cluster.deployment}"'
+    if not plan.client_links_faulty and any(step.do == "repeat" and CLIENTS in step.peers for step in plan.steps):
+        yield "steps: a step repeats messages of the clients; set client_links_faulty to true"
+    yield from step_problems(plan.steps, [name for name, _ in members])
 
 
 def _without_aliases(fault: Fault, members: Members) -> Fault:

@@ -39,6 +39,8 @@ class BackendEntry(msgspec.Struct, frozen=True):
     """``module:function`` that takes two run directories and reports where the runs diverge."""
     why_not_here: Callable[[], str] = lambda: ""
     """Asks the machine probe why the backend cannot run here; "" if the probe knows no reason."""
+    plays_steps: bool = False
+    """Whether it runs plans with ``steps``, which have no clock."""
 
     @property
     def world(self) -> str:

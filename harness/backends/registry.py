@@ -64,7 +64,8 @@ BACKENDS = {
 
 def backends_for(plan: Plan) -> list[BackendEntry]:
     """The backends that can run this plan's system, the default first."""
-    return [entry for entry in BACKENDS.values() if plan.cluster.deployment in entry.deployments]
+    fitting = [entry for entry in BACKENDS.values() if plan.cluster.deployment in entry.deployments]
+    return [entry for entry in fitting if entry.plays_steps] if plan.steps else fitting
 
 
 def find_backend(plan: Plan, name: str | None = None) -> BackendEntry:
@@ -75,6 +76,8 @@ def find_backend(plan: Plan, name: str | None = None) -> BackendEntry:
             return entry
     choices = " or ".join(entry.name for entry in fitting)
     for entry in BACKENDS.values():
+        if name in (entry.name, entry.world) and plan.steps:
+            raise UserError(f"backend {name} cannot run a plan with steps, which has no clock; use {choices}")
         if name in (entry.name, entry.world):
             raise UserError(f"backend {name} runs {entry.about}, and cannot run this system; use {choices}")
     raise UserError(f"unknown backend {name!r}{did_you_mean(str(name), BACKENDS)}; this system runs on {choices}")

@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 
 from nemesis.plan import CLOCK_DRIFT, Plan, changes_members, members, playing
+from nemesis.steps import DISK_LOSSES
 from paxos_impl.agent import Config
 from paxos_impl.client import ClientConfig
 from paxos_impl.parts import CORRECT, Parts
@@ -65,7 +66,9 @@ def make_config(plan: Plan, agent: int, *, founded: bool = False) -> Config:
 
 
 def may_forget(plan: Plan) -> bool:
-    """Whether a fault of the plan can make an agent forget its promises and votes."""
+    """Whether a fault or step of the plan can make an agent forget its promises and votes."""
+    if any(step.how in DISK_LOSSES for step in plan.steps):
+        return True
     return any(fault.kind == "wipe" or fault.params.get("record") == "newest" for fault in plan.faults)
 
 

@@ -37,6 +37,7 @@ class PluginBackend(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     deterministic: bool = False
     own_loop: EntryPoint | None = None
     old_name: str = ""
+    plays_steps: bool = False
 
 
 class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

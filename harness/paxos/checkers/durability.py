@@ -4,7 +4,7 @@ At the end of a run the power of all agents is cut and they restart. What each o
 installed and applied since then shows which writes survived. An acknowledged write must be covered by the final state
 of a majority of the learners. If a disk was really full, or a majority of the disks was lost, the result is
 inconclusive. The check does not distinguish a lost write from one that is not relearned in time: clients cannot read
-either.
+either. After the steps of a plan without a clock the learners get no time to catch up, so only the log is checked.
 
 Rules
 * durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
@@ -46,7 +46,7 @@ def check(case: Case) -> CheckResult:
         if execution is None:
             sentence = f"{call.name} was acknowledged, but no slot of the agreed log executed it"
             violations.append(about_call("durability/acknowledged-not-chosen", sentence, call))
-        elif execution.slot > safe_slot:
+        elif execution.slot > safe_slot and not case.plan.steps:
             lost.append((call, execution.slot))
     case.look_for_holes()
     states = ", ".join(f"{name} up to slot {position}" for name, position in sorted(positions.items()))
@@ -64,6 +64,8 @@ def check(case: Case) -> CheckResult:
     }
     how = "after the final power cut" if case.final_cut else "at the end (no final power cut was made)"
     summary = f"{len(acknowledged)} acknowledged writes are all present {how}"
+    if case.plan.steps:
+        summary = f"{len(acknowledged)} acknowledged writes are all in the agreed log"
     if trials:
         summary += f"; {len(trials)} trial recoveries from synced data lost nothing"
     coverage = all_of(len(acknowledged), "acknowledged writes")

@@ -45,7 +45,7 @@ from harness.paxos.checkers.crashes import (
 from harness.paxos.checkers.log_growth import uncompacted_logs
 from harness.paxos.checkers.positions import final_positions
 from harness.runs.record.availability import READS
-from harness.runs.record.results import CheckResult, Verdict, Violation
+from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.runs.record.rows import TIMED_OUT, Operation, client_name
 from paxos_impl.client import OUTDATED
 from reports.wording import count
@@ -69,6 +69,9 @@ ABOUT = (
 
 
 def check(case: Case) -> CheckResult:
+    if case.plan.steps:
+        why = "a plan with steps has no clock, and is never healed"
+        return CheckResult(NAME, Verdict.PASS, why, about=ABOUT, coverage=Coverage(0, 0, "clients", why=why))
     healed_ns = case.healed_ns
     if healed_ns is None:
         summary = "the record does not say when the faults were healed"

@@ -41,6 +41,7 @@ class LogicalClient:
     seq: int = 0
     """The seq of the operation in flight, as recorded in the history."""
     ok_count: int = 0
+    began_ns: int = 0
 
 
 @dataclass(eq=False, repr=False)
@@ -156,6 +157,29 @@ class OpenLoop:
             if client.intent is not None:
                 self._complete(client, Finished("info", result=None, node=NO_NODE, error="run ended"), now_ns)
 
+    # -- a host without a clock, which calls these instead of ``start`` and ``on_time``
+
+    @property
+    def idle(self) -> int:
+        return len(self._idle)
+
+    def begin_now(self, now_ns: int, operations: int) -> None:
+        for _ in range(operations):
+            self._begin(self._idle.popleft(), now_ns, now_ns)
+
+    def retry_now(self, now_ns: int) -> None:
+        for client in self._waiting():
+            self._after_step(client, client.session.on_time(now_ns), now_ns)
+
+    def time_out(self, now_ns: int, operations: int) -> None:
+        """Let the oldest operations in flight time out."""
+        for client in self._waiting()[:operations]:
+            self._after_step(client, client.session.on_time(now_ns + self.config.timeout_ns), now_ns)
+
+    def _waiting(self) -> list[LogicalClient]:
+        waiting = [client for client in self.clients if client.intent is not None]
+        return sorted(waiting, key=lambda client: client.began_ns)
+
     # -- internals -----------------------------------------------------------------------------------------------------
 
     def _limit_reached(self) -> bool:
@@ -172,6 +196,7 @@ class OpenLoop:
     def _begin(self, client: LogicalClient, intended_ns: int, now_ns: int) -> None:
         intent = self._final_reads.popleft() if self._final_reads else self.intents.next()
         client.intent = intent
+        client.began_ns = now_ns
         session = client.session
         seq = client.seq = session.invoke(now_ns, intent.f, intent.key, intent.value, intent.expected)
         self.started += 1

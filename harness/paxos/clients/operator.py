@@ -57,6 +57,11 @@ class Operators:
                 operator.on_time(now_ns)
         self._collect()
 
+    def ask_again(self, now_ns: int) -> None:
+        for operator, _ in self.active.values():
+            operator.on_time(now_ns)
+        self._collect()
+
     def _collect(self) -> None:
         for operator, _ in self.active.values():
             self.outbox.extend(operator.outbox)

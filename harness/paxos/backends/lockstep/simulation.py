@@ -239,6 +239,8 @@ class LockstepSimulation:
     """A simulation whose agents are real processes. Their logs are in ``directory``."""
 
     def __init__(self, plan: Plan, directory: Path, **options: Any) -> None:
+        if plan.steps:
+            raise UserError("steps: only the simulator runs them; replay this plan there")
         if plan.costs is not None:
             raise UserError(
                 "costs: only the simulator supports them; replay this plan there, or remove them to use lockstep"

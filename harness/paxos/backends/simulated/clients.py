@@ -101,6 +101,11 @@ class SimulatedOperators:
         self._operators.on_reply(source, reply, self._loop.now_ns)
         self._flush()
 
+    def ask_again(self) -> None:
+        """Repeat the pending requests now, whatever their deadlines."""
+        self._operators.ask_again(self._loop.now_ns)
+        self._flush()
+
     def _flush(self) -> None:
         outbox = self._operators.outbox
         self._operators.outbox = []

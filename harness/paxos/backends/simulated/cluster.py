@@ -92,6 +92,8 @@ class Options(TypedDict, total=False):
 class SimulatedCluster:
     """The agents, with their network and clients. The nemesis sets ``watched`` and ``trigger``."""
 
+    network_class = SimulatedNetwork
+
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         self.plan = plan
         self.loop = EventLoop()
@@ -108,7 +110,7 @@ class SimulatedCluster:
         self._by_address = dict(enumerate(self.processes))
         """Unlike the list, this has no entry for a negative address, to which a planted bug may send."""
         if plan.costs is None:
-            self.network = SimulatedNetwork(plan, self.loop, self._deliver)
+            self.network = self.network_class(plan, self.loop, self._deliver)
         else:
             processors = {process.id: Processor(plan.costs, process) for process in self.processes}
             for process in self.processes:

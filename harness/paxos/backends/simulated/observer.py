@@ -27,6 +27,8 @@ UNRECORDED = frozenset({"sync_begun", "sync_ended", "power_lost", "disk_damaged"
 """Event kinds that real processes do not record, in addition to the message events of ``seen_messages.py``."""
 NETWORK = ("network", 0)
 """The key of the network's events in a recorded trace. It has the same form as an agent's key: (name, incarnation)."""
+NEVER_NS = 1 << 56
+"""The timeouts that the oracles are given for a plan with steps. Its time means nothing, so no deadline may pass."""
 
 
 class Recording(msgspec.Struct):
@@ -74,8 +76,8 @@ def _make_oracles(
         window=plan.limits.window if collapsed else 0,
         lag_slots=max(plan.limits.window, plan.limits.keep_slots) if collapsed else 0,
         learners=agents_playing(plan, "learner"),
-        election_timeout_ns=plan.timing.election_timeout_ns,
-        retransmit_ns=plan.timing.retransmit_ns,
+        election_timeout_ns=NEVER_NS if plan.steps else plan.timing.election_timeout_ns,
+        retransmit_ns=NEVER_NS if plan.steps else plan.timing.retransmit_ns,
         blocked_ns=long_sync_ns(plan) if plan.disk.sync_blocks else 0,
         reads=plan.cluster.reads,
         lease_ns=int(plan.timing.election_timeout_ns / (1 + CLOCK_DRIFT)),
@@ -144,6 +146,11 @@ class Observer:
         hidden = UNRECORDED if self.as_recorded else frozenset[str]()
         return {kind: handlers for kind, handlers in self.oracles.handlers.items() if kind not in hidden}
 
+    def listen(self, listeners: Mapping[str, Handler]) -> None:
+        """Before the run begins, add handlers for events that the agents trace."""
+        added = {kind: (*self.all_handlers.get(kind, ()), listener) for kind, listener in listeners.items()}
+        self.all_handlers = {**self.all_handlers, **added}
+
     def handler(self, kind: str) -> Handler:
         """Return a handler that passes this kind of event to the checks and the recording, but not to the digest."""
         check: Handler = self.handlers.get(kind, ignore)
@@ -188,7 +195,9 @@ class Observer:
             self.commands += 1
         self.history.append(operation)
 
-    def record_message(self, source: int, target: int, message: AnyMessage, arrivals: Sequence[int]) -> None:
+    def record_message(
+        self, source: int, target: int, message: AnyMessage, arrivals: Sequence[int], sent_ns: int | None = None
+    ) -> None:
         """Record one row per delivered copy of a message, or one row if it is lost.
 
         Client messages are only in the history.
@@ -196,17 +205,18 @@ class Observer:
         if self.recording is None or max(source, target) >= FIRST_CLIENT_ADDRESS:
             return
         rows = self.recording.events.setdefault(NETWORK, [])
-        now_ns = self._loop.now_ns
+        if sent_ns is None:
+            sent_ns = self._loop.now_ns
         extra = {
             "name": type(message).__name__,
             "source": self._names[source],
             "target": self._names[target],
-            "sent_ns": now_ns,
+            "sent_ns": sent_ns,
             "fate": "delivered" if arrivals else "lost",
         }
         ballot = getattr(message, "ballot", None)
         slot = getattr(message, "slot", 0)
-        for at_ns in arrivals or (now_ns + self._plan.network.latency_ns,):
+        for at_ns in arrivals or (sent_ns + self._plan.network.latency_ns,):
             rows.append(AgentEvent(at_ns, "message", None if ballot == NO_BALLOT else ballot, slot, None, extra))
 
     def record_end(self, process: SimulatedProcess, error: BaseException) -> None:

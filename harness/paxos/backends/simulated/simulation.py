@@ -4,7 +4,8 @@ Equal plans give identical runs.
 
 A run has these phases: (1) load and faults for ``duration_ns``; (2) the faults are healed and delayed messages arrive;
 (3) load for ``settle_ns``, to check liveness; (4) operations in flight finish; (5) all agents (nodes) lose power, if
-the plan says so; (6) the learners converge.
+the plan says so; (6) the learners converge. A plan with ``steps`` has no clock: its steps replace all
+phases but the fifth (``orders/``).
 """
 
 import contextlib
@@ -18,6 +19,8 @@ from harness.paxos.backends.simulated.cluster import RESTART_NS, Options, Simula
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.backends.simulated.final_reads import compare_learners
 from harness.paxos.backends.simulated.observer import Recording, Stopped
+from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
+from harness.paxos.backends.simulated.orders.player import StepPlayer
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
 from harness.runs.record.results import Violation
@@ -57,7 +60,8 @@ class SimulatedRun(msgspec.Struct):
 class Simulation:
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         self.plan = plan
-        self.cluster = cluster = SimulatedCluster(plan, **options)
+        cluster_class = OrderedCluster if plan.steps else SimulatedCluster
+        self.cluster = cluster = cluster_class(plan, **options)
         self.nemesis = SimulatedNemesis(cluster)
         self.loop = cluster.loop
         self.processes = cluster.processes
@@ -83,6 +87,8 @@ class Simulation:
                 self.endings = compare_learners(self.cluster)
         if self.observer.recording is not None:
             self.observer.recording.clients = self.clients.places
+            if isinstance(self.cluster, OrderedCluster):
+                self.cluster.record_held_messages()
         return self._result()
 
     def _has_passed_all_checks(self) -> bool:
@@ -114,6 +120,22 @@ class Simulation:
         )
 
     def _run(self) -> None:
+        if isinstance(self.cluster, OrderedCluster):
+            self._play_steps(StepPlayer(self.cluster, self.nemesis))
+        else:
+            self._run_phases()
+        self._stop()
+        if self.observer.checks:
+            self._check_end()
+
+    def _play_steps(self, player: StepPlayer) -> None:
+        player.play()
+        self.clients.give_up(self.loop.now_ns)
+        if self.plan.final_power_cut:
+            self.situations = self.observer.oracles.situations.all_reached()
+            player.cut_all_power()
+
+    def _run_phases(self) -> None:
         self._run_load_with_faults()
         self._heal_and_drain_network()
         self._run_load_after_heal()
@@ -129,9 +151,6 @@ class Simulation:
         self._await_convergence(furthest, self.loop.now_ns + self.plan.settle_ns)
         self._await_catch_up()
         self._check_convergence()
-        self._stop()
-        if self.observer.checks:
-            self._check_end()
 
     def _run_load_with_faults(self) -> None:
         for process in self.processes:

@@ -1,0 +1,105 @@
+"""The steps of a plan without a clock. Only the simulator of the built-in Paxos runs them.
+
+In such a run nothing happens by itself: no timer fires, no message arrives and no client asks. Each step does one thing
+to one node, and then lets a group of nodes exchange messages. A step refers to no other step, so any can be deleted.
+
+A field's docstring is its description in docs/reference/plan-format.md.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Literal
+
+import msgspec
+
+from nemesis.suggest import unknown_name
+
+Action = Literal["elect", "request", "retry", "give-up", "tick", "late", "repeat", "crash", "disk-error", "members"]
+
+LEADER = "leader"
+"""In place of a node's name: the node that won the latest election."""
+CLIENTS = "clients"
+"""Among a step's peers: the clients and the operator."""
+POWER_CUTS = ("lost", "torn", "garbled", "scattered")
+DISK_LOSSES = ("wipe", "corrupt-newest")
+"""After these crashes a node may have forgotten what it promised."""
+DISK_DAMAGES = ("corrupt", *DISK_LOSSES)
+MANNERS: dict[str, tuple[str, ...]] = {
+    "crash": ("kill", *POWER_CUTS, *DISK_DAMAGES),
+    "disk-error": ("sync_error", "disk_full"),
+}
+"""The values of ``Step.how``, for the actions that need one."""
+MAX_STEPS = 10_000
+MAX_COUNT = 1000
+
+
+class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """One step of a plan without a clock. A message that the step does not deliver is held back."""
+
+    do: Action
+    """What happens to ``node``.
+
+    ``elect``: it times out and campaigns; if it is refused, its peers try. ``request``: clients send it ``count`` new
+    operations. ``retry``: the waiting clients resend theirs to it. ``give-up``: they time out. ``tick``: ``count``
+    heartbeat intervals pass for it and its peers. ``late``: up to ``count`` held messages from its peers reach it.
+    ``repeat``: the same, with messages that it has received before. ``crash``: it crashes and restarts.
+    ``disk-error``: its disk fails in the next step in which it writes. ``members``: an operator asks it for a change.
+    """
+    node: str = LEADER
+    """The name of a node, or ``leader`` for the winner of the latest election."""
+    peers: tuple[str, ...] = ()
+    """The nodes that exchange messages with it and with each other. With ``clients``, replies reach the clients."""
+    rounds: int = 0
+    """How long they do so. Each round delivers the messages that the round before has caused."""
+    count: int = 1
+    """The number of operations, heartbeat intervals or messages."""
+    how: str = ""
+    """For ``crash``: ``kill``; a power cut (``lost``, ``torn``, ``garbled``, ``scattered``); or a kill that also damages
+    the disk (``corrupt``, ``corrupt-newest``, ``wipe``). For ``disk-error``: ``sync_error`` or ``disk_full``."""
+    add: str = ""
+    """For ``members``: the node to add."""
+    remove: str = ""
+    """For ``members``: the node to remove."""
+    unsynced: tuple[str, ...] = ()
+    """The nodes whose syncs do not end during this step."""
+    held: float = 0.0
+    """The share of the group's messages that are held back too."""
+    seed: int = 0
+    """Seeds the step's random choices: which messages, in which order, and what a power cut leaves."""
+
+
+def step_problems(steps: Sequence[Step], names: Sequence[str]) -> Iterator[str]:
+    """The mistakes in the steps of a cluster whose nodes have these names."""
+    if len(steps) > MAX_STEPS:
+        yield f"steps: {len(steps):,} are more than the limit of {MAX_STEPS:,}; split the plan"
+        return
+    nodes = frozenset(names)
+    for index, step in enumerate(steps):
+        for field, problem in _problems(step, nodes):
+            yield f"steps[{index}].{field}: {problem}"
+
+
+def _problems(step: Step, nodes: frozenset[str]) -> Iterator[tuple[str, str]]:
+    """(field, what is wrong with it)"""
+    named = (
+        ("node", (step.node,), LEADER),
+        ("peers", step.peers, CLIENTS),
+        ("unsynced", step.unsynced, None),
+        ("add", (step.add,), ""),
+        ("remove", (step.remove,), ""),
+    )
+    for field, names, also_allowed in named:
+        for name in names:
+            if name not in nodes and name != also_allowed:
+                yield field, unknown_name("node", name, sorted(nodes))
+    if not 0 <= step.rounds <= MAX_COUNT:
+        yield "rounds", f"must be between 0 and {MAX_COUNT}, not {step.rounds}"
+    if not 1 <= step.count <= MAX_COUNT:
+        yield "count", f"must be between 1 and {MAX_COUNT}, not {step.count}"
+    if not 0 <= step.held <= 1:
+        yield "held", f"must be between 0 and 1, not {step.held}"
+    if step.do in MANNERS and step.how not in MANNERS[step.do]:
+        yield "how", unknown_name("value", step.how, MANNERS[step.do])
+    if step.how and step.do not in MANNERS:
+        yield "how", f"only for {' and '.join(MANNERS)}, not for {step.do}"
+    if (step.do == "members") != bool(step.add or step.remove):
+        yield "do", "members needs add, remove or both, and no other step has them"
