@@ -190,7 +190,7 @@ def _storm(plan: Plan) -> Iterator[str]:
 def _steps(plan: Plan, members: Members) -> Iterator[str]:
     if not plan.steps:
         return
-    if not plan.built_in:
+    if not plugin_for(plan).has_simulator:
         yield "steps: only the built-in Paxos can be run step by step; give this system faults instead"
         return
     if plan.faults:

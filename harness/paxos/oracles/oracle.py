@@ -11,6 +11,7 @@ They are separate arguments, so that the simulator's hottest path creates no obj
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 from typing import Any, Protocol
 
 from harness.checkers.agreed_log import brief
@@ -87,7 +88,13 @@ class BaseOracle:
 
 def handlers_of(oracle: object, **shared: Handler) -> dict[str, Handler]:
     """Each method ``on_KIND`` handles that kind of event. ``shared`` adds kinds whose method has another name."""
-    return {name.removeprefix("on_"): getattr(oracle, name) for name in dir(oracle) if name.startswith("on_")} | shared
+    return {kind: getattr(oracle, name) for kind, name in _handler_names(type(oracle))} | shared
+
+
+@cache
+def _handler_names(oracle_class: type) -> tuple[tuple[str, str], ...]:
+    """(kind of event, name of its method). Searching for them anew would take a tenth of a short run."""
+    return tuple((name.removeprefix("on_"), name) for name in dir(oracle_class) if name.startswith("on_"))
 
 
 def show(ballot: Ballot | None) -> str:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from nemesis.draws import Draw, below, between, choice, sample, stream, weighted
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Limits, Plan, Workload, members, playing
 from nemesis.steps import CLIENTS, LEADER, POWER_CUTS, Action, Step
-from nemesis.strategies.frame import Frame
+from nemesis.strategies.frame import Frame, cluster_of
 
 NAME = "message-orders"
 ENOUGH_ROUNDS = 12
@@ -42,6 +42,8 @@ def generate(seed: int, frame: Frame) -> Plan:
         limits=frame.limits or _limits(draw),
         workload=frame.workload or Workload(clients=choice(draw, (2, 3, 4)), keys=1, mix=dict(choice(draw, _MIXES))),
         client_links_faulty=draw() < 0.5,
+        duration_ns=frame.duration_ns or frame.base.duration_ns,
+        settle_ns=frame.settle_ns or frame.base.settle_ns,
         faults=(),
     )
     plan = frame.with_timing(plan, heartbeat_ns=40 * MILLISECOND, operation_timeout_ns=3600 * SECOND)
@@ -52,6 +54,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _cluster(draw: Draw, frame: Frame) -> Cluster:
     deployment = frame.deployment or choice(draw, ("collapsed", "collapsed", "collapsed", "classic"))
     nodes = frame.nodes or choice(draw, (3, 3, 3, 3, 4, 5, 5))
+    if deployment == "classic" and frame.nodes:
+        return cluster_of(deployment, nodes)
     if deployment == "classic":
         return Cluster("classic", proposers=choice(draw, (2, 2, 3)), acceptors=nodes, learners=choice(draw, (1, 2)))
     return Cluster(nodes=nodes, spares=int(draw() < 0.1), reads=choice(draw, ("log", "log", "index")))
