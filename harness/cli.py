@@ -60,6 +60,7 @@ GROUPS = {
     },
     "Other kinds of test": {
         "maelstrom": "Test a program that speaks the Maelstrom protocol, with Maelstrom's flags.",
+        "profile": "Measure the service that clients get while a fault lasts.",
         "gate": "Fail if a change breaks a rule, or is slower or more expensive.",
     },
     "Develop the harness and its built-in Paxos": {

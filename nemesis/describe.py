@@ -23,6 +23,7 @@ _TARGETS = {
     "all": "all nodes",
     "leader": "the leader",
     "leaders": "all leaders",
+    "follower": "a follower",
     "others": "all others",
     "it": "the node that fired the trigger",
 }

@@ -88,7 +88,7 @@ def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
     """
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
-    left_out = {"leaders"} if it else {"leaders", "it"}
+    left_out = {"leaders", "follower"} if it else {"leaders", "follower", "it"}
     choices = [target for target in TARGETS if ":" not in target and target not in left_out]
     choices += [f"agent:{name}" for name in names]
     choices += [f"role:{role}" for role in roles]

@@ -32,6 +32,7 @@ _OMITTED_IF_UNUSED = (
     "leader_from_logs",
     "workload.extras",
     "steps",
+    "exact_slowdowns",
 )
 _UNUSED_VALUES = {"cluster.reads": "log", "workload.generation": 1}
 """Any other field is unused while it is empty."""

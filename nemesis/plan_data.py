@@ -401,6 +401,12 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     steps: tuple[Step, ...] = ()
     """Simulator: run these steps instead of a load and ``faults``, without a clock. Only safety is checked."""
+    exact_slowdowns: bool = False
+    """Simulator: slow down nodes as the other backends do.
+
+    `stutter` then pauses the node in each period, and `slow_sync` delays each of the calls that a node makes in a row.
+    Otherwise `stutter` makes each message cost time, and such calls share one delay.
+    """
 
     @property
     def built_in(self) -> bool:

@@ -41,7 +41,7 @@ def plays(agent: AgentView, role: str) -> bool:
 
 def depends_on_leader(target: str, it: int | None) -> bool:
     kind = target.partition(":")[0]
-    return kind in ("leader", "leaders") or (kind == "others" and it is None)
+    return kind in ("leader", "leaders", "follower") or (kind == "others" and it is None)
 
 
 def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it: int | None, draw: Draw) -> list[int]:
@@ -63,6 +63,13 @@ def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it:
         return [view.id for view in views if view.leads] or _one_leader(views, leader, draw)
     if target == "leader":
         return _one_leader(views, leader, draw)
+    if target == "follower":
+        return _some([view for view in electorate if view.id != leader and not view.leads], 1, draw)
+    return _with_argument(target, views, leader=leader, it=it, draw=draw)
+
+
+def _with_argument(target: str, views: list[AgentView], *, leader: int | None, it: int | None, draw: Draw) -> list[int]:
+    """The targets that name nodes or roles, or depend on the trigger."""
     kind, _, name = target.partition(":")
     if kind == "others":
         spared = it if it is not None else leader

@@ -1,7 +1,7 @@
 """Turn a system and its options into the tasks to run. A task stands for one run's plan.
 
 Throughout, ``given`` holds the options that the user gave, as ``options.normalized`` returns them. ``named`` is the
-system that the user named, or "" for the built-in Paxos. ``black_box_tasks`` and ``check_black_box_options`` are called
+system that the user named, or "" for the built-in Paxos. The functions with ``black_box`` in their names are called
 through ``plugins/black_box.toml``.
 """
 
@@ -22,11 +22,11 @@ from harness.campaigns.workers.time_limit import loading
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
-from harness.runs.system_plan import PlanOptions, plan_for, system_used
+from harness.runs.system_plan import LOAD_GENERATION, PlanOptions, plan_for, system_used
 from harness.systems.find import DEFAULT_SYSTEM
 from harness.systems.pickling import stored
-from harness.systems.resolve import named_system
-from harness.systems.system import System
+from harness.systems.resolve import named_system, system_of
+from harness.systems.system import System, offers
 from nemesis.plan import Plan, SystemUsed
 
 SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"
@@ -71,6 +71,27 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
         return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=not virtual)
 
     return task
+
+
+def steady_plan(system: SystemLike, given: dict[str, Any]) -> Plan:
+    """Return a plan without faults in which nothing varies with the seed, for measurements."""
+    named = _system_spec(system)
+    plan: Plan = plugin_named(named).steady_plan(named, given)
+    return plan
+
+
+def steady_black_box_plan(named: str | SystemUsed, given: dict[str, Any]) -> Plan:
+    """A register gets only writes, unless the options say otherwise: reads can hide an outage."""
+    refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos; remove it, or remove --system")
+    options = _plan_options(named, given)
+    with loading("the system file"):
+        plan = complete_plan(b"{}", "the plan", options)
+        is_register = not named_system(plan).workload and {"read", "write"} <= set(offers(system_of(plan)))
+    load = replace(plan.workload, generation=LOAD_GENERATION)
+    if is_register:
+        load = replace(load, mix={"write": 1.0})
+    virtual = replace(plan.virtual, lazy_leader=True, lazy_threads=True, typical_speeds=True)
+    return replace(plan, workload=load, virtual=virtual)
 
 
 def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) -> Plan:

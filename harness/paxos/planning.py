@@ -74,6 +74,14 @@ def real_time_tasks(given: Given) -> TaskMaker:
     return task
 
 
+def steady_plan(named: object, given: Given) -> Plan:
+    """The plan of ``torture run`` without its faults. In the simulator, its nodes block and slow down as processes do."""
+    if "workload" not in given:
+        given = {"mix": "write=1"} | given
+    plan = tasks(named, given | {"kinds": ()}, None, simulated=False)(0).make_plan()
+    return replace(plan, strategy="", disk=replace(plan.disk, sync_blocks=True), exact_slowdowns=True)
+
+
 def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[str, ...] | None) -> Plan:
     base = frame.base
     first = int(time.time()) % 1_000_000 if seed is None else seed

@@ -71,6 +71,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(named, given, backend, simulated) -> TaskMaker``. ``simulated`` is set for ``torture simulate``."""
     with_options: EntryPoint
     """``(plan, given, note) -> Plan``: applies options to a user's plan. Raises UserError for those that do not fit."""
+    steady_plan: EntryPoint
+    """``(named, given) -> Plan``: the system as it is deployed, without faults and without variation by the seed."""
     warnings: EntryPoint | None = None
     """``(plan) -> Iterable[str]``: likely mistakes in the system's definition."""
     tolerates: EntryPoint | None = None

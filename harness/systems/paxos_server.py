@@ -13,6 +13,7 @@ from paxos_impl import Admin, KeyValueStore, NotExecuted, StateMachine, connect,
 
 PORT = 7000
 TIMEOUT_S = 1.5
+EARLIER_S = 0.5
 """The client gives up before the harness does, so that it can report a command that was certainly not executed."""
 ACTION_TIMEOUT_S = 5.0
 
@@ -55,7 +56,8 @@ class PaxosServer(System):
         return command
 
     def connect(self, node: Node, cluster: Cluster) -> "Client":
-        return Client(node, cluster)
+        planned_s = self._planned_load.operation_timeout_s or self.operation_timeout_s
+        return Client(node, cluster, timeout_s=max(TIMEOUT_S, planned_s - EARLIER_S))
 
     def replace(self, node: Node, cluster: Cluster) -> None:
         """The leader readmits a node that was started with ``--rejoin``, so an operator does nothing else."""
@@ -88,9 +90,11 @@ def _admin(cluster: Cluster, timeout_s: float = ACTION_TIMEOUT_S) -> Admin:
 class MachineClient:
     """Has a method for each of ``operations``, which sends it as a command."""
 
-    def __init__(self, node: Node, cluster: Cluster, operations: Iterable[str] = ()) -> None:
+    def __init__(
+        self, node: Node, cluster: Cluster, operations: Iterable[str] = (), timeout_s: float = TIMEOUT_S
+    ) -> None:
         nodes = [node, *(other for other in cluster.nodes if other != node)]  # an isolated node gets requests too
-        self._client = connect([f"{one.address}:{PORT}" for one in nodes], timeout_s=TIMEOUT_S)
+        self._client = connect([f"{one.address}:{PORT}" for one in nodes], timeout_s=timeout_s)
         for operation in operations:
             setattr(self, operation, partial(self._call, operation))
 

@@ -22,6 +22,8 @@ class PlannedLoad(NamedTuple):
     """As NAME@OPTIONS."""
     generation: int = 1
     extras: tuple[str, ...] = ()
+    operation_timeout_s: float | None = None
+    """When the harness gives up on an operation; None before there is a plan."""
 
     @property
     def has_operator(self) -> bool:

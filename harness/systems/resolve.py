@@ -42,7 +42,8 @@ def system_of(plan: Plan) -> System:
     """The system of a black-box plan. Raises SystemMistake."""
     used = system_used(plan)
     system = load(used)
-    set_planned_load(system, PlannedLoad(used.workload, plan.workload.generation, plan.workload.extras))
+    timeout_s = plan.timing.operation_timeout_ns / 1e9
+    set_planned_load(system, PlannedLoad(used.workload, plan.workload.generation, plan.workload.extras, timeout_s))
     return system
 
 

@@ -44,6 +44,7 @@ TARGETS: dict[str, str] = {
     "all": "all nodes",
     "leader": "the leader at the start of the fault (if none is known, a random node, and the run says so)",
     "leaders": "all leaders, in a system that has several",
+    "follower": "one random voter other than the leader",
     "others": "all nodes except the leader (with a trigger: except the node that fired it)",
     "others:NAME": "the same, without these nodes: others:n2,n3",
     "it": "the node that fired the trigger",
@@ -51,7 +52,9 @@ TARGETS: dict[str, str] = {
     "agent:NAME": "that node, or several: agent:r0,r2",
 }
 
-TARGET_CLASSES = ("one", "minority", "majority", "all", "leader", "leaders", "others", "it", "role", "agent", "cluster")
+TARGET_CLASSES = (
+    "one", "minority", "majority", "all", "leader", "leaders", "follower", "others", "it", "role", "agent", "cluster",
+)  # fmt: skip
 """Results of ``target_class``: the targets without names, and ``cluster`` for partitions of the whole cluster."""
 
 

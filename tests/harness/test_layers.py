@@ -24,7 +24,7 @@ LAYERS = (
     {"harness.commands"},
     {"harness.devtools"},
     {"harness.paxos"},
-    {"harness.regression.bisecting"},
+    {"harness.regression.bisecting", "harness.profiling"},
     {"harness.api"},
     {"harness.regression", "harness.failures.bundles"},
     {"harness.campaigns"},

@@ -30,7 +30,7 @@ def check(case: Case) -> CheckResult | None:
     has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
     if not has_faults or len(case.roster.names) < 2:
         return None
-    changes = _changes(case, leaders or _logged_leaders(case))
+    changes = _changes(case, leaders or logged_leaders(case))
     if not leaders and not changes:
         return _without_leader(case)
     measured_ns = (_failover_ns(case, old, new) for old, new in changes)
@@ -53,7 +53,7 @@ def _election_events(case: Case) -> dict[str, str]:
     return winner_events(declared(case).log_events)
 
 
-def _logged_leaders(case: Case) -> list[FaultEvent]:
+def logged_leaders(case: Case) -> list[FaultEvent]:
     """A note like those of ``leader()`` for each line with which a node announces that it leads."""
     lines = [line for pattern in _election_events(case).values() for line, _ in case.logs.search(pattern)]
     rows = [FaultEvent(case.started_ns + line.time_ns, "note", UNPLANNED, "leader", (line.node,), {}) for line in lines]
@@ -86,7 +86,7 @@ def _without_leader(case: Case) -> CheckResult:
     elif expects_none:
         summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
     elif events := _election_events(case):
-        nodes = sorted({node for row in _logged_leaders(case) for node in row.targets})
+        nodes = sorted({node for row in logged_leaders(case) for node in row.targets})
         who = f"only {nodes[0]}" if len(nodes) == 1 else "no new node"
         summary = (
             f"no failover was seen during the faults: {who} logged the event {' or '.join(events)}; to wait for a new "

@@ -36,11 +36,23 @@ class Unstarted:
         return [FaultEvent(now_ns, "note", UNPLANNED, NOTE, (), self.evidence())] if self.bursts else []
 
 
+def unstarted_times_ns(rows: Iterable[FaultEvent]) -> list[int]:
+    """When each was due, on the record's clock. The record has only bursts, so they are spread evenly over those."""
+    times_ns: list[int] = []
+    for first_ns, last_ns, count in _bursts(rows):
+        step_ns = (last_ns - first_ns) // max(1, count - 1)
+        times_ns += (first_ns + index * step_ns for index in range(count))
+    return times_ns
+
+
+def _bursts(rows: Iterable[FaultEvent]) -> list[tuple[int, int, int]]:
+    return [burst for row in rows if row.kind == NOTE for burst in row.evidence["bursts"]]
+
+
 def count_unstarted(rows: Iterable[FaultEvent], until_ns: int | None) -> int:
     """How many were due by ``until_ns``, on the record's clock. A burst that spans that time counts in proportion."""
     total = 0
-    bursts = (burst for row in rows if row.kind == NOTE for burst in row.evidence["bursts"])
-    for first_ns, last_ns, count in bursts:
+    for first_ns, last_ns, count in _bursts(rows):
         if until_ns is None or last_ns <= until_ns:
             total += count
         elif first_ns <= until_ns:

@@ -348,11 +348,13 @@ class SimulatedCluster:
 
     def _begin_sync(self, process: SimulatedProcess, node: Node) -> None:
         """Start a sync and schedule its end. The agent is blocked meanwhile if the plan says so."""
+        earlier_calls = process.disk.sync_calls
         node.begin_sync()
         disk = self.plan.disk
         latency_ns = disk.sync_ns + floor(process.disk_draw() * disk.jitter_ns)
         if process.sync_extras_ns:
-            latency_ns += sum(process.sync_extras_ns.values())
+            delays = process.disk.sync_calls - earlier_calls if self.plan.exact_slowdowns else 1
+            latency_ns += delays * sum(process.sync_extras_ns.values())
         process.blocked = disk.sync_blocks
         now_ns = self.loop.now_ns
         if process.processor is not None:

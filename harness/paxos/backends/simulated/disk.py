@@ -68,6 +68,8 @@ class SimulatedDisk:
         self.on_append: Callable[[], None] | None = None
         """Called after bytes were appended, before anything else happens, so that a trigger can fire there."""
         self.appended_bytes = 0
+        self.sync_calls = 0
+        """The number of syncs of a file or of the directory."""
         self.name_syncs = 0
         """The number of syncs that made a directory change durable.
 
@@ -130,10 +132,12 @@ class SimulatedDisk:
         self._directory_changes.append((name, "", self.files.pop(name)))
 
     def sync(self, name: str) -> None:
+        self.sync_calls += 1
         file = self.files[name]
         self._syncing.append((file, len(file.data)))
 
     def sync_directory(self) -> None:
+        self.sync_calls += 1
         self._syncing_changes = len(self._directory_changes)
 
     # -- called by the simulator ---------------------------------------------------------------------------------------

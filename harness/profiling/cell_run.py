@@ -1,0 +1,99 @@
+"""Run the plan of one cell in a worker, and read from its record what the clients got."""
+
+import shutil
+from pathlib import Path
+from typing import NamedTuple
+
+from harness.checkers.blackbox.failovers import logged_leaders
+from harness.checkers.case import Case
+from harness.checkers.recorded import evidence
+from harness.checkers.recorded.fault_results import facts_of
+from harness.plugins.registry import plugin_for
+from harness.profiling.plans import WARM_UP_NS
+from harness.profiling.service import Due
+from harness.runs.execute import execute
+from harness.runs.record.profile import Outcome
+from harness.runs.record.results import Results, Verdict
+from harness.runs.record.rows import RecordedRun
+from harness.runs.record.service_level import attempts_in
+from harness.runs.record.unstarted import unstarted_times_ns
+from nemesis.plan import Plan
+
+
+class Job(NamedTuple):
+    plan: Plan
+    backend: str
+    directory: Path
+    """Where to record the run."""
+
+
+class Observed(NamedTuple):
+    """Times count from the start of the fault."""
+
+    outcome: Outcome
+    why: str = ""
+    operations: tuple[Due, ...] = ()
+    elections_ns: tuple[int, ...] = ()
+    """Includes the elections before the fault, so it is empty only if the leader is not known."""
+
+
+def run_cell(job: Job) -> Observed:
+    shutil.rmtree(job.directory, ignore_errors=True)
+    job.directory.mkdir(parents=True)
+    results = execute(
+        job.plan, job.directory.parent, backend=job.backend, directory=job.directory, report=False
+    ).results
+    if results.interrupted:
+        raise KeyboardInterrupt
+    outcome, why = outcome_of(results)
+    if outcome != "measured":
+        return Observed(outcome, why)
+    case = Case(RecordedRun(job.directory), job.plan)
+    begins_ns = [fault.begin_ns for fault in results.faults if fault.begin_ns is not None]
+    ends_ns = [fault.end_ns for fault in results.faults if fault.end_ns is not None]
+    zero_ns = results.started_ns + min(begins_ns, default=WARM_UP_NS)
+    healed_ns = results.started_ns + min(ends_ns, default=job.plan.duration_ns)
+    elections_ns = tuple(time_ns - zero_ns for time_ns in _elections_ns(case))
+    return Observed(outcome, why, _due_operations(case, zero_ns, healed_ns), elections_ns)
+
+
+def outcome_of(results: Results) -> tuple[Outcome, str]:
+    """Whether the run's figures count, or else why not.
+
+    The check ``evidence`` is also inconclusive if nothing succeeded during the fault. Here that is a result.
+    """
+    if results.verdict is Verdict.FAIL:
+        return "failed", results.sentence
+    if results.verdict is Verdict.ERROR:
+        return "error", results.sentence
+    undecided = {
+        one.name: one.summary for one in results.checks if one.verdict is not Verdict.PASS and not one.not_tested
+    }
+    about_faults = undecided.pop(evidence.NAME, None)
+    if results.verdict is Verdict.INCONCLUSIVE and about_faults is None:
+        return "inconclusive", results.sentence
+    for fault in results.faults:
+        facts = facts_of(fault)
+        if not fault.landed or facts.missed or facts.weakened:
+            return "no effect", about_faults or f"{fault.kind} did not take effect"
+    for name, summary in undecided.items():
+        return "inconclusive", f"{name}: {summary}"
+    if results.healed_ns is None:
+        return "inconclusive", results.sentence
+    return "measured", ""
+
+
+def _due_operations(case: Case, zero_ns: int, healed_ns: int) -> tuple[Due, ...]:
+    operations = [Due(time_ns - zero_ns, None) for time_ns in unstarted_times_ns(case.faults)]
+    for due_ns, ended_ns, ok, _ in attempts_in(case.operations, zero_ns, healed_ns):
+        is_served = ok and ended_ns < healed_ns - zero_ns
+        operations.append(Due(due_ns, ended_ns if is_served else None))
+    return tuple(operations)
+
+
+def _elections_ns(case: Case) -> list[int]:
+    """From the best source: the protocol's trace, the nodes' logs, or the polls of ``leader()``, which may miss some."""
+    if plugin_for(case.plan).traces_protocol:
+        traces = case.run.agent_events("trace").values()
+        return [event.time_ns for trace in traces for event in trace if event.kind == "leader"]
+    return [row.time_ns for row in logged_leaders(case) or case.notes("leader") if row.targets]

@@ -1,0 +1,51 @@
+"""Turn the systems and options of the command into the subjects of a profile."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.api.options import normalized
+from harness.api.planning import steady_plan
+from harness.errors import UserError
+from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
+from harness.plugins.registry import plugin_for
+from harness.profiling.profiler import Subject, system_text
+from harness.systems.find import parse_settings
+from harness.systems.resolve import system_of
+from nemesis.plan import Plan
+
+
+def make_subjects(
+    systems: Sequence[str], backend: str | None, timeout_ns: int | None, options: dict[str, Any]
+) -> list[Subject]:
+    """``options`` are those of ``harness.run``. Raises UserError."""
+    given = normalized(options)
+    subjects = []
+    for system, own in zip(systems, _options_of_each(systems, given), strict=True):
+        plan = steady_plan(system, own)
+        if timeout_ns is not None:
+            plan = replace(plan, timing=replace(plan.timing, operation_timeout_ns=timeout_ns))
+        chosen = deterministic_backend(plan) if backend is None else named_backend(plan, backend)
+        subjects.append(Subject(system_text(plan), plan, chosen))
+    return subjects
+
+
+def _options_of_each(systems: Sequence[str], given: dict[str, Any]) -> list[dict[str, Any]]:
+    """Of several systems, each gets those of the settings that it has."""
+    if len(systems) < 2 or "settings" not in given:
+        return [given] * len(systems)
+    settings = parse_settings(given["settings"])
+    common = {name: value for name, value in given.items() if name != "settings"}
+    offered = [_setting_names(steady_plan(system, common)) for system in systems]
+    for name in settings.keys() - set().union(*offered):
+        raise UserError(f"--set {name}: none of the systems has this setting; `torture list systems` shows theirs")
+    options = []
+    for names in offered:
+        own = tuple(f"{name}={value}" for name, value in settings.items() if name in names)
+        options.append(common | {"settings": own} if own else common)
+    return options
+
+
+def _setting_names(plan: Plan) -> set[str]:
+    return set(system_of(plan).settings) if plugin_for(plan).has_system_file else set()

@@ -1,0 +1,40 @@
+"""The page of one or more profiles, with its picture."""
+
+import base64
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+from harness.files import write_atomically
+from harness.runs.record.profile import CellRun, Profile
+from harness.runs.record.results import worst
+from reports import profile_text
+from reports.profile_plot import profile_png
+from reports.templating import render, write_page
+
+PICTURE = "profile.png"
+PAGE = "report.html"
+
+
+def write_profile_page(directory: Path, profiles: Sequence[Profile]) -> None:
+    picture = profile_png(profiles)
+    write_atomically(directory / PICTURE, picture)
+
+    def link(profile: Profile, path: str) -> str:
+        """Empty if the file has been moved or deleted since the profile was stored."""
+        target = Path(profile.directory, path)
+        return os.path.relpath(target, directory) if target.is_file() else ""
+
+    def report_link(profile: Profile, run: CellRun) -> str:
+        return link(profile, f"{run.kept}/{PAGE}") if run.kept else ""
+
+    context = {
+        "profiles": profiles,
+        "verdict": str(worst([profile.verdict for profile in profiles])),
+        "text": profile_text,
+        "figures": [profile_text.figures_by_cell(profile) for profile in profiles],
+        "picture": base64.b64encode(picture).decode(),
+        "link": link,
+        "report_link": report_link,
+    }
+    write_page(directory / PAGE, render("profile.html.j2", context, scripts=("report.js",)))

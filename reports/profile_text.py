@@ -1,0 +1,174 @@
+"""The figures and sentences of profiles, for the terminal, the page and the picture."""
+
+import shlex
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from statistics import median_low
+from typing import NamedTuple
+
+from msgspec.structs import asdict
+
+from harness.runs.record.profile import HEALTHY, VERDICTS, Cell, CellRun, Outcome, Profile, Setup
+from reports.wording import count, joined, share, span
+
+COLUMNS = {
+    "served": "the share of the due operations that succeeded, in the second half of the hold time",
+    "prompt": "the share of them that succeeded within twice the healthy median",
+    "median": "the median latency of the served ones, from the scheduled start",
+    "vs healthy": "that latency divided by the one without faults",
+    "outage": "the longest time without a success",
+    "normal after": "from when on 95 % of the operations were prompt",
+    "elections": "how many leaders were elected",
+}
+UNKNOWN = "-"
+_OUTCOME_SENTENCES: dict[Outcome, str] = {
+    "failed": "{} failed a check",
+    "error": "the harness failed in {}",
+    "inconclusive": "{} could not be checked",
+    "no effect": "the fault had no effect in {}",
+}
+
+
+class Figures(NamedTuple):
+    """One cell of one profile. Each figure is the median over the seeds; of two middle values, the worse one."""
+
+    outcome: Outcome
+    """The worst of its runs. Unless that is ``measured``, the cell has no figures."""
+    served_share: float | None = None
+    median_ns: int | None = None
+    slowdown: float | None = None
+    outage_ns: int | None = None
+    normal_after_ns: int | None = None
+    elections: int | None = None
+    prompt_share: float | None = None
+
+
+def figures_by_cell(profile: Profile) -> dict[Cell, Figures]:
+    runs_by_cell: dict[Cell, list[CellRun]] = {}
+    for run in profile.runs:
+        runs_by_cell.setdefault(run.cell, []).append(run)
+    healthy_ns = _figures(runs_by_cell[HEALTHY], None).median_ns if HEALTHY in runs_by_cell else None
+    return {cell: _figures(runs, healthy_ns) for cell, runs in runs_by_cell.items()}
+
+
+def _figures(runs: Sequence[CellRun], healthy_ns: int | None) -> Figures:
+    outcome = max((run.outcome for run in runs), key=list(VERDICTS).index)
+    services = [run.service for run in runs if run.service is not None]
+    if outcome != "measured" or not services:
+        return Figures(outcome)
+    median_ns = _median(service.median_ns for service in services)
+    return Figures(
+        outcome,
+        served_share=median_low(service.served_share for service in services),
+        median_ns=median_ns,
+        slowdown=median_ns / healthy_ns if median_ns is not None and healthy_ns else None,
+        outage_ns=_median(service.outage_ns for service in services),
+        normal_after_ns=_median(service.normal_after_ns for service in services),
+        elections=_median(run.elections for run in runs),
+        prompt_share=median_low(service.prompt / service.due for service in services),
+    )
+
+
+def _median(values: Iterable[int | None]) -> int | None:
+    """None stands for "never", which is the worst value."""
+    ordered = sorted(values, key=lambda value: (value is None, value or 0))
+    return ordered[len(ordered) // 2]
+
+
+def figure_texts(figures: Figures) -> dict[str, str]:
+    """The text in each of ``COLUMNS``, for a measured cell."""
+    return {
+        "served": share(figures.served_share),
+        "prompt": share(figures.prompt_share),
+        "median": UNKNOWN if figures.median_ns is None else span(figures.median_ns),
+        "vs healthy": UNKNOWN if figures.slowdown is None else _factor(figures.slowdown),
+        "outage": _seconds(figures.outage_ns),
+        "normal after": _seconds(figures.normal_after_ns),
+        "elections": UNKNOWN if figures.elections is None else str(figures.elections),
+    }
+
+
+def _factor(value: float) -> str:
+    return f"{value:.1f}x" if value < 10 else f"{value:,.0f}x"
+
+
+def _seconds(ns: int | None) -> str:
+    return "never" if ns is None else f"{ns / 1e9:.2f} s"
+
+
+def all_cells(profiles: Sequence[Profile]) -> list[Cell]:
+    """The cells of all profiles. Those of one fault and place stay together, from the mildest to the strongest."""
+    groups: dict[str, dict[str, list[Cell]]] = {}
+    for cell in dict.fromkeys(run.cell for profile in profiles for run in profile.runs):
+        groups.setdefault(cell.fault, {}).setdefault(cell.on, []).append(cell)
+    return [cell for places in groups.values() for cells in places.values() for cell in sorted(cells, key=severity)]
+
+
+def severity(cell: Cell) -> float:
+    strength = cell.strength or 0
+    return -strength if cell.fault in ("stutter", "throttle") else strength
+
+
+def strength_text(cell: Cell) -> str:
+    if cell.strength is None:
+        return ""
+    if cell.unit == "ns":
+        return f"{cell.strength / 1e9:g} s" if cell.strength >= 1e9 else f"{cell.strength / 1e6:g} ms"
+    if cell.unit == "share":
+        return f"{cell.strength * 100:g} %"
+    return f"{cell.strength:g}/s" if cell.unit == "per_second" else f"{cell.strength:g}x"
+
+
+def fault_text(cell: Cell) -> str:
+    return f"{cell.fault} {strength_text(cell)}".strip()
+
+
+def cell_name(cell: Cell) -> str:
+    return "no fault" if cell == HEALTHY else f"{fault_text(cell)} on {cell.on}"
+
+
+def setup_text(profile: Profile) -> str:
+    setup = profile.setup
+    seeds = len({run.seed for run in profile.runs})
+    return (
+        f"{profile.system}, backend {setup.backend}, {count(setup.nodes, 'node')}, {count(setup.clients, 'client')}, "
+        f"{setup.rate:g} operations/s ({setup.workload}), held for {setup.hold_ns / 1e9:g} s, {count(seeds, 'seed')}; "
+        f"prompt means within {span(profile.prompt_ns)}"
+    )
+
+
+def notes(profiles: Sequence[Profile]) -> list[str]:
+    """What was not measured, and what keeps the profiles from being comparable."""
+    found = [f"{profile.name}: {note}" for profile in profiles for note in profile.notes]
+    for name in Setup.__struct_fields__:
+        values = [asdict(profile.setup)[name] for profile in profiles]
+        if len(set(values)) > 1:
+            texts = (span(value) if name.endswith("_ns") else value for value in values)
+            each = ", ".join(f"{text} for {profile.name}" for text, profile in zip(texts, profiles, strict=True))
+            found.append(f"the profiles differ in their {name.removesuffix('_ns')}: {each}")
+    return found
+
+
+def sentence(profiles: Sequence[Profile]) -> str:
+    outcomes = Counter(run.outcome for profile in profiles for run in profile.runs)
+    planned = sum(profile.planned_runs for profile in profiles)
+    problems = [
+        text.format(count(outcomes[outcome], "run"))
+        for outcome, text in _OUTCOME_SENTENCES.items()
+        if outcomes[outcome]
+    ]
+    if outcomes.total() < planned:
+        problems.append(f"{count(planned - outcomes.total(), 'run')} did not take place")
+    if not problems:
+        return f"Measured {count(planned, 'run')}. Every fault took effect, and no check failed."
+    return f"Measured {outcomes['measured']:,} of {count(planned, 'run')}: {joined(problems)}."
+
+
+def unmeasured(profiles: Sequence[Profile]) -> list[tuple[Profile, CellRun]]:
+    """The runs without figures, the worst first."""
+    runs = [(profile, run) for profile in profiles for run in profile.runs if run.outcome != "measured"]
+    return sorted(runs, key=lambda pair: -list(VERDICTS).index(pair[1].outcome))
+
+
+def rerun_command(profile: Profile, plan: str) -> str:
+    return shlex.join(["torture", "run", "--backend", profile.setup.backend, "--plan", plan])
