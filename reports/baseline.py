@@ -79,7 +79,7 @@ def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
         compare("latency p99", lambda run: _quantile(run, 0.99), _span),
         compare("time available", lambda run: run.availability.share, share),
         compare("time in outages", lambda run: run.availability.outage_ns, _span),
-        compare("of that, with a majority", lambda run: run.service_level.blame_ns(run.availability)[1], _span),
+        compare("of that, avoidable", lambda run: run.service_level.blame_ns(run.availability)[1], _span),
         compare("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), count),
         compare("recovery after a heal, median", lambda run: censored_quantile(run.recovery_times, 0.5), _span),
         compare("never recovered", lambda run: run.recovery_times.count(None), count),

@@ -13,7 +13,14 @@ from reports.model import RunModel
 from reports.wording import shown
 
 MAX_VIOLATIONS = 20
-FIGURES = ("availability", "served_share", "no_majority_outage_ns", "avoidable_outage_ns", "longest_outage_ns")
+FIGURES = (
+    "availability",
+    "served_share",
+    "no_majority_outage_ns",
+    "avoidable_outage_ns",
+    "longest_outage_ns",
+    "host_outage_ns",
+)
 """The metrics that become properties of the suite."""
 
 

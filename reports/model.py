@@ -8,6 +8,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -17,10 +18,13 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
+from harness.checkers.case import Case
+from harness.checkers.recorded.availability import service_level_of
 from harness.runs.record.availability import Availability, window_width_ns
 from harness.runs.record.fault_reach import NodeEvent
 from harness.runs.record.log_lines import LogLine, Logs
 from harness.runs.record.majority import without_majority
+from harness.runs.record.outage_causes import Cause
 from harness.runs.record.periods import Period
 from harness.runs.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
 from harness.runs.record.rows import (
@@ -28,8 +32,9 @@ from harness.runs.record.rows import (
     AgentEvent,
     Command,
     FaultEvent,
+    RecordedRun,
 )
-from harness.runs.record.service_level import ServiceLevel, service_level
+from harness.runs.record.service_level import ServiceLevel, service_level, stored_causes
 from harness.runs.record.unstarted import count_unstarted
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
@@ -183,13 +188,24 @@ class RunModel:
         due_ns = np.minimum(table["intended_ns"], table["invoke_ns"])
         columns = (due_ns, table["end_ns"], table["outcome"] == "ok", table["reads"])
         healed_ns = self.results.healed_ns if self.results else None
-        return service_level(
+        level = service_level(
             list(zip(*(column.tolist() for column in columns), strict=True)),
             self.duration_ns,
             healed_ns,
             unstarted=count_unstarted(self.fault_rows, None if healed_ns is None else self.started_ns + healed_ns),
             without_majority=self._without_majority(),
         )
+        return msgspec.structs.replace(level, causes=self._outage_causes()) if level.all_outages() else level
+
+    def _outage_causes(self) -> dict[Cause, list[Period]]:
+        """They are in results.json, unless an earlier release has written it. Without that file, they are unknown."""
+        if self.results is None or self.typed_plan is None:
+            return {}
+        with suppress(OSError, ValueError, LookupError, msgspec.MsgspecError):  # a damaged file must not stop a report
+            if "outage_causes_ns" in self.results.metrics:
+                return stored_causes(self.results.metrics)
+            return service_level_of(Case(RecordedRun(self.directory), self.typed_plan)).causes
+        return {}
 
     def _without_majority(self) -> list[Period]:
         if self.typed_plan is None:

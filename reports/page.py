@@ -28,6 +28,7 @@ from reports.log_view import LogView, log_view
 from reports.model import RunModel, fault_name, run_time
 from reports.nodes import moments
 from reports.operations import OperationDiagram, operation_diagram
+from reports.outages import outages
 from reports.paxos.agreement import log_grids, slots
 from reports.paxos.leaders import leaders
 from reports.paxos.spacetime import diagram
@@ -110,6 +111,7 @@ def report_html(
         "timeline": bool(data) and not model.operations.empty,
         "outcome_counts": Counter(model.operations["outcome"]),
         "pictures": [(path.stem, _data_uri(path)) for path in pictures if path.name != "spacetime.png"],
+        "outages": try_build("outages", lambda: outages(model)),
         "faults": try_build("faults", lambda: fault_rows(model)) or [],
         "black_box": model.is_black_box,
         "logged": try_build("agreement", lambda: log_grids(model)) or [],
@@ -252,10 +254,14 @@ def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:
     overall = level.overall
     no_majority_ns, avoidable_ns = level.blame_ns(overall)
     kinds = ", ".join(f"{kind} {wording.share(measured.share)}" for kind, measured in level.by_kind.items())
+    totals_ns = level.totals_ns(overall)
+    remark = "a majority could communicate"
+    if totals_ns["host"]:
+        remark += f"; without {wording.span(totals_ns['host'])} of the host's stalls"
     return [
         ("available", wording.share(overall.share), f"of the time; {kinds}" if kinds else "no operations"),
         ("forced outage", wording.span(no_majority_ns), "no majority could communicate"),
-        ("avoidable outage", wording.span(avoidable_ns), "a majority could communicate"),
+        ("avoidable outage", wording.span(avoidable_ns), remark),
     ]
 
 

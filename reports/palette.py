@@ -31,6 +31,17 @@ VERDICT_WORDS = {
     "ERROR": "The harness failed",
     "NONE": "Not checked",
 }
+CAUSE_COLOURS = {
+    "host": "#1f2937",
+    "noticing": "#e08a00",
+    "electing": "#b93c0b",
+    "failover": "#b93c0b",
+    "catching_up": "#3f8f8a",
+    "slow_leader": "#a23b84",
+    "finding_leader": "#56b4e9",
+    "unknown": "#b8bcc2",
+}
+"""A run has either ``electing`` or ``failover``. The time without a majority is hatched."""
 QUANTILE_COLOURS = {0.5: "#0072b2", 0.95: "#e08a00", 0.99: "#a23b84"}
 INK = "#1f2937"
 QUIET = "#6b7280"

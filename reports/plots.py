@@ -28,12 +28,14 @@ from matplotlib.ticker import FuncFormatter, MaxNLocator
 from PIL import Image
 
 from harness.runs.record.availability import Availability
+from harness.runs.record.outage_causes import LABELS, Cause
 from harness.runs.record.periods import Period
 from harness.runs.record.results import FaultResult
 from harness.runs.record.service_level import ServiceLevel
 from reports.lanes import LETTER_SHARE, Bar, Lane, labelled_end_ns, node_lanes, shaded, timeline_lanes
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
 from reports.palette import (
+    CAUSE_COLOURS,
     DEVICE_COLOURS,
     GRID,
     INK,
@@ -53,12 +55,13 @@ DPI = 110
 COLOURS = 256
 WIDTH_INCHES = 11.0
 MAX_RECOVERY_ROWS = 30
+CAUSE_COLUMNS = 4
 _BELOW_WITH_LEGEND = 0.85
 _BAND_ALPHA = 0.14
 _DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
 _OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
 _BAR_LABEL: dict[str, Any] = {"va": "center", "fontsize": 8, "color": INK}
-_AVAILABLE: dict[str, Any] = {"facecolor": OUTCOME_COLOURS["ok"]}
+_SERVING = "#dcebf5"
 _FORCED: dict[str, Any] = {"facecolor": "white", "edgecolor": INK, "hatch": "////"}
 _AVOIDABLE: dict[str, Any] = {"facecolor": OUTCOME_COLOURS["info"]}
 _COMPACT_LEGEND: dict[str, Any] = {"handlelength": 1.3, "columnspacing": 1.4, "handletextpad": 0.5}
@@ -298,11 +301,22 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
     panel.tick_params(axis="y", length=0)
     panel.spines["left"].set_visible(False)
     for row, measured in enumerate(rows.values()):
-        forced, avoidable = level.blame(measured)
-        for periods, style in (([measured.period], _AVAILABLE), (forced, _FORCED), (avoidable, _AVOIDABLE)):
-            panel.broken_barh(_in_seconds(periods), (row + 0.12, 0.76), linewidth=0, **style)
-    handles = [Patch(label="available", **_AVAILABLE), *_outage_handles(level, level.overall)]
-    _legend(panel, handles, f"{share(level.served_share)} of {count(level.due, 'due operation')} served")
+        band = (row + 0.12, 0.76)
+        panel.broken_barh(_in_seconds([measured.period]), band, linewidth=0, facecolor=_SERVING)
+        for cause, periods in level.by_cause(measured.outages).items():
+            panel.broken_barh(_in_seconds(periods), band, linewidth=0, **_cause_style(cause))
+    totals_ns = level.totals_ns(level.overall)
+    handles = [
+        Patch(label=f"{label} ({_ascii_span(totals_ns[cause])})", **_cause_style(cause))
+        for cause, label in LABELS.items()
+        if totals_ns[cause]
+    ]
+    title = f"{share(level.served_share)} of {count(level.due, 'due operation')} served"
+    _legend(panel, handles, title, max_columns=CAUSE_COLUMNS)
+
+
+def _cause_style(cause: Cause) -> dict[str, Any]:
+    return _FORCED if cause == "no_majority" else {"facecolor": CAUSE_COLOURS[cause]}
 
 
 def _outage_handles(level: ServiceLevel, measured: Availability) -> list[Patch]:
@@ -454,7 +468,7 @@ def _band_legend(figure: Figure, lanes: list[Lane]) -> None:
         figure.legend(handles=[caption, *bands], loc="lower right", ncols=len(bands) + 1, **_COMPACT_LEGEND)
 
 
-def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
+def _legend(panel: Axes, handles: list[Any] | None, title: str, max_columns: int | None = None) -> None:
     """Put a title above the panel on the left, and the legend on the right."""
     panel.set_title(title, loc="left", fontsize=8.5, color=QUIET, pad=5)
     if handles is None:
@@ -464,7 +478,8 @@ def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
             handles=handles,
             loc="lower right",
             bbox_to_anchor=(1.0, 1.0),
-            ncols=len(handles),
+            ncols=min(len(handles), max_columns or len(handles)),
+            labelspacing=0.2,
             borderaxespad=0.15,
             **_COMPACT_LEGEND,
         )

@@ -134,7 +134,8 @@ def _lane_data(lane: Lane) -> dict[str, Any]:
 def _availability_data(kind: str, measured: Availability, level: ServiceLevel) -> dict[str, Any]:
     """The periods in each state. Later states are drawn over earlier ones."""
     forced, avoidable = level.blame(measured)
-    states = {"available": [measured.period], "forced": forced, "avoidable": avoidable}
+    host = level.by_cause(measured.outages)["host"]
+    states = {"available": [measured.period], "forced": forced, "avoidable": avoidable, "host": host}
     return {"kind": kind} | {state: _in_microseconds(periods) for state, periods in states.items()}
 
 

@@ -7,6 +7,7 @@ revisions are held to one definition.
 import shutil
 import subprocess
 import sys
+import zlib
 from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +25,7 @@ from harness.checkers.recorded.availability import service_level_of
 from harness.devtools.revisions import checked_out
 from harness.errors import UserError
 from harness.regression.repository import Repository
+from harness.runs.record import outage_causes
 from harness.runs.record.own_commit import git_environment
 from harness.runs.record.rows import RecordedRun
 from harness.temporary import TemporaryDirectory
@@ -58,13 +60,16 @@ def simulate(tree: Path, seeds: Sequence[int], directory: Path, jobs: int) -> No
 def measure(directory: Path) -> Measured:
     plan = load_plan(directory / "plan.json")
     level = service_level_of(Case(RecordedRun(directory), plan))
-    figures = level.outage_figures(level.overall)
-    times_ns = {AVOIDABLE: figures["avoidable_outage_ns"], "without a majority": figures["no_majority_outage_ns"]}
+    no_majority_ns, avoidable_ns = level.blame_ns(level.overall)
+    totals_ns = level.totals_ns(level.overall)
+    causes_ns = {f"  {outage_causes.LABELS[cause]}": totals_ns[cause] for cause in outage_causes.AVOIDABLE}
+    times_ns = {AVOIDABLE: avoidable_ns, **causes_ns, "without a majority": no_majority_ns}
     return Measured(plan, times_ns, level.due, level.served)
 
 
 def measure_commit(name: str, seeds: Sequence[int], jobs: int) -> list[Measured]:
-    directory = CACHE / Repository(ROOT).commit(name).hash
+    recorder = zlib.crc32(RECORDER.read_bytes())
+    directory = CACHE / f"{Repository(ROOT).commit(name).hash}-{recorder:08x}"
     if missing := [seed for seed in seeds if not (directory / str(seed)).exists()]:
         with checked_out(name, ROOT) as revision:
             simulate(revision.tree, missing, directory, jobs)
@@ -90,7 +95,9 @@ def totals(columns: dict[str, list[Measured]]) -> Table:
     for total, runs in zip(sums, columns.values(), strict=True):
         for run in runs:
             total.update(run.times_ns)
-    rows = [(name, *(_seconds(total[name]) for total in sums)) for name in sums[0]]
+    rows = [
+        (name, *(_seconds(total[name]) for total in sums)) for name in sums[0] if any(total[name] for total in sums)
+    ]
     shares = [sum(run.served for run in runs) / sum(run.due for run in runs) for runs in columns.values()]
     rows.append(("operations served", *(f"{share:.1%}" for share in shares)))
     notes = []

@@ -5,6 +5,7 @@ This file runs with the code of the measured revision, so it may only use names 
 
 import shutil
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.planning import real_time_tasks
 from harness.runs.record.store import write_plan, write_rows
 from nemesis.plan import SECOND, Plan
+from paxos_impl.messages import AnyMessage, PreVote
 
 DURATION_NS = 50 * SECOND
 SETTLE_NS = 3 * SECOND
@@ -30,7 +32,13 @@ def plan_of(seed: int) -> Plan:
 def record(plan: Plan, directory: Path) -> None:
     """``directory`` appears only when it is complete."""
     simulation = Simulation(plan, record=True, oracles=False)
-    simulation.cluster.network.on_message = None
+
+    def record_pre_votes(source: int, target: int, message: AnyMessage, arrivals: Sequence[int]) -> None:
+        """No other messages bear on the causes of outages."""
+        if type(message) is PreVote:
+            simulation.observer.record_message(source, target, message, arrivals)
+
+    simulation.cluster.network.on_message = record_pre_votes
     run = simulation.run()
     if run.violations:
         sys.exit(f"seed {plan.seed}: {run.violations[0].sentence}")

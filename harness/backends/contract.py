@@ -165,6 +165,14 @@ class HasDisks(Protocol):
 
 
 @runtime_checkable
+class ListsProcesses(Protocol):
+    """A backend whose processes are held up whenever their main thread waits for one of the host's processors."""
+
+    def single_threaded_processes(self) -> dict[int, str]:
+        """Pid -> its node, or "" for a process that all requests pass through. Another thread calls this."""
+
+
+@runtime_checkable
 class HasProcesses(Protocol):
     def stopped_processes(self) -> set[str]:
         """Describe the run's processes that are stopped, though not by a fault. Called from the watchdog's thread."""

@@ -99,6 +99,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(case) -> Sequence[CheckResult]``."""
     explain: EntryPoint
     """``(plan, run, symptom, scratch, progress) -> Explanation``, for `torture explain`."""
+    outage_witness: EntryPoint = EntryPoint("harness.checkers.outages.black_box:BlackBoxWitness")
+    """``(case) -> Witness``, which finds the causes of outages. By default it has only the harness's own evidence."""
     counts: EntryPoint | None = None
     """``(case) -> Mapping``: additional counts for results.json."""
     excused_calls: EntryPoint | None = None

@@ -23,7 +23,7 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.contract import CannotRun, LimitReached, MeasuresCoverage
+from harness.backends.contract import Backend, CannotRun, LimitReached, ListsProcesses, MeasuresCoverage
 from harness.backends.entry import BackendEntry
 from harness.backends.memory import memory_directory
 from harness.backends.probe.abilities import require_linux
@@ -36,11 +36,13 @@ from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
 from harness.runs.fault_phase import FaultPhase
 from harness.runs.opened_files import with_opened_files
 from harness.runs.progress import Progress, ServedDuringFaults, Status
+from harness.runs.record.outage_causes import HOST_STALLS
 from harness.runs.record.rows import FaultEvent, RowWriter
 from harness.runs.record.scrubbing import scrub_run
 from harness.runs.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
+from harness.runs.stall_detector import StallDetector
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.secret_values import collecting_given_secrets, secrets_of
@@ -207,6 +209,10 @@ def with_time_to_settle(plan: Plan) -> Plan:
     return replace(plan, settle_ns=max(plan.settle_ns, least_ns))
 
 
+def _stall_detector(backend: Backend) -> StallDetector:
+    return StallDetector(backend.single_threaded_processes) if isinstance(backend, ListsProcesses) else StallDetector()
+
+
 class _Interrupted(Exception):
     """The user asked to stop: leave the current phase."""
 
@@ -253,6 +259,7 @@ class Run:
         self.backend = backend.load().open(plan, directory, data, self.note)
         self.names = tuple(view.name for view in self.backend.agents())
         self.watchdog = Watchdog(self.backend)
+        self._stall_detector = None if backend.deterministic else _stall_detector(self.backend)
         self.scheduler = scheduler_for(plan, self.backend, self.record, adaptive, lambda: self._served.seen, directory)
         self._procedure = procedure(self)
 
@@ -267,7 +274,7 @@ class Run:
 
     def execute(self) -> None:
         """Run all phases. Failures go into ``errors`` and the record, and all resources are released."""
-        with self.watchdog:
+        with self.watchdog, self._stall_detector or nullcontext():
             try:
                 self._run_phase(self._procedure.start)
                 if self.abandoned:
@@ -450,6 +457,8 @@ class Run:
     def _stop(self) -> None:
         self.phase = "stop"
         self.backend.send_to_clients("finish")
+        if self._stall_detector is not None and self._stall_detector.stalls:
+            self.note(HOST_STALLS, (), {"stalls": list(self._stall_detector.stalls)})
         self.note("network", (), self.backend.network())
         self._procedure.stop()
 

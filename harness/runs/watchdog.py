@@ -1,6 +1,6 @@
 """Ends a run that stalls, or that does not react to Ctrl-C.
 
-The watchdog is the only part of a run that reads the wall clock. It has no effect on a run unless it aborts it.
+The watchdog reads the wall clock, even in virtual time. It has no effect on a run unless it aborts it.
 
 * A run that makes no progress for ``STALL_S`` is killed. Its verdict is ERROR and names the call that hung; nothing in
   its record counts against the system under test. Waiting for that system, during a slow start or a graceful stop, is

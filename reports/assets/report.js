@@ -148,7 +148,9 @@
     const edges = [...begins, duration];
     const middles = begins.map((begin) => Math.min(begin + width / 2, duration));
     const words = { ok: "succeeded", fail: "failed", info: "unknown" };
-    const stateWords = { available: "available", forced: "outage without a majority", avoidable: "outage with a majority" };
+    const stateWords = {
+      available: "available", forced: "outage without a majority", avoidable: "outage with a majority", host: "the host stalled",
+    };
     const bars = data.lanes.flatMap((lane, row) => lane.bars.map((bar, place) => ({
       ...bar, row, next: (lane.bars[place + 1]?.begin ?? data.duration_us) / 1e6, begin: bar.begin / 1e6, end: bar.end / 1e6,
     })));
@@ -304,7 +306,7 @@
             for (const state of Object.keys(stateWords)) {
               for (const [begin, end] of one[state]) {
                 const rect = box(chart, begin / 1e6, end / 1e6, 1 - (row + 0.9) / rows.length, 1 - (row + 0.1) / rows.length);
-                chart.ctx.fillStyle = { available: colours.ok, forced: colours.card, avoidable: colours.info }[state];
+                chart.ctx.fillStyle = { available: colours.ok, forced: colours.card, avoidable: colours.info, host: colours.ink }[state];
                 chart.ctx.fillRect(...rect);
                 if (state === "forced") hatched(chart.ctx, rect, colours.ink);
               }

@@ -1,5 +1,8 @@
 """One simulated run with a known outage: results, page and regression gate must agree on it."""
 
+import dataclasses
+
+import msgspec
 import pytest
 
 from harness.paxos.measure import measure_simulated
@@ -8,6 +11,8 @@ from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload
 from reports.lanes import timeline_lanes
 from reports.loading import load
+from reports.outages import outages
+from reports.page import report_html
 
 RATE = 100
 PAUSE = Fault("pause", "agent:r0,r1", at_ns=700 * MILLISECOND, duration_ns=900 * MILLISECOND)
@@ -55,3 +60,19 @@ def test_each_node_has_a_lane_with_its_faults_and_terms(model):
     assert [lane.kind for lane in lanes for bar in lane.bars if bar.kind == "pause"] == ["r0", "r1"]
     elected = {item.agent for item in model.protocol if item.event.kind == "leader"}
     assert {lane.kind for lane in lanes if lane.device == "leader"} == elected != set()
+
+
+def test_page_lists_each_outage_with_its_fault_and_the_phases_of_the_results(model):
+    [stored] = [outage for outage in model.results.metrics["outages"] if outage["no_majority_ns"]]
+    [row] = [row for row in outages(model).rows if row.begin_ns == stored["begin_ns"]]
+    assert row.faults == "pause of r0 and r1"
+    assert msgspec.to_builtins(row.phases) == stored["causes"]
+    assert sum(phase.length_ns for phase in row.phases) == row.length_ns
+    assert row.story in report_html(model, [], [])
+
+
+def test_causes_are_found_for_results_of_an_earlier_release(model):
+    metrics = model.results.metrics
+    older = dataclasses.replace(model, results=msgspec.structs.replace(model.results, metrics={}))
+    assert older.service_level.totals_ns(older.availability) == metrics["outage_causes_ns"]
+    assert metrics["outage_causes_ns"]["unknown"] < metrics["avoidable_outage_ns"]

@@ -26,11 +26,11 @@ NO_FAILOVER = "no failover happened"
 
 
 def check(case: Case) -> CheckResult | None:
-    leaders = [row for row in notes(case, "leader") if row.time_ns <= (case.healed_ns or case.ended_ns)]
+    leaders = _until_heal(case, notes(case, "leader"))
     has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
     if not has_faults or len(case.roster.names) < 2:
         return None
-    changes = _changes(case, leaders or logged_leaders(case))
+    changes = _changes(case, leaders or _until_heal(case, logged_leaders(case)))
     if not leaders and not changes:
         return _without_leader(case)
     measured_ns = (_failover_ns(case, old, new) for old, new in changes)
@@ -57,8 +57,11 @@ def logged_leaders(case: Case) -> list[FaultEvent]:
     """A note like those of ``leader()`` for each line with which a node announces that it leads."""
     lines = [line for pattern in _election_events(case).values() for line, _ in case.logs.search(pattern)]
     rows = [FaultEvent(case.started_ns + line.time_ns, "note", UNPLANNED, "leader", (line.node,), {}) for line in lines]
-    until_ns = case.healed_ns or case.ended_ns
-    return sorted((row for row in rows if row.time_ns <= until_ns), key=lambda row: row.time_ns)
+    return sorted(rows, key=lambda row: row.time_ns)
+
+
+def _until_heal(case: Case, rows: Sequence[FaultEvent]) -> list[FaultEvent]:
+    return [row for row in rows if row.time_ns <= (case.healed_ns or case.ended_ns)]
 
 
 def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> CheckResult:
@@ -86,7 +89,7 @@ def _without_leader(case: Case) -> CheckResult:
     elif expects_none:
         summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
     elif events := _election_events(case):
-        nodes = sorted({node for row in logged_leaders(case) for node in row.targets})
+        nodes = sorted({node for row in _until_heal(case, logged_leaders(case)) for node in row.targets})
         who = f"only {nodes[0]}" if len(nodes) == 1 else "no new node"
         summary = (
             f"no failover was seen during the faults: {who} logged the event {' or '.join(events)}; to wait for a new "

@@ -8,14 +8,18 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
+from harness.checkers.outages.attribution import attribute
 from harness.plugins.registry import plugin_for
 from harness.runs.record.availability import Availability
 from harness.runs.record.fault_reach import NodeEvent
-from harness.runs.record.majority import without_majority
+from harness.runs.record.majority import RELEVANT_EVENTS, without_majority
+from harness.runs.record.outage_causes import LABELS, ranked
 from harness.runs.record.results import CheckResult, Verdict
 from harness.runs.record.service_level import ServiceLevel, attempts_in, service_level
 from harness.runs.record.unstarted import count_unstarted
@@ -30,28 +34,35 @@ NOT_SIMULATED = "it finds no violations"
 """Why the simulator skips this check at the end of its runs."""
 NOTABLE_FACTOR = 1.5
 """The summary names reads or writes if their outages exceed those of all operations by this factor."""
+CAUSES_NAMED = 3
 MAX_ERROR_CHARACTERS = 80
 
 
 def service_level_of(case: Case) -> ServiceLevel:
+    level = _without_causes(case)
+    events = list(_node_events(case))
+    forced = without_majority(case.plan, case.faults, events, case.started_ns, case.ended_ns)
+    return replace(level, without_majority=tuple(forced), causes=attribute(case, events, level.all_outages()))
+
+
+def availability_of(case: Case) -> Availability:
+    return _without_causes(case).overall
+
+
+def _without_causes(case: Case) -> ServiceLevel:
     zero_ns = case.started_ns
     return service_level(
         attempts_in(case.main_operations, zero_ns, case.ended_ns),
         duration_ns=case.ended_ns - zero_ns,
         healed_ns=None if case.healed_ns is None else case.healed_ns - zero_ns,
         unstarted=count_unstarted(case.faults, case.healed_ns),
-        without_majority=without_majority(case.plan, case.faults, _node_events(case), zero_ns, case.ended_ns),
     )
-
-
-def availability_of(case: Case) -> Availability:
-    return service_level_of(case).overall
 
 
 def _node_events(case: Case) -> Iterator[NodeEvent]:
     if plugin_for(case.plan).traces_protocol:
         for (node, _), rows in (*case.decided.items(), *case.trace.items()):
-            yield from (NodeEvent(node, row) for row in rows)
+            yield from (NodeEvent(node, row) for row in rows if row.kind in RELEVANT_EVENTS)
 
 
 def check(case: Case) -> CheckResult:
@@ -88,7 +99,7 @@ def mention(checks: Sequence[CheckResult]) -> str:
     stats = _stats_among(checks)
     if not stats.get("outage_ns") and not stats.get("operations_unstarted"):
         return ""
-    outages = _blame(stats["no_majority_outage_ns"], stats["avoidable_outage_ns"])
+    outages = _blame(stats["no_majority_outage_ns"], stats["avoidable_outage_ns"], stats.get("host_outage_ns", 0))
     due = f"the {stats['operations_due']:,} operations due before the final heal"
     return f" Served {_percent(stats['served_share'] or 0)} of {due}; {outages}."
 
@@ -120,20 +131,35 @@ def _summary(level: ServiceLevel) -> str:
     for kind, measured in level.by_kind.items():
         if measured.outage_ns > NOTABLE_FACTOR * overall.outage_ns + measured.threshold_ns:
             parts.append(f"{kind} alone: {_outages(level, measured)}")
+    if causes := _main_causes(level):
+        parts.append(f"causes: {causes}")
     return "; ".join(parts)
+
+
+def _main_causes(level: ServiceLevel) -> str:
+    """The longest causes of the avoidable outage. The unknown part is never left out."""
+    causes = ranked(level.totals_ns(level.overall))
+    named = [cause for cause in causes if cause[0] != LABELS["unknown"]][:CAUSES_NAMED]
+    unknown = [cause for cause in causes if cause[0] == LABELS["unknown"]]
+    parts = [f"{label} {_seconds(time_ns)}" for label, time_ns in (*named, *unknown)]
+    if rest := [cause for cause in causes if cause not in (*named, *unknown)]:
+        parts.insert(len(named), f"others {_seconds(sum(time_ns for _, time_ns in rest))}")
+    return ", ".join(parts)
 
 
 def _outages(level: ServiceLevel, measured: Availability) -> str:
     if not measured.outages or measured.share is None:
         return f"no outage over {_seconds(measured.threshold_ns)}"
     available = f"available {_percent(measured.share)} of the time"
-    return f"{available}, {_blame(*level.blame_ns(measured))}, longest {_seconds(measured.longest_outage_ns)}"
+    blame = _blame(*level.blame_ns(measured), level.totals_ns(measured)["host"])
+    return f"{available}, {blame}, longest {_seconds(measured.longest_outage_ns)}"
 
 
-def _blame(no_majority_ns: int, avoidable_ns: int) -> str:
-    if not no_majority_ns and not avoidable_ns:
+def _blame(no_majority_ns: int, avoidable_ns: int, host_ns: int) -> str:
+    if not no_majority_ns and not avoidable_ns and not host_ns:
         return "no outage"
-    return f"outages of {_seconds(no_majority_ns)} without a majority and {_seconds(avoidable_ns)} with one"
+    text = f"outages of {_seconds(no_majority_ns)} without a majority and {_seconds(avoidable_ns)} with one"
+    return f"{text}, plus {_seconds(host_ns)} in which the host stalled" if host_ns else text
 
 
 def _seconds(time_ns: int) -> str:

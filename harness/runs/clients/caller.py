@@ -12,13 +12,11 @@ from typing import Any
 from harness.masking import cut
 from harness.runs.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.runs.clients.follower_errors import FollowerErrors
+from harness.runs.record.rows import NO_CONNECTION as NO_CONNECTION
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.workload import Request, Workload, ask
-
-NO_CONNECTION = "no connection"
-"""Prefix of the error of an operation whose client could not connect."""
 
 
 class Caller:

@@ -1,6 +1,7 @@
 """What each recorded fault made impossible: which nodes did not run or could not vote, and which links were cut.
 
-A fault that only slows things down, or loses only some messages, is no obstacle. Times use the record's clock.
+A fault that only slows things down, or loses only some messages, leaves a majority; ``slowdowns`` lists those. Times use
+the record's clock.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,7 +13,7 @@ from harness.runs.record.rows import AgentEvent, FaultEvent, joint_evidence, wit
 from nemesis.evidence import NOT_LANDED
 from nemesis.faults import ALL_CLIENTS, KINDS, Parameter, fault_params
 from nemesis.faults.partition import CUT_LINKS
-from nemesis.plan import Plan
+from nemesis.plan import Plan, members
 
 CLIENTS = ALL_CLIENTS
 """The clients, as one end of a link."""
@@ -26,11 +27,33 @@ class NodeEvent(NamedTuple):
     row: AgentEvent
 
 
+Effect = Literal[
+    # These can take the majority away.
+    "down",
+    "cannot vote",
+    "cut",
+    # These faults only slow things down.
+    "slow link",
+    "slow disk",
+    "throttled",
+    "hogged",
+    # These are no faults. A node is ``stalled`` while it waits for the host's disk or processors.
+    "starting",
+    "crashed",
+    "stalled",
+    "host stalled",
+]
+_SLOW_NODES: dict[str, Effect] = {"slow_sync": "slow disk", "stutter": "throttled", "hog": "hogged"}
+_SLOW_LINKS = ("delay", "drop", "reorder", "throttle")
+_DELAYS = ("delay_ns", "jitter_ns", "queue_ns")
+"""The parameters that add up to the longest time for which a fault holds a message or a sync."""
+
+
 class Obstacle(NamedTuple):
-    effect: Literal["down", "cannot vote", "cut"]
+    effect: Effect
     node: str
     receiver: str = ""
-    """For a cut: the messages from ``node`` to this receiver are lost."""
+    """For a link: it carries the messages from ``node`` to this receiver."""
 
 
 class _Injected(NamedTuple):
@@ -52,13 +75,24 @@ def obstacles(
         if KINDS[fault.kind].leaves == "down" and "process" not in fault.evidence:
             for node in fault.targets:
                 takedowns.setdefault(node, []).append((fault.begin_ns, fault.end_ns))
-    exits = _exits_ns(rows, events)
+    exits = exits_ns(rows, events)
     for fault in faults:
         for link in _cut_links(fault, plan, names):
             yield (fault.begin_ns, fault.end_ns), Obstacle("cut", *link)
         for node in fault.targets:
             yield from _on_node(fault, node, takedowns.get(node, []), exits.get(node, []), end_ns)
     yield from _memory_losses(faults, events, end_ns)
+
+
+def slowdowns(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> Iterator[tuple[Period, Obstacle]]:
+    """The nodes and links that faults slowed down. A slowdown lasts until all that it has held back is through."""
+    names = [name for name, _ in members(plan.cluster)]
+    for fault in _injected(plan, rows, end_ns):
+        period = (fault.begin_ns, fault.end_ns + sum(int(fault.params.get(name, 0)) for name in _DELAYS))
+        if fault.kind in _SLOW_NODES:
+            yield from ((period, Obstacle(_SLOW_NODES[fault.kind], node)) for node in fault.targets)
+        elif fault.kind in _SLOW_LINKS:
+            yield from ((period, Obstacle("slow link", *link)) for link in _shaped_links(fault, plan, names))
 
 
 def _injected(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> Iterator[_Injected]:
@@ -76,7 +110,7 @@ def _injected(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> Iterator[_
         yield _Injected(begin.kind, begin.targets, begin.time_ns, until_ns, params, joint_evidence([begin, *later]))
 
 
-def _exits_ns(rows: Sequence[FaultEvent], events: Sequence[NodeEvent]) -> dict[str, list[int]]:
+def exits_ns(rows: Sequence[FaultEvent], events: Sequence[NodeEvent]) -> dict[str, list[int]]:
     """When each node, or one of its processes, ended by itself."""
     exits: dict[str, list[int]] = {}
     for note in rows:
@@ -90,7 +124,7 @@ def _exits_ns(rows: Sequence[FaultEvent], events: Sequence[NodeEvent]) -> dict[s
 
 
 def _on_node(
-    fault: _Injected, node: str, takedowns: Sequence[Period], exits_ns: Sequence[int], run_end_ns: int
+    fault: _Injected, node: str, takedowns: Sequence[Period], exits: Sequence[int], run_end_ns: int
 ) -> Iterator[tuple[Period, Obstacle]]:
     down = Obstacle("down", node)
     leaves = KINDS[fault.kind].leaves
@@ -106,7 +140,7 @@ def _on_node(
     # Stopping is a correct reaction to a bad disk, and the harness decides when the node restarts.
     if fault.kind in (*_DISK_ERRORS, *_DISK_DAMAGE):
         last_ns = fault.end_ns if fault.kind in _DISK_ERRORS else run_end_ns
-        for exit_ns in exits_ns:
+        for exit_ns in exits:
             if fault.begin_ns <= exit_ns < last_ns:
                 restarts_ns = [end_ns for begin_ns, end_ns in takedowns if begin_ns > exit_ns]
                 yield (exit_ns, min([last_ns, *restarts_ns])), down
@@ -128,17 +162,25 @@ def _memory_losses(
 
 
 def _cut_links(fault: _Injected, plan: Plan, names: Sequence[str]) -> list[Link]:
-    ends = [*names, CLIENTS] if plan.client_links_faulty else list(names)
     if fault.kind == "partition":
-        return _partitioned(fault, names, ends)
+        return _partitioned(fault, names, _link_ends(plan, names))
     if fault.kind in ("client_partition", "client_pause"):
         return _links(fault.targets, [CLIENTS], "both")
     if fault.kind == "withhold":
         return _links(fault.targets, names, "in")
     if _loses_everything(fault, plan):
-        peer = str(fault.evidence.get("peer", fault.params["peer"]))  # the plan may have only an alias
-        return _links(fault.targets, [peer] if peer else ends, str(fault.params["way"]))
+        return _shaped_links(fault, plan, names)
     return []
+
+
+def _link_ends(plan: Plan, names: Sequence[str]) -> list[str]:
+    return [*names, CLIENTS] if plan.client_links_faulty else list(names)
+
+
+def _shaped_links(fault: _Injected, plan: Plan, names: Sequence[str]) -> list[Link]:
+    """The links of a fault that has the parameters ``peer`` and ``way``."""
+    peer = str(fault.evidence.get("peer", fault.params["peer"]))  # the plan may have only an alias
+    return _links(fault.targets, [peer] if peer else _link_ends(plan, names), str(fault.params["way"]))
 
 
 def _loses_everything(fault: _Injected, plan: Plan) -> bool:

@@ -7,54 +7,84 @@ proposer must be among them, and a learner must hear them. A system file can dec
 Only what the harness did counts. A node that is slow, is starting up or has crashed by itself is the system's own doing.
 """
 
+from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import groupby, pairwise, permutations
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, pairwise
 
-from harness.runs.record.fault_reach import CLIENTS, NodeEvent, Obstacle, obstacles
+from harness.runs.record.conditions import Conditions, Quorum
+from harness.runs.record.fault_reach import NodeEvent, Obstacle, obstacles
 from harness.runs.record.periods import Period, merged
 from harness.runs.record.rows import FaultEvent
 from harness.systems.declared import QUORUM_NOTE
 from nemesis.plan import Plan, members, playing
 
 
-class Quorum(NamedTuple):
-    """At least ``size`` of ``nodes`` must take part."""
+class ConditionsOverTime:
+    """The ``Conditions`` at each time of the record's clock, up to ``end_ns``.
 
-    nodes: frozenset[str]
-    size: int
+    ``rows`` is the fault log, and ``events`` is what the nodes of the built-in Paxos recorded. ``hindrances`` are further
+    obstacles.
+    """
+
+    def __init__(
+        self,
+        plan: Plan,
+        rows: Sequence[FaultEvent],
+        events: Iterable[NodeEvent],
+        end_ns: int,
+        hindrances: Iterable[tuple[Period, Obstacle]] = (),
+    ) -> None:
+        names = [name for name, _ in members(plan.cluster)]
+        events = sorted(
+            (event for event in events if event.row.kind in RELEVANT_EVENTS), key=lambda event: event.row.time_ns
+        )
+        changes: dict[int, Counter[Obstacle]] = {}
+        for (begin_ns, until_ns), obstacle in chain(obstacles(plan, names, rows, events, end_ns), hindrances):
+            if begin_ns < until_ns:
+                changes.setdefault(begin_ns, Counter())[obstacle] += 1
+                changes.setdefault(until_ns, Counter())[obstacle] -= 1
+        quorums = _initial_quorums(plan, rows)
+        new_voters = dict(_membership_changes(names, events))
+        learners = frozenset(playing(plan.cluster, "learner"))
+        self._end_ns = end_ns
+        self._times_ns = sorted(time_ns for time_ns in {*changes, *new_voters} if time_ns < end_ns)
+        self._conditions = [Conditions(names, quorums, learners, frozenset())]
+        """Before the first of those times, and from each of them on."""
+        active: Counter[Obstacle] = Counter()
+        for time_ns in self._times_ns:
+            active += changes.get(time_ns, Counter())  # this drops the obstacles whose count falls to 0
+            if time_ns in new_voters:
+                quorums = [_majority_of(new_voters[time_ns])]
+            self._conditions.append(Conditions(names, quorums, learners, frozenset(active)))
+
+    def at(self, time_ns: int) -> Conditions:
+        return self._conditions[bisect_right(self._times_ns, time_ns)]
+
+    def during(self, period: Period) -> list[Conditions]:
+        """All that held in the period, including at its end."""
+        begin_ns, end_ns = period
+        return self._conditions[bisect_right(self._times_ns, begin_ns) : bisect_right(self._times_ns, end_ns) + 1]
+
+    def changes_ns(self, period: Period) -> list[int]:
+        begin_ns, end_ns = period
+        return self._times_ns[bisect_right(self._times_ns, begin_ns) : bisect_right(self._times_ns, end_ns)]
+
+    def without_majority(self) -> list[Period]:
+        periods = pairwise([*self._times_ns, self._end_ns])
+        return merged((begin_ns, end_ns) for begin_ns, end_ns in periods if not self.at(begin_ns).can_serve())
 
 
 def without_majority(
     plan: Plan, rows: Sequence[FaultEvent], events: Iterable[NodeEvent], zero_ns: int, end_ns: int
 ) -> list[Period]:
-    """The periods up to ``end_ns``, counted from ``zero_ns``. All arguments use the record's clock.
-
-    ``rows`` is the fault log, and ``events`` is what the nodes of the built-in Paxos recorded.
-    """
-    names = [name for name, _ in members(plan.cluster)]
-    events = sorted((event for event in events if event.row.kind in _RELEVANT), key=lambda event: event.row.time_ns)
-    changes: dict[int, Counter[Obstacle]] = {}
-    for (begin_ns, until_ns), obstacle in obstacles(plan, names, rows, events, end_ns):
-        if begin_ns < until_ns:
-            changes.setdefault(begin_ns, Counter())[obstacle] += 1
-            changes.setdefault(until_ns, Counter())[obstacle] -= 1
-    quorums = _initial_quorums(plan, rows)
-    new_voters = dict(_membership_changes(names, events))
-    learners = set(playing(plan.cluster, "learner"))
-    active: Counter[Obstacle] = Counter()
-    periods = []
-    for begin_ns, until_ns in pairwise(sorted({*changes, *new_voters, end_ns})):
-        active += changes.get(begin_ns, Counter())  # this drops the obstacles whose count falls to 0
-        if begin_ns in new_voters:
-            quorums = [_majority_of(new_voters[begin_ns])]
-        if begin_ns < end_ns and not can_serve(names, quorums, learners, set(active)):
-            periods.append((begin_ns - zero_ns, until_ns - zero_ns))
-    return merged(periods)
+    """The periods up to ``end_ns``, counted from ``zero_ns``. All arguments use the record's clock."""
+    periods = ConditionsOverTime(plan, rows, events, end_ns).without_majority()
+    return [(begin_ns - zero_ns, until_ns - zero_ns) for begin_ns, until_ns in periods]
 
 
-_RELEVANT = frozenset({"members", "memory_lost", "rejoined", "stopped"})
+RELEVANT_EVENTS = frozenset({"members", "memory_lost", "rejoined", "stopped"})
+"""The kinds of a node's events that bear on the majority."""
 
 
 def _majority_of(voters: Sequence[str]) -> Quorum:
@@ -76,31 +106,3 @@ def _membership_changes(names: Sequence[str], events: Sequence[NodeEvent]) -> It
         if row.kind == "members" and row.slot > newest_slot:
             newest_slot = row.slot
             yield row.time_ns, [names[number] for number in row.extra]
-
-
-def can_serve(names: Sequence[str], quorums: Sequence[Quorum], learners: set[str], active: set[Obstacle]) -> bool:
-    running = [name for name in names if Obstacle("down", name) not in active]
-    receivers: dict[str, list[str]] = {}
-    for source, links in groupby(permutations(running, 2), key=lambda link: link[0]):
-        receivers[source] = [target for _, target in links if Obstacle("cut", source, target) not in active]
-    reach = {name: _reachable(name, receivers) for name in running}
-    entries = [name for name in running if Obstacle("cut", CLIENTS, name) not in active]
-    exits = {name for name in running if Obstacle("cut", name, CLIENTS) not in active}
-    for name in {reached for entry in entries for reached in reach[entry]}:
-        group = {other for other in reach[name] if name in reach[other]}
-        voting = {other for other in group if Obstacle("cannot vote", other) not in active}
-        has_quorums = all(len(voting & quorum.nodes) >= quorum.size for quorum in quorums)
-        can_reply = any(reach[learner] & exits for learner in reach[name] & learners)
-        if has_quorums and can_reply:
-            return True
-    return False
-
-
-def _reachable(start: str, receivers: Mapping[str, list[str]]) -> set[str]:
-    found = {start}
-    frontier = [start]
-    while frontier:
-        new = set(receivers.get(frontier.pop(), ())) - found
-        found |= new
-        frontier += new
-    return found

@@ -7,7 +7,7 @@ clock of the recorded rows. The *run's clock* is the same minus ``started_ns``.
 from collections.abc import Iterable
 from enum import StrEnum
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -15,6 +15,7 @@ from harness.errors import UserError
 from harness.files import write_atomically
 from harness.runs.record.excuses import Excuse
 from harness.runs.record.log_warnings import LogWarnings
+from harness.runs.record.outage_causes import METRICS_SCHEMA
 
 SCHEMA_VERSION = 1
 
@@ -165,7 +166,7 @@ class Results(msgspec.Struct, frozen=True):
     faults: tuple[FaultResult, ...]
     counts: dict[str, Any]
     """Operations by type and by function, shed load, incarnations, decided slots, and so on."""
-    metrics: dict[str, Any]
+    metrics: Annotated[dict[str, Any], msgspec.Meta(extra_json_schema=METRICS_SCHEMA)]
     """The run's measurements.
 
     These are latency quantiles (ns), throughput (1/s), availability (the share of the time without an outage),

@@ -40,6 +40,8 @@ MALFORMED_SERIAL = (1 << 32) - 1
 """The serial number of the client that sends malformed requests, which must be refused."""
 TIMED_OUT = "timeout"
 """The error of an operation that got no answer in time."""
+NO_CONNECTION = "no connection"
+"""How the error of an operation begins if its client could not connect."""
 CLIENT_SERIAL_BITS = 32
 FIRST_CLIENT_ADDRESS = 1000
 NO_NODE = -1
@@ -167,6 +169,8 @@ EVENT_KINDS: dict[str, str] = {
     "told_snapshot": "simulated: the notice that a durable snapshot covers slots <= slot left its learner",
     "trial_recovery": "real processes: the harness recovered the agent's synced data as it sent a message; "
     "extra = what a power cut would have lost, or an empty string",
+    "pre_vote": "real processes: a proposer asked for pre-votes for ballot",
+    "disk_stall": "real processes: a write or sync on the host's disk ended after unusually long; extra = its ns",
     "sync_begun": "simulated: a sync of all that was written began",
     "sync_ended": "simulated: that sync succeeded",
     "power_lost": "simulated: the agent's power was cut",

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 from harness.paxos.backends.processes.panel import WATCH_BITS, Panel, Word
 from harness.paxos.backends.processes.trial_recovery import TrialRecoveries
 from harness.paxos.backends.sent_kinds import SENT_KINDS
-from paxos_impl.messages import AnyMessage, Ballot, Value
+from paxos_impl.messages import AnyMessage, Ballot, PreVote, Value
 from paxos_impl.process.host import EXIT_CRASHED, EXIT_STOPPED, EXIT_STORAGE, EXIT_VIOLATION
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.monitor import LOG_LINES, Monitor, print_to_log
@@ -91,6 +91,10 @@ class AgentMonitor(Monitor):
         """Send the messages in order, and hold before each one that is watched."""
         if self._trials is not None and (problem := self._trials.try_if_due(outbox)) is not None:
             self._recorder.trace(time.monotonic_ns(), "trial_recovery", None, 0, None, problem)
+        for _, message in outbox:
+            if type(message) is PreVote:
+                self._recorder.trace(time.monotonic_ns(), "pre_vote", message.ballot, 0, None, None)
+                break
         self.on_idle()
         watched = self._words[Word.WATCHED] & _SENT_BITS
         if watched:

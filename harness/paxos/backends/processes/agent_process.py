@@ -58,8 +58,12 @@ def make_agent_process(
         def on_append() -> None:
             monitor.on_append()
 
-        ObservedDisk(ledger, panel, on_append, trials.on_name_change).install()
-        monitor = AgentMonitor(mailbox, panel, AgentRecorder(directory, name, incarnation), trials)
+        def on_wait(began_ns: int, size_bytes: int) -> None:
+            recorder.note_disk_wait(began_ns, size_bytes)
+
+        ObservedDisk(ledger, panel, on_append, trials.on_name_change, on_wait).install()
+        recorder = AgentRecorder(directory, name, incarnation)
+        monitor = AgentMonitor(mailbox, panel, recorder, trials)
         return monitor
 
     config = make_config(plan, agent, founded=founded)

@@ -85,6 +85,8 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
         """The operator's latest report, keyed by fault index."""
         self._initial_voters = agents_playing(plan, "acceptor")
         self._clients_alive: set[int] = set()
+        self._pids: dict[int, str] = {}
+        """See ``single_threaded_processes``."""
         self._last_command = 0
         """The serial number of the last command to the clients. Their reports repeat it as ``order``."""
         self._launcher: Launcher | None = None
@@ -102,6 +104,10 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
         launcher = self._launcher
         return None if launcher is None else launcher.process.pid
 
+    def single_threaded_processes(self) -> dict[int, str]:
+        """See ``contract.ListsProcesses``."""
+        return dict(self._pids)
+
     def _error(self, what: object) -> BackendError:
         return BackendError(f"{what}; see {self.directory / 'logs'}")
 
@@ -117,7 +123,8 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
             (self.directory / folder).mkdir(exist_ok=True)
         setup = Setup(encode_plan(self.plan), str(self.directory), str(self.data), len(self.client_addresses))
         self._launcher = Launcher(setup, self._memory_fd)
-        _, switchboard_queue = self._launcher.start_switchboard(START_S)
+        switchboard, switchboard_queue = self._launcher.start_switchboard(START_S)
+        self._pids[switchboard.pid] = ""
         self._proxy = ProxyConnection(switchboard_queue)
         for address in self.client_addresses:
             self._launcher.spawn("client", address, incarnation=1)
@@ -173,8 +180,10 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
     def _on_started(self, notice: Started) -> None:
         if notice.role == "client":
             self._clients_alive.add(notice.address)
+            self._pids[notice.pid] = ""
             return
         node = self._nodes[notice.address]
+        self._pids = {pid: name for pid, name in self._pids.items() if name != node.name} | {notice.pid: node.name}
         if notice.incarnation == node.incarnation:
             try:
                 node.victim = Victim(node.name, notice.pid)

@@ -51,16 +51,25 @@ class _File:
 
 
 class ObservedDisk:
-    """``on_append`` is called after data was written, and ``on_name_change`` before a name changes."""
+    """``on_append`` is called after data was written, and ``on_name_change`` before a name changes.
+
+    ``on_wait`` gets the start time and the bytes of each real write or sync, which excludes any injected delay.
+    """
 
     def __init__(
-        self, ledger: SyncLedger, panel: Panel, on_append: Callable[[], None], on_name_change: Callable[[], None]
+        self,
+        ledger: SyncLedger,
+        panel: Panel,
+        on_append: Callable[[], None],
+        on_name_change: Callable[[], None],
+        on_wait: Callable[[int, int], None] = lambda began_ns, size_bytes: None,
     ) -> None:
         ledger.open()
         self._ledger = ledger
         self._words = panel.words
         self._on_append = on_append
         self._on_name_change = on_name_change
+        self._on_wait = on_wait
         self._directory = ledger.directory.resolve()
         self._directory_status = self._directory.stat()
         self._by_inode: dict[int, _File] = {}
@@ -148,7 +157,9 @@ class ObservedDisk:
             data = self._part_that_fits(data)
         if offset < file.synced[DATA_END]:
             self._save_synced_content(file)
+        began_ns = time.monotonic_ns()
         written: int = _real.pwrite(fd, data, offset)
+        self._on_wait(began_ns, written)
         end = offset + written
         if end > file.size:
             file.size = end
@@ -205,7 +216,9 @@ class ObservedDisk:
     def _sync(self, fd: int, real_sync: Callable[[int], None]) -> None:
         file = self._file_of(fd)
         if file is None:
+            began_ns = time.monotonic_ns()
             real_sync(fd)
+            self._on_wait(began_ns, 0)
             if os.path.samestat(os.fstat(fd), self._directory_status):
                 self._on_directory_synced()
             return
@@ -215,8 +228,10 @@ class ObservedDisk:
         size = os.lseek(file.fd, 0, os.SEEK_END)
         if size != file.size:  # it was changed through a file object
             file.size = file.data_end = size
-        real_sync(fd)
         synced = file.synced
+        began_ns = time.monotonic_ns()
+        real_sync(fd)
+        self._on_wait(began_ns, max(0, size - synced[SIZE], file.data_end - synced[DATA_END]))
         synced[SIZE] = size
         synced[DATA_END] = file.data_end
         if file.has_copy:

@@ -1,0 +1,116 @@
+"""Gives each moment of an outage the first of these causes that applies.
+
+1. The faults left no majority.
+2. The host's processors or disk held up the harness, the leader or every majority.
+3. A majority needed a node that was still starting.
+4. What the plug-in's *witness* reads from the system's own evidence, which may be ``unknown``.
+
+Times use the record's clock, except in the arguments and results of ``attribute``.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby, pairwise
+from typing import Protocol
+
+from harness.checkers.case import Case
+from harness.plugins.registry import plugin_for
+from harness.runs.record.fault_reach import NodeEvent, Obstacle, slowdowns
+from harness.runs.record.majority import ConditionsOverTime
+from harness.runs.record.outage_causes import AVOIDABLE, HOST_STALLS, Cause
+from harness.runs.record.periods import Period, merged
+
+ORDINARY_WAIT_NS = 20_000_000
+"""Even a healthy request takes time to reach the leader, to be committed and to be answered.
+
+So a shorter phase that is ``unknown`` or ``finding_leader`` joins its neighbour, if that is avoidable too.
+"""
+_WAITS_ANYWAY = ("noticing", "slow_leader")
+"""These last as long as a timeout or a fault, whether or not single nodes are stalled meanwhile."""
+
+
+class Witness(Protocol):
+    """Reads the evidence that only one kind of system leaves."""
+
+    def obstacles(self) -> Iterable[tuple[Period, Obstacle]]:
+        """When nodes were ``starting``, ``crashed`` or ``stalled``."""
+
+    def changes_ns(self, outage: Period, timeline: ConditionsOverTime) -> Iterable[int]:
+        """The times at which its answers may change, besides those at which the conditions do."""
+
+    def leader_at(self, time_ns: int) -> str | None: ...
+
+    def cause_at(self, time_ns: int, timeline: ConditionsOverTime) -> Cause: ...
+
+
+def attribute(case: Case, events: Iterable[NodeEvent], outages: Sequence[Period]) -> dict[Cause, list[Period]]:
+    """Cause -> the parts of ``outages`` that it explains. Those times count from the start of the run."""
+    if not outages:
+        return {}
+    zero_ns = case.started_ns
+    witness: Witness = plugin_for(case.plan).outage_witness(case)
+    hindrances = [*slowdowns(case.plan, case.faults, case.ended_ns), *witness.obstacles(), *_host_stalls(case)]
+    timeline = ConditionsOverTime(case.plan, case.faults, events, case.ended_ns, hindrances)
+    causes: dict[Cause, list[Period]] = {}
+    for begin_ns, end_ns in outages:
+        phases = _phases((zero_ns + begin_ns, zero_ns + end_ns), timeline, witness)
+        for cause, (since_ns, until_ns) in _without_ordinary_waits(phases):
+            causes.setdefault(cause, []).append((since_ns - zero_ns, until_ns - zero_ns))
+    return {cause: merged(periods) for cause, periods in causes.items()}
+
+
+def _host_stalls(case: Case) -> Iterator[tuple[Period, Obstacle]]:
+    for note in case.notes(HOST_STALLS):
+        for begin_ns, end_ns, node in note.evidence["stalls"]:
+            yield (begin_ns, end_ns), Obstacle("stalled" if node else "host stalled", node)
+
+
+def _phases(outage: Period, timeline: ConditionsOverTime, witness: Witness) -> list[tuple[Cause, Period]]:
+    begin_ns, end_ns = outage
+    changes_ns = {*timeline.changes_ns(outage), *witness.changes_ns(outage, timeline)}
+    inside_ns = sorted(time_ns for time_ns in changes_ns if begin_ns < time_ns < end_ns)
+    steps = pairwise([begin_ns, *inside_ns, end_ns])
+    phases = []
+    for cause, group in groupby(steps, key=lambda step: _cause_at(step[0], timeline, witness)):
+        [period] = merged(group)
+        phases.append((cause, period))
+    return phases
+
+
+def _cause_at(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> Cause:
+    now = timeline.at(time_ns)
+    if not now.can_serve():
+        return "no_majority"
+    cause = _cause_in_system(time_ns, timeline, witness)
+    if now.having("hogged"):
+        return cause  # the hogs of a fault may have starved any process
+    if now.having("host stalled"):
+        return "host"
+    # A pause or a stutter stretches a system call too, and is no fault of the host.
+    stalled = now.having("stalled") - now.having("down") - now.having("throttled")
+    is_held_up = witness.leader_at(time_ns) in stalled or not now.can_serve(without=stalled)
+    return "host" if is_held_up and cause not in _WAITS_ANYWAY else cause
+
+
+def _cause_in_system(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> Cause:
+    now = timeline.at(time_ns)
+    if not now.can_serve(without=now.having("crashed")):
+        return "unknown"
+    if not now.can_serve(without=now.having("crashed") | now.having("starting")):
+        return "catching_up"
+    return witness.cause_at(time_ns, timeline)
+
+
+def _without_ordinary_waits(phases: Sequence[tuple[Cause, Period]]) -> Iterator[tuple[Cause, Period]]:
+    telling = [None if _is_ordinary(*phase) else phase[0] for phase in phases]
+    for index, (cause, period) in enumerate(phases):
+        if telling[index] is not None:
+            yield cause, period
+            continue
+        before = next(filter(None, reversed(telling[:index])), None)
+        after = next(filter(None, telling[index:]), None)
+        yield next((other for other in (before, after) if other is not None and other in AVOIDABLE), "unknown"), period
+
+
+def _is_ordinary(cause: Cause, period: Period) -> bool:
+    begin_ns, end_ns = period
+    return cause in ("unknown", "finding_leader") and end_ns - begin_ns < ORDINARY_WAIT_NS

@@ -1,0 +1,87 @@
+"""The section of a run's page that lists its outages, each with its faults and its causes."""
+
+from typing import NamedTuple
+
+from harness.runs.record.outage_causes import LABELS, Cause, Phase
+from harness.runs.record.periods import Period, total_ns
+from reports import wording
+from reports.model import RunModel, fault_name
+
+MAX_OUTAGES = 30
+MAX_PHASES = 8
+MAX_FAULTS = 4
+MIN_NAMED_NS = 20_000_000
+"""Shorter phases are only drawn."""
+MEANINGS: dict[Cause, str] = {
+    "no_majority": "the faults left no majority that could communicate",
+    "host": "the machine's disk or processors stalled",
+    "noticing": "the leader was lost, and no election had begun",
+    "electing": "from the start of an election to a new leader",
+    "failover": "from the loss of the leader to a new one",
+    "catching_up": "nodes were restarting, or the leader was completing earlier slots",
+    "slow_leader": "a fault slowed the leader, or every majority that it had",
+    "finding_leader": "there was a leader, but the requests were elsewhere",
+    "unknown": "the record does not show why",
+}
+
+
+class Total(NamedTuple):
+    cause: Cause
+    time_ns: int
+    share: float
+    """Of the time in outages."""
+
+
+class Row(NamedTuple):
+    begin_ns: int
+    length_ns: int
+    faults: str
+    phases: list[Phase]
+    story: str
+    """The phases in words."""
+
+
+class Outages(NamedTuple):
+    totals: list[Total]
+    rows: list[Row]
+    """The longest outages, in the order of time."""
+    left_out: int
+    longest_ns: int
+    labels: dict[Cause, str] = LABELS
+    meanings: dict[Cause, str] = MEANINGS
+
+
+def outages(model: RunModel) -> Outages | None:
+    level = model.service_level
+    overall = level.overall
+    if not overall.outages:
+        return None
+    times_ns = {cause: total_ns(periods) for cause, periods in level.by_cause(overall.outages).items()}
+    totals = [Total(cause, time_ns, time_ns / overall.outage_ns) for cause, time_ns in times_ns.items() if time_ns]
+    longest = sorted(overall.outages, key=lambda outage: outage[1] - outage[0], reverse=True)[:MAX_OUTAGES]
+    rows = [_row(model, outage) for outage in sorted(longest)]
+    return Outages(totals, rows, len(overall.outages) - len(rows), overall.longest_outage_ns)
+
+
+def _row(model: RunModel, outage: Period) -> Row:
+    begin_ns, end_ns = outage
+    phases = model.service_level.phases(outage)
+    return Row(begin_ns, end_ns - begin_ns, _faults(model, outage), phases, _story(phases))
+
+
+def _faults(model: RunModel, outage: Period) -> str:
+    """The faults that were active in the outage, or else the last one before it."""
+    begin_ns, end_ns = outage
+    if active := model.fault_spans(begin_ns, end_ns):
+        names = [fault_name(span.fault) for span in active[:MAX_FAULTS]]
+        return "; ".join(names) + (f"; and {len(active) - len(names)} more" if len(active) > len(names) else "")
+    last = max(model.fault_spans(0, begin_ns), key=lambda span: span.end_ns, default=None)
+    if last is None:
+        return "none"
+    return f"none; {fault_name(last.fault)} ended {wording.span(begin_ns - last.end_ns)} earlier"
+
+
+def _story(phases: list[Phase]) -> str:
+    notable = [phase for phase in phases if phase.length_ns >= MIN_NAMED_NS] or phases
+    words = [f"{LABELS[phase.cause]} {wording.span(phase.length_ns)}" for phase in notable[:MAX_PHASES]]
+    return " → ".join(words) + (" → …" if len(notable) > MAX_PHASES else "")
