@@ -28,6 +28,11 @@ MANNERS: dict[str, tuple[str, ...]] = {
     "disk-error": ("sync_error", "disk_full"),
 }
 """The values of ``Step.how``, for the actions that need one."""
+_AS_FAULT = {"late": "delay", "repeat": "duplicate", "members": "members"}
+PHASE_1_ROUNDS = 2
+"""An election's first round delivers the Prepares, and its second the promises."""
+STEP_NOTE = "step"
+"""The kind of the note in a run's fault log with which each step begins."""
 MAX_STEPS = 10_000
 MAX_COUNT = 1000
 
@@ -39,10 +44,11 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """What happens to ``node``.
 
     ``elect``: it times out and campaigns; if it is refused, its peers try. ``request``: clients send it ``count`` new
-    operations. ``retry``: the waiting clients resend theirs to it. ``give-up``: they time out. ``tick``: ``count``
+    operations. ``retry``: the waiting clients resend theirs to it. ``give-up``: ``count`` of them time out. ``tick``: ``count``
     heartbeat intervals pass for it and its peers. ``late``: up to ``count`` held messages from its peers reach it.
     ``repeat``: the same, with messages that it has received before. ``crash``: it crashes and restarts.
-    ``disk-error``: its disk fails in the next step in which it writes. ``members``: an operator asks it for a change.
+    ``disk-error``: its disk fails in the next step in which it writes. ``members``: an operator asks it for a change,
+    and again in ``count`` ticks.
     """
     node: str = LEADER
     """The name of a node, or ``leader`` for the winner of the latest election."""
@@ -53,8 +59,10 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     count: int = 1
     """The number of operations, heartbeat intervals or messages."""
     how: str = ""
-    """For ``crash``: ``kill``; a power cut (``lost``, ``torn``, ``garbled``, ``scattered``); or a kill that also damages
+    """For ``crash``: ``kill``; a power cut (``lost``, ``torn``, ``garbled``, ``scattered``); or one that also damages
     the disk (``corrupt``, ``corrupt-newest``, ``wipe``). For ``disk-error``: ``sync_error`` or ``disk_full``."""
+    syncs: int = 0
+    """For ``crash``: how many of the syncs that the node still needs end before it crashes."""
     add: str = ""
     """For ``members``: the node to add."""
     remove: str = ""
@@ -62,7 +70,9 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     unsynced: tuple[str, ...] = ()
     """The nodes whose syncs do not end during this step."""
     held: float = 0.0
-    """The share of the group's messages that are held back too."""
+    """The share of the group's messages that are held back too. An election's phase 1 is spared."""
+    stragglers: int = 0
+    """In each round, a node also gets up to this many messages from earlier steps, of the kinds that it gets then."""
     seed: int = 0
     """Seeds the step's random choices: which messages, in which order, and what a power cut leaves."""
 
@@ -91,10 +101,14 @@ def _problems(step: Step, nodes: frozenset[str]) -> Iterator[tuple[str, str]]:
         for name in names:
             if name not in nodes and name != also_allowed:
                 yield field, unknown_name("node", name, sorted(nodes))
-    if not 0 <= step.rounds <= MAX_COUNT:
-        yield "rounds", f"must be between 0 and {MAX_COUNT}, not {step.rounds}"
-    if not 1 <= step.count <= MAX_COUNT:
-        yield "count", f"must be between 1 and {MAX_COUNT}, not {step.count}"
+    for field, number, lowest in (
+        ("syncs", step.syncs, 0),
+        ("rounds", step.rounds, 0),
+        ("count", step.count, 1),
+        ("stragglers", step.stragglers, 0),
+    ):
+        if not lowest <= number <= MAX_COUNT:
+            yield field, f"must be between {lowest} and {MAX_COUNT}, not {number}"
     if not 0 <= step.held <= 1:
         yield "held", f"must be between 0 and 1, not {step.held}"
     if step.do in MANNERS and step.how not in MANNERS[step.do]:
@@ -103,3 +117,20 @@ def _problems(step: Step, nodes: frozenset[str]) -> Iterator[tuple[str, str]]:
         yield "how", f"only for {' and '.join(MANNERS)}, not for {step.do}"
     if (step.do == "members") != bool(step.add or step.remove):
         yield "do", "members needs add, remove or both, and no other step has them"
+
+
+def fault_names(steps: Sequence[Step]) -> set[str]:
+    """The kinds of fault, and their variants, that do what these steps do."""
+    names = {"drop", "reorder"} if steps else set()
+    for step in steps:
+        if step.how in POWER_CUTS:
+            names |= {"power", f"power/{step.how}"}
+        elif step.how.startswith("corrupt"):
+            names |= {"corrupt", "corrupt/bit"}
+        elif step.how:
+            names.add(step.how)
+        if step.do in _AS_FAULT:
+            names.add(_AS_FAULT[step.do])
+        if step.unsynced:
+            names.add("slow_sync")
+    return names

@@ -36,7 +36,8 @@ def variation(plan: Plan, number: int, strength: float = 1.0) -> Plan:
     seed = plan.seed + number
     faults = vary(plan.faults, random.Random(f"{seed}/variation"), strength)
     delays_ns = [_end_ns(new) - _end_ns(old) for old, new in zip(plan.faults, faults, strict=True)]
-    return replace(plan, seed=seed, faults=faults, duration_ns=plan.duration_ns + max([0, *delays_ns]))
+    steps = tuple(replace(step, seed=step.seed + number) for step in plan.steps)
+    return replace(plan, seed=seed, faults=faults, steps=steps, duration_ns=plan.duration_ns + max([0, *delays_ns]))
 
 
 def with_occurrence(trigger: str, nth: int) -> str:

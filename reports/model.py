@@ -40,6 +40,7 @@ from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
 from nemesis.narrative import noun
 from nemesis.plan import Plan
+from nemesis.steps import STEP_NOTE
 from reports.palette import DEVICE_COLOURS
 from reports.statistics import Floats, windowed_counts
 from reports.wording import joined
@@ -71,6 +72,16 @@ class FaultSpan(NamedTuple):
     begin_ns: int
     end_ns: int
     """The end of the run, if the fault was never healed."""
+
+
+class PlayedStep(NamedTuple):
+    """A step of a plan without a clock. ``number`` counts from 1, and ``action`` is the step's ``do``."""
+
+    number: int
+    time_ns: int
+    node: str
+    action: str
+    text: str
 
 
 @dataclass(frozen=True)
@@ -138,6 +149,20 @@ class RunModel:
 
     def notes(self, kind: str) -> list[FaultEvent]:
         return [row for row in self.fault_rows if row.edge == "note" and row.kind == kind]
+
+    @cached_property
+    def steps(self) -> list[PlayedStep]:
+        """The steps that were played; empty unless the plan has steps instead of faults."""
+        steps = []
+        for number, row in enumerate(self.notes(STEP_NOTE), start=1):
+            time_ns = row.time_ns - self.started_ns
+            steps.append(PlayedStep(number, time_ns, row.targets[0], row.evidence["do"], row.evidence["text"]))
+        return steps
+
+    @property
+    def shrunk_unit(self) -> str:
+        """What shrinking removes from the plan."""
+        return "step" if self.plan.get("steps") else "fault"
 
     @cached_property
     def logs(self) -> Logs:

@@ -227,6 +227,8 @@ def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
 
 def headline(model: RunModel) -> list[tuple[str, str, str]]:
     """The key figures, as (name, value, explanation)."""
+    if model.steps:
+        return [("steps", wording.count(len(model.steps)), "without a clock, so only safety is checked")]
     level = model.service_level
     latency = model.succeeded["latency_ns"]
     served = f"{wording.count(level.served)} of {wording.count(level.due, 'due operation')}"
@@ -277,11 +279,12 @@ def _steps(steps: list[Any]) -> str:
 def reproduce(model: RunModel) -> dict[str, str]:
     """The command that reproduces the run, with the harness version and a summary of the plan."""
     faults = model.plan.get("faults")
+    size = _steps(faults) if isinstance(faults, list) else "no plan was recorded"
     return {
         "command": model.results.reproduce if model.results else f"torture check {model.directory}",
         "version": wording.shown(model.environment.get("version", "not recorded"), 60),
         "commit": wording.shown(model.environment["commit"], 60) if model.environment.get("commit") else "",
         "strategy": wording.shown(model.plan.get("strategy") or "not recorded", 60),
-        "faults": _steps(faults) if isinstance(faults, list) else "no plan was recorded",
+        "faults": wording.count(len(model.steps), "step") if model.steps else size,
         "mutant": wording.shown(model.results.mutant, 80) if model.results and model.results.mutant else "",
     }

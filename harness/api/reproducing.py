@@ -27,6 +27,7 @@ from harness.failures.findings.finding import kept_for
 from harness.failures.reproducing.backend_choice import named_backend, search_backend
 from harness.failures.reproducing.ongoing import ongoing_runs
 from harness.failures.reproducing.pinning.start import on_one_build
+from harness.failures.reproducing.plan_size import size_of, unit_of
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.replay import ReplayResult, replay_plan
 from harness.failures.reproducing.runner import Attempt, Runner, runner_for
@@ -44,7 +45,6 @@ from harness.runs.plan_file import plan_path
 from harness.runs.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.runs.record.store import ensure_writable, find_run, read_environment
 from harness.temporary import TemporaryDirectory
-from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, members
 from reports.wording import count
 
@@ -225,15 +225,15 @@ def _search(
 ) -> ShrinkResult:
     """Run the shrinker, and save the smallest failing plan, also after an interrupt."""
     remark = "" if runner.deterministic else "; each candidate is run several times, so this takes minutes"
-    faults_before = count_faults(plan.faults)
-    listener.step(f"shrinking {count(faults_before, 'fault')} on backend {runner.backend}{remark}")
+    faults_before = size_of(plan)
+    listener.step(f"shrinking {_faults(plan)} on backend {runner.backend}{remark}")
     checkpoint = ShrinkCheckpoint(directory, plan, runner)
     other_backend = run is not None and recorded_backend(plan, read_environment(run)).name != runner.backend
 
     def on_improvement(smaller: Plan, runs: int) -> None:
         checkpoint.save(smaller, shrinker.last)
         write_shrunk_plan(smaller, directory)
-        listener.step(f"{runs:4} runs: {_faults(smaller)}, {smaller.duration_ns / 1e9:.3g} s")
+        listener.step(f"{runs:4} runs: {_faults(smaller)}{_length(smaller)}")
 
     with TemporaryDirectory(directory, ".shrinking-") as scratch, on_one_build(runner, plan, scratch):
         resumed = call_within_deadline(checkpoint.resume, scratch) if checkpoint.exists() else None
@@ -267,15 +267,18 @@ def _search(
 
 
 def _faults(plan: Plan) -> str:
-    return count(count_faults(plan.faults), "fault")
+    return count(size_of(plan), unit_of(plan))
+
+
+def _length(plan: Plan) -> str:
+    return "" if plan.steps else f", {plan.duration_ns / 1e9:.3g} s"
 
 
 def _report_progress(
     faults_before: int, limits: _Limits, scratch: Path, listener: Listener, best: Plan, runs: int
 ) -> None:
     total = None if limits.runs == sys.maxsize else max(runs, limits.runs)
-    left = count_faults(best.faults)
-    detail = f"best plan: {left} of {count(faults_before, 'fault')}, {best.duration_ns / 1e9:.3g} s"
+    detail = f"best plan: {size_of(best)} of {count(faults_before, unit_of(best))}{_length(best)}"
     for run in ongoing_runs(scratch)[:1]:
         detail += f"; {run.in_words()}"
     listener.work_progress(Work("shrinking", runs, total, detail=detail, limit_s=limits.seconds))

@@ -14,11 +14,11 @@ from harness.campaigns.workers.own_process import call_in_own_process
 from harness.campaigns.workers.transfer import archived
 from harness.failures.findings.signature import Cause, Signature
 from harness.failures.reproducing.causes import suspected_cause
+from harness.failures.reproducing.plan_size import size_of
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker, ShrinkResult
 from harness.files import write_atomically
 from harness.temporary import PREFIX, TemporaryDirectory
-from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, PlanError, encode_plan, load_plan
 from nemesis.reproducer import Symptom
 
@@ -75,7 +75,7 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
             is_other_bug=partial(job.is_explained_by, job.ruled_out),
             older_findings=job.older_findings,
         )
-        result = replace(shrinker.shrink(start), faults_before=count_faults(job.plan.faults))
+        result = replace(shrinker.shrink(start), faults_before=size_of(job.plan))
         last = shrinker.last
         archive = archived(Path(last.directory)) if last.directory else b""
         cause = suspected_cause(result.plan, last)

@@ -11,6 +11,7 @@ from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.faults.kind import Kind
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
+from nemesis.steps import fault_names
 
 VARIANT_PARAMETERS = ("unsynced", "damage", "shape")
 """Each value of these parameters exposes bugs that the others cannot."""
@@ -20,7 +21,7 @@ SAME_AS_KILL = "kept"
 
 def not_tried(plan: Plan, effective: Iterable[Fault], unavailable: Collection[str] = ()) -> tuple[str, ...]:
     """``effective``: the faults that took effect. ``unavailable``: the kinds that are reported as not tested."""
-    tried = {name for fault in effective for name in _names(fault)}
+    tried = {name for fault in effective for name in _names(fault)} | fault_names(plan.steps)
     inapplicable = {*plugin_for(plan).inapplicable_faults, *unavailable, VERIFY}
     if plan.cluster.nodes == 1:
         inapplicable.add("link")

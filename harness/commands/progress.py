@@ -16,6 +16,7 @@ from harness.api.listener import Listener, Work
 from harness.commands.display import DISPLAY, View
 from harness.commands.progress_views import LONGEST_BAR, BusyView, CampaignView, RunView, WorkView
 from harness.commands.wrapping import wrapped
+from harness.failures.reproducing.plan_size import size_of, unit_of
 from harness.systems.resolve import named_system
 from reports.wording import count
 
@@ -80,11 +81,10 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         self._show(self._work)
 
     def run_started(self, plan: Plan) -> None:
-        from nemesis.faults.verify import count_faults
 
         system = named_system(plan)
         what = " ".join((system.name, *system.arguments))
-        faults = "faults are generated during the run" if plan.storm else count(count_faults(plan.faults), "fault")
+        faults = "faults are generated during the run" if plan.storm else count(size_of(plan), unit_of(plan))
         bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
         self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")
         self.busy("running")

@@ -27,6 +27,7 @@ from harness.commands.output import MAX_SENTENCE, emit, print_styled, print_warn
 from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
 from harness.commands.wrapping import wrapped
+from harness.failures.reproducing.plan_size import unit_of
 from harness.runs.record.explanation import Explanation, read_explanation
 from harness.runs.record.results import EXIT_INTERRUPTED
 from reports.wording import count, shown
@@ -138,7 +139,7 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
     if result.summary:
         _print_line(result.summary)
     effort = f"{count(result.replays, 'run')}, {result.wall_s:.1f} s"
-    _print_line(f"from {result.faults_before} to {count(result.faults_after, 'fault')} in {effort}")
+    _print_line(f"from {result.faults_before} to {count(result.faults_after, unit_of(result.plan))} in {effort}")
     for sentence in result.sentences or ["no fault is needed during the load"]:
         _print_line(sentence, indent="  ")
     if result.plan.final_power_cut:

@@ -29,6 +29,7 @@ from harness.failures.reproducing.shrinking.moves import (
     without_one_fault,
 )
 from harness.paxos.backends.simulated.simulation import Simulation
+from harness.paxos.step_shrinking import reduce_steps
 from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members
@@ -129,6 +130,9 @@ class SimulatorTactics:
 
     def reduce(self, best: Best) -> None:
         """Cut what follows the violation, keep the latest faults, leave out groups of faults, and simplify the rest."""
+        if best.plan.steps:
+            reduce_steps(best)
+            return
         draw = stream(f"{best.plan.seed}/shrink")
         sweep(best, _cut_after_violation)
         drop_early_faults(best)

@@ -1,11 +1,12 @@
 """Derives the configuration of agents and clients from a plan, for every backend."""
 
+from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
 
 import msgspec
 
-from nemesis.plan import CLOCK_DRIFT, Plan, changes_members, members, playing
+from nemesis.plan import CLOCK_DRIFT, Cluster, Plan, changes_members, members, playing
 from nemesis.steps import DISK_LOSSES
 from paxos_impl.agent import Config
 from paxos_impl.client import ClientConfig
@@ -22,13 +23,23 @@ class AgentSpec(msgspec.Struct, frozen=True):
 
 def agent_specs(plan: Plan) -> list[AgentSpec]:
     """Return the agents: replicas r0…, or proposers p0…, acceptors a0… and learners l0…"""
-    return [AgentSpec(agent, name, role) for agent, (name, role) in enumerate(members(plan.cluster))]
+    return list(_specs_of(plan.cluster))
+
+
+@lru_cache
+def _specs_of(cluster: Cluster) -> tuple[AgentSpec, ...]:
+    return tuple(AgentSpec(agent, name, role) for agent, (name, role) in enumerate(members(cluster)))
 
 
 def agents_playing(plan: Plan, role: str) -> tuple[int, ...]:
     """The agents that play ``role``; replicas play every role. For acceptors, only the initial voters."""
-    names = playing(plan.cluster, role)
-    return tuple(spec.id for spec in agent_specs(plan) if spec.name in names)
+    return _agents_playing(plan.cluster, role)
+
+
+@lru_cache
+def _agents_playing(cluster: Cluster, role: str) -> tuple[int, ...]:
+    names = playing(cluster, role)
+    return tuple(spec.id for spec in _specs_of(cluster) if spec.name in names)
 
 
 def make_config(plan: Plan, agent: int, *, founded: bool = False) -> Config:

@@ -77,9 +77,9 @@ def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:
     plan: Plan = import_module(strategy.module).generate(seed, frame)
     if frame.reads is not None:
         plan = with_reads(plan, frame.reads)
-    if frame.limits is None:
+    if frame.limits is None and not plan.steps:  # a plan with steps promises no progress
         plan = msgspec.structs.replace(plan, limits=sufficient_limits(plan.workload, plan.limits))
-    if frame.workload is None:
+    if frame.workload is None and not plan.steps:
         plan = msgspec.structs.replace(plan, workload=servable_load(plan))
     validate(plan, f"the plan of strategy {name!r}, seed {seed}")
     return plan

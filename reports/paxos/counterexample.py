@@ -14,7 +14,7 @@ from harness.runs.record.results import Violation
 from harness.runs.record.rows import AgentEvent
 from reports.model import ProtocolEvent, RunModel
 from reports.paxos.commitments import SentAt, first_sent
-from reports.paxos.explain import FAULT, VERDICT, Letters, Reader, Remark
+from reports.paxos.explain import FAULT, PLAN_STEP, VERDICT, Letters, Reader, Remark
 from reports.paxos.relevant_steps import detection_time_ns, relevant_slots, steps_about_slots, steps_before
 
 _BY_TIME = attrgetter("time_ns")
@@ -65,6 +65,10 @@ def _fault_steps(model: RunModel, recorded: Sequence[ProtocolEvent]) -> list[Pro
             if time_ns is not None and first_ns <= time_ns <= last_ns:
                 details = {"kind": fault.kind, "word": verb, "fault": fault.describe}
                 steps.append(_added_step(agent, AgentEvent(time_ns, FAULT, extra=details)))
+    for played in model.steps:
+        if played.action in ("crash", "disk-error") and played.node in agents and first_ns <= played.time_ns <= last_ns:
+            details = {"kind": played.action, "word": PLAN_STEP, "fault": f"Step {played.number}: {played.text}"}
+            steps.append(_added_step(played.node, AgentEvent(played.time_ns, FAULT, extra=details)))
     return steps
 
 

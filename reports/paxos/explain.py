@@ -28,8 +28,10 @@ from reports.wording import ballot_name, command_text, shown, value_text
 FAULT = "fault"
 """The kind of a step that stands for a fault.
 
-Its ``extra`` has kind, word (begins or ends) and fault (a description).
+Its ``extra`` has kind, word (begins, ends or ``PLAN_STEP``) and fault (a description).
 """
+PLAN_STEP = "step"
+"""The word of a crash or disk error that is one of the steps of a plan without a clock."""
 VERDICT = "verdict"
 """The kind of the step at which a checker saw the violation. Its ``extra`` is the violation's sentence."""
 
@@ -310,6 +312,8 @@ class Reader:
     def fault(self, item: ProtocolEvent) -> Remark:
         description = item.event.extra["fault"]  # for a planned fault: "#NUMBER WHEN: WHAT"
         verb = item.event.extra["word"]
+        if verb == PLAN_STEP:
+            return Remark(f"{shown(description, 200)}.")
         heading, _, what = description.partition(": ")
         if not what or not heading.startswith("#"):
             return Remark(f"The fault {verb}: {shown(description, 120)}.")

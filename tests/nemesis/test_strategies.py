@@ -538,7 +538,7 @@ def test_slow_everything_faults_last_until_the_heal() -> None:
     assert {plan.heal for plan in plans} == {"all", "majority"}
 
 
-@pytest.mark.parametrize("strategy", STRATEGIES)
+@pytest.mark.parametrize("strategy", [name for name in STRATEGIES if name != "message-orders"])
 def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
     """With fewer sessions than clients, clients push out each other's sessions for ever, which looks like a lack of
     progress."""
@@ -547,7 +547,7 @@ def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
     assert all(plan.limits.max_sessions >= plan.workload.clients for plan in plans)
 
 
-@pytest.mark.parametrize("strategy", [name for name in STRATEGIES if name != "torture"])
+@pytest.mark.parametrize("strategy", [name for name in STRATEGIES if name not in ("torture", "message-orders")])
 def test_catch_up_page_size_fits_at_least_four_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
     meanwhile."""

@@ -20,7 +20,7 @@ from harness.runs.record.availability import Availability
 from harness.runs.record.fault_reach import NodeEvent
 from harness.runs.record.majority import RELEVANT_EVENTS, without_majority
 from harness.runs.record.outage_causes import LABELS, ranked
-from harness.runs.record.results import CheckResult, Verdict
+from harness.runs.record.results import CheckResult, Coverage, Verdict
 from harness.runs.record.service_level import ServiceLevel, attempts_in, service_level
 from harness.runs.record.unstarted import count_unstarted
 from nemesis.faults.verify import VERIFY
@@ -66,6 +66,9 @@ def _node_events(case: Case) -> Iterator[NodeEvent]:
 
 
 def check(case: Case) -> CheckResult:
+    if case.plan.steps:
+        why = "a plan with steps has no clock"
+        return CheckResult(NAME, Verdict.PASS, why, about=ABOUT, coverage=Coverage(0, 0, "operations", why=why))
     level = service_level_of(case)
     stats = _stats(level, level.overall) | {
         "by_kind": {kind: _stats(level, measured) for kind, measured in level.by_kind.items()},

@@ -154,8 +154,8 @@ def _error_exits(case: Case) -> Iterator[tuple[str, int, Any]]:
 
 
 def _broken_by_plan(case: Case, name: str, time_ns: int, error: str) -> bool:
-    """Whether a fault that excuses this exception had begun on that agent by then."""
+    """Whether a fault that excuses this exception had begun on that agent by then. That of a step is a note."""
     return any(
-        event.edge == "begin" and event.kind in _CAUSES[error] and name in event.targets and event.time_ns <= time_ns
+        event.edge != "end" and event.kind in _CAUSES[error] and name in event.targets and event.time_ns <= time_ns
         for event in case.faults
     )

@@ -22,7 +22,7 @@ from harness.paxos.clients.malformed import malformed_request
 from harness.paxos.workload import Intent, MixedWorkload
 from harness.runs.record.rows import NO_NODE, Operation
 from harness.runs.record.unstarted import Unstarted
-from nemesis.draws import Draw
+from nemesis.draws import Draw, sample
 from nemesis.plan import Workload
 from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession, Finished
 from paxos_impl.messages import CLIENT_SERIAL_BITS, AnyMessage, LocalValue, Reply
@@ -41,7 +41,6 @@ class LogicalClient:
     seq: int = 0
     """The seq of the operation in flight, as recorded in the history."""
     ok_count: int = 0
-    began_ns: int = 0
 
 
 @dataclass(eq=False, repr=False)
@@ -171,14 +170,13 @@ class OpenLoop:
         for client in self._waiting():
             self._after_step(client, client.session.on_time(now_ns), now_ns)
 
-    def time_out(self, now_ns: int, operations: int) -> None:
-        """Let the oldest operations in flight time out."""
-        for client in self._waiting()[:operations]:
+    def time_out(self, now_ns: int, draw: Draw) -> None:
+        """Let a random operation in flight time out."""
+        for client in sample(draw, self._waiting(), 1):
             self._after_step(client, client.session.on_time(now_ns + self.config.timeout_ns), now_ns)
 
     def _waiting(self) -> list[LogicalClient]:
-        waiting = [client for client in self.clients if client.intent is not None]
-        return sorted(waiting, key=lambda client: client.began_ns)
+        return [client for client in self.clients if client.intent is not None]
 
     # -- internals -----------------------------------------------------------------------------------------------------
 
@@ -196,7 +194,6 @@ class OpenLoop:
     def _begin(self, client: LogicalClient, intended_ns: int, now_ns: int) -> None:
         intent = self._final_reads.popleft() if self._final_reads else self.intents.next()
         client.intent = intent
-        client.began_ns = now_ns
         session = client.session
         seq = client.seq = session.invoke(now_ns, intent.f, intent.key, intent.value, intent.expected)
         self.started += 1

@@ -8,7 +8,7 @@ from harness.runs.record.explanation import Event
 from harness.runs.record.results import Violation
 from reports.model import ProtocolEvent, RunModel, run_time
 from reports.paxos.counterexample import Counterexample, counterexample
-from reports.paxos.explain import FAULT, VERDICT
+from reports.paxos.explain import FAULT, PLAN_STEP, VERDICT
 from reports.paxos.relevant_steps import SLOT_KINDS
 from reports.wording import ballot_name, instant, joined
 
@@ -64,7 +64,9 @@ def _add_events(account: Account, found: Counterexample, model: RunModel, stack_
     faults = {fault.describe: fault for fault in model.all_faults}
     events = account.events
     for step, remark in zip(found.steps, found.remarks, strict=True):
-        if step.event.kind == FAULT:
+        if step.event.kind == FAULT and step.event.extra["word"] == PLAN_STEP:
+            events.append(Event(step.time_ns, "", remark.sentence, "fault", nodes=(step.agent,)))
+        elif step.event.kind == FAULT:
             fault = faults.pop(step.event.extra["fault"], None)
             if fault is None:
                 continue  # its start is shown, with its duration

@@ -15,6 +15,7 @@ from harness.failures.reproducing.shrinking.rewrites import harshness
 from nemesis.faults.interleave import INTERLEAVE, named_places
 from nemesis.faults.verify import without_verifications
 from nemesis.plan import Plan, members
+from nemesis.steps import Step
 
 
 class KeptPlan:
@@ -90,6 +91,8 @@ def _size(plan: Plan) -> tuple[float, ...]:
     """What makes a plan hard to understand, the most important first."""
     faults = without_verifications(plan.faults)
     return (
+        len(plan.steps),
+        sum(map(_weight, plan.steps)),
         len(faults),
         sum(fault.target == "all" for fault in faults),
         sum(harshness(fault.kind) for fault in faults),
@@ -103,3 +106,7 @@ def _size(plan: Plan) -> tuple[float, ...]:
         plan.workload.keys,
         len(plan.faults),
     )
+
+
+def _weight(step: Step) -> float:
+    return step.rounds + step.count + step.syncs + step.stragglers + step.held + len(step.peers) + len(step.unsynced)

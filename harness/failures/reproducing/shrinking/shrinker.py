@@ -26,6 +26,7 @@ from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.causes import SHORT_PLAN
 from harness.failures.reproducing.failing_build import build_of
 from harness.failures.reproducing.packing import PackMeasurement
+from harness.failures.reproducing.plan_size import size_of
 from harness.failures.reproducing.runner import Attempt, Runner, Tactics, discard_record, runner_for
 from harness.failures.reproducing.shrinking.amplifiers import SLOW_DISKS
 from harness.failures.reproducing.shrinking.clock import ShrinkClock
@@ -41,6 +42,7 @@ from nemesis.faults.verify import VERIFY, count_faults
 from nemesis.narrative import narrative
 from nemesis.plan import Plan, PlanError, encode_plan, validate
 from nemesis.reproducer import Reproducer, Symptom
+from nemesis.step_words import describe_step
 
 BUDGET = 400
 ENOUGH_FAILURES = 5
@@ -71,6 +73,7 @@ class ShrinkResult(msgspec.Struct, frozen=True):
     """The violation in words."""
     faults_before: int
     faults_after: int
+    """In a plan with steps, these two count the steps."""
     replays: int
     """The number of runs that shrinking used."""
     wall_s: float
@@ -173,7 +176,7 @@ class Shrinker:
         self._clock = ShrinkClock(seconds, spent_s)
         self._isolated = isolated
         self._finished_runs = 0
-        self._faults_before = count_faults(plan.faults)
+        self._faults_before = size_of(plan)
         self._tried: set[bytes] = set()
         self._consecutive_errors = 0
 
@@ -252,6 +255,7 @@ class Shrinker:
         sentences = [
             describe(fault, index, targets[index]) for index, fault in enumerate(faults) if fault.kind != VERIFY
         ]
+        sentences += [f"{number}. {describe_step(step)}" for number, step in enumerate(self.plan.steps, start=1)]
         reproducer = self._reproducer()
         if not reproducer.variations and self.plan is self._kept.original:
             reproducer = self._earlier_measurement() or reproducer
@@ -262,7 +266,7 @@ class Shrinker:
             rule=self.last.rule or None,
             sentence=self.last.sentence if self.rule else "",
             faults_before=self._faults_before,
-            faults_after=count_faults(faults),
+            faults_after=size_of(self.plan),
             replays=self.replays,
             wall_s=self._clock.elapsed_s(),
             minimal=bool(self.rule) and not stopped,

@@ -101,10 +101,12 @@ class SimulatedOperators:
         self._operators.on_reply(source, reply, self._loop.now_ns)
         self._flush()
 
-    def ask_again(self) -> None:
-        """Repeat the pending requests now, whatever their deadlines."""
+    def ask_again(self) -> bool:
+        """Repeat the pending requests now, whatever their deadlines. Returns whether there were any."""
         self._operators.ask_again(self._loop.now_ns)
+        has_asked = bool(self._operators.outbox)
         self._flush()
+        return has_asked
 
     def _flush(self) -> None:
         outbox = self._operators.outbox

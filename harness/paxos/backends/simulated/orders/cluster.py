@@ -5,9 +5,10 @@ history and the drawings. No node sees it.
 """
 
 from collections.abc import Sequence
-from typing import Unpack
+from typing import Any, Unpack
 
-from harness.paxos.backends.simulated.cluster import Options, SimulatedCluster
+from harness.paxos.backends.simulated.cluster import Event, Options, SimulatedCluster
+from harness.paxos.backends.simulated.exits import end_by_exception
 from harness.paxos.backends.simulated.orders.network import HoldingNetwork, Packet
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from nemesis.plan import Plan
@@ -26,10 +27,12 @@ class OrderedCluster(SimulatedCluster):
 
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         super().__init__(plan, **options)
-        self.syncing: dict[int, Node] = {}
+        self._syncing: dict[int, Node] = {}
         """The incarnation of each agent that has begun a sync and waits for its end."""
         self._due: set[int] = set()
         """The agents that have set a timer without a delay."""
+        self._clocks_ns = [0] * len(self.processes)
+        """What each agent's clock shows. This is quicker to read than ``process.clock``."""
         for process in self.processes:
             process.clock.set(0, rate=0.0)
             process.clock_is_true = False  # this also turns off the checks that need to know how old a message is
@@ -62,29 +65,37 @@ class OrderedCluster(SimulatedCluster):
     def advance(self, process: SimulatedProcess, by_ns: int) -> None:
         """Move the agent's clock, and fire the timers that are then due."""
         process.clock.set(self.loop.now_ns, jump_ns=by_ns)
+        self._clocks_ns[process.id] += by_ns
         deadline_ns = None if process.node is None else process.node.deadline_ns()
-        if deadline_ns is not None and deadline_ns <= process.clock.read_ns(0):
+        if deadline_ns is not None and deadline_ns <= self._clocks_ns[process.id]:
             self.next_event()
             self._step(process, self._fire_timers, process.node)
 
     def until_last_timer_ns(self, process: SimulatedProcess) -> int:
         if process.node is None or not process.node.timers:
             return 0
-        return max(process.node.timers.values()) - process.clock.read_ns(0)
+        return max(process.node.timers.values()) - self._clocks_ns[process.id]
 
     def run_locally(self, process: SimulatedProcess, *, syncs: bool) -> None:
         """Let the agent do what needs neither a message nor time: fire its due timers, and perhaps end its syncs."""
         agent = process.id
+        if agent not in self._syncing and agent not in self._due:
+            return
         for _ in range(MAX_SYNCS_IN_A_ROW):
             if agent in self._due:
                 self._due.remove(agent)
                 self.advance(process, 0)
-            elif syncs and agent in self.syncing:
-                if self.syncing.pop(agent) is process.node:  # otherwise it has crashed since
-                    self.next_event()
-                    self._step(process, self._handle_synced, process)
+            elif syncs and agent in self._syncing:
+                self.end_sync(process)
             else:
                 return
+
+    def end_sync(self, process: SimulatedProcess) -> None:
+        """End the agent's sync, unless it has none, or has crashed since it began."""
+        node = self._syncing.pop(process.id, None)
+        if node is not None and node is process.node:
+            self.next_event()
+            self._step(process, self._handle_synced, process)
 
     def check_addresses(self) -> None:
         for packet in self.network.packets:
@@ -98,13 +109,22 @@ class OrderedCluster(SimulatedCluster):
             if not packet.deliveries and packet.target in self._by_address:
                 self.observer.record_message(packet.source, packet.target, packet.message, (), packet.sent_ns)
 
-    # -- instead of scheduling events
-
-    def _schedule_wake(self, process: SimulatedProcess, deadline_ns: int) -> None:
-        if deadline_ns <= process.clock.read_ns(0):
-            self._due.add(process.id)
-
-    def _begin_sync(self, process: SimulatedProcess, node: Node) -> None:
-        node.begin_sync()
-        self._on_sync_begun(process.id, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
-        self.syncing[process.id] = node
+    def _step(self, process: SimulatedProcess, event: Event, argument: Any) -> None:
+        """Run one event of an agent, and send its messages. Its sync and its timers are only noted."""
+        self.steps += 1
+        node = process.node
+        assert node is not None
+        agent = process.id
+        clock_ns = self._clocks_ns[agent]
+        try:
+            event(argument, clock_ns)
+            if node.gate.outbox:
+                self._send(process, node.gate)
+            if node.log.wants_sync:
+                node.begin_sync()
+                self._on_sync_begun(agent, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
+                self._syncing[agent] = node
+            if clock_ns in node.timers.values():
+                self._due.add(agent)
+        except (Exception, SystemExit) as error:
+            end_by_exception(self.observer, process, error)

@@ -27,7 +27,11 @@ class HoldingNetwork(SimulatedNetwork):
         """All messages of the run, in the order in which they were sent."""
         self.entry = 0
         """The node that gets the clients' requests, whichever they address, as if behind a load balancer."""
+        self._old: dict[int, dict[type, list[Packet]]] = {}
+        # Positions in ``packets``.
         self._taken = 0
+        self._step_begins = 0
+        self._indexed = 0
 
     def send(self, sender: Sender, target: int, message: AnyMessage) -> None:
         self.decisions += 1
@@ -42,3 +46,14 @@ class HoldingNetwork(SimulatedNetwork):
         new = self.packets[self._taken :]
         self._taken = len(self.packets)
         return new
+
+    def begin_step(self) -> None:
+        """All messages so far are old from now on, and none of them is on its way."""
+        self._taken = self._step_begins = len(self.packets)
+
+    def old_messages(self, target: int) -> dict[type, list[Packet]]:
+        """The messages that earlier steps have sent to the target, delivered or not, by kind and the oldest first."""
+        for packet in self.packets[self._indexed : self._step_begins]:
+            self._old.setdefault(packet.target, {}).setdefault(type(packet.message), []).append(packet)
+        self._indexed = self._step_begins
+        return self._old.get(target, {})

@@ -6,17 +6,14 @@ from typing import Any
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.exchange import Exchange
-from harness.paxos.backends.simulated.orders.network import Packet
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.system import agents_playing
-from harness.runs.record.rows import UNPLANNED
-from nemesis.draws import below
+from harness.runs.record.rows import UNPLANNED, FaultEvent
 from nemesis.port import MemberChange
-from nemesis.steps import CLIENTS, DISK_DAMAGES, LEADER, POWER_CUTS, Step
+from nemesis.step_words import describe_step
+from nemesis.steps import CLIENTS, DISK_DAMAGES, LEADER, POWER_CUTS, STEP_NOTE, Step
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE
 
-STEP_NOTE = "step"
-"""The kind of the note in the fault log with which each step begins."""
 PRE_VOTE_ROUNDS = 2
 TRIES_PER_CANDIDATE = 2
 """The first pre-vote may only teach a candidate the current round."""
@@ -86,11 +83,14 @@ class StepPlayer:
         addresses = self._addresses
         process = cluster.processes[self._leader if step.node == LEADER else addresses[step.node]]
         cluster.next_event()
-        self._nemesis.record("note", UNPLANNED, STEP_NOTE, (process.name,), {"index": self._index})
+        if cluster.observer.recording is not None:
+            facts = {"do": step.do, "text": describe_step(step, process.name)}
+            note = FaultEvent(cluster.loop.now_ns, "note", UNPLANNED, STEP_NOTE, (process.name,), facts)
+            cluster.observer.recording.faults.append(note)
         cluster.network.entry = process.id
         group = {process.id, *(addresses[name] for name in step.peers)}
-        exchange = Exchange(cluster, group, {addresses[name] for name in step.unsynced}, step.held, step.seed)
-        exchange.hold_back()
+        exchange = Exchange(cluster, group, {addresses[name] for name in step.unsynced}, step)
+        cluster.network.begin_step()
         self._actions[step.do](step, process, exchange)
         if self._failing_disks:
             self._repair_failed_disks()
@@ -102,7 +102,7 @@ class StepPlayer:
         candidates = [first, *(process for process in exchange.processes if process is not first)]
         for candidate in candidates:
             if candidate.id in self._proposers and self._campaigns(candidate, exchange):
-                exchange.run(step.rounds)
+                exchange.run()
                 return
 
     def _campaigns(self, candidate: SimulatedProcess, exchange: Exchange) -> bool:
@@ -116,7 +116,7 @@ class StepPlayer:
             self._time_out(candidate, exchange)
             for _ in range(PRE_VOTE_ROUNDS):
                 if self._prepares == prepares:
-                    exchange.run_reliably(1)
+                    exchange.run_undisturbed_round()
             if self._prepares > prepares:
                 return True
         return False
@@ -132,13 +132,18 @@ class StepPlayer:
             cluster.run_locally(candidate, syncs=True)
 
     def _tick(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
+        """The node's clock moves first, so that its peers hear its heartbeat before they could time out."""
+        cluster = self._cluster
+        peers = [peer for peer in exchange.processes if peer is not process]
         for _ in range(step.count):
-            exchange.hold_back()
-            self._cluster.operators.ask_again()
-            exchange.deliver_requests()
-            for member in exchange.processes:
-                self._cluster.advance(member, self._timing.heartbeat_ns)
-            exchange.run(step.rounds)
+            for nodes in ([process], peers):
+                exchange.hold_back()
+                for node in nodes:
+                    cluster.advance(node, self._timing.heartbeat_ns)
+                exchange.run()
+            if cluster.operators.ask_again():
+                exchange.deliver_requests()
+                exchange.run()
 
     def _on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self._leader = agent
@@ -153,82 +158,63 @@ class StepPlayer:
     # -- clients
 
     def _request(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
-        """As many clients as are idle ask at once. If none is, the one that has waited longest gives up."""
+        """As many clients as are idle ask at once. If none is, one gives up."""
         load = self._cluster.load
         left = step.count
         while left and load.up:
             exchange.hold_back()
             if not load.clients.idle:
-                self._client_event(load.clients.time_out, 1)
+                self._client_event(load.clients.time_out, exchange.draw)
             at_once = min(left, load.clients.idle)
             left -= max(1, at_once)
             self._client_event(load.clients.begin_now, at_once)
             exchange.deliver_requests()
-            exchange.run(step.rounds)
+            exchange.run()
 
     def _retry(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
         self._client_event(self._cluster.load.clients.retry_now)
         exchange.deliver_requests()
-        exchange.run(step.rounds)
+        exchange.run()
 
     def _give_up(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
-        self._client_event(self._cluster.load.clients.time_out, step.count)
+        for _ in range(step.count):
+            self._client_event(self._cluster.load.clients.time_out, exchange.draw)
 
-    def _client_event(self, event: Callable[..., None], *arguments: int) -> None:
+    def _client_event(self, event: Callable[..., None], *arguments: Any) -> None:
         load = self._cluster.load
         self._cluster.next_event()
         if load.up:
             load.step(event, self._cluster.loop.now_ns, *arguments)
 
     def _change_members(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
-        """The first reply only tells the operator which membership to change, so it asks twice."""
-        operators = self._cluster.operators
-        operators.begin(
-            self._index, [MemberChange(*(self._addresses.get(name, NO_NODE) for name in (step.add, step.remove)))]
-        )
+        change = MemberChange(self._addresses.get(step.add, NO_NODE), self._addresses.get(step.remove, NO_NODE))
+        self._cluster.operators.begin(self._index, [change])
         exchange.deliver_requests()
-        exchange.deliver(
-            [packet for packet in self._cluster.network.take_new() if packet.target == FIRST_CLIENT_ADDRESS]
-        )
-        operators.ask_again()
-        exchange.deliver_requests()
-        exchange.run(step.rounds)
+        exchange.run()
+        self._tick(step, process, exchange)
 
     # -- old messages
 
     def _deliver_old(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
-        """Choose a kind of message first, or heartbeats would crowd out the rest. Recent messages are more likely."""
-        by_kind: dict[type, list[Packet]] = {}
-        repeats = step.do == "repeat"
-        for packet in self._cluster.network.packets:
-            if packet.target == process.id and packet.source in exchange.group and bool(packet.deliveries) == repeats:
-                by_kind.setdefault(type(packet.message), []).append(packet)
-        kinds = list(by_kind.values())
-        chosen: list[Packet] = []
-        while kinds and len(chosen) < step.count:
-            index = below(exchange.draw, len(kinds))
-            packets = kinds[index]
-            age = int(exchange.draw() ** 2 * len(packets))
-            chosen.append(packets.pop(-1 - age))
-            if not packets:
-                del kinds[index]
-        exchange.deliver(chosen)
-        exchange.run(step.rounds)
+        exchange.deliver(exchange.old_messages(process.id, delivered=step.do == "repeat"))
+        exchange.run()
 
     # -- crashes and disks
 
     def _crash(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
         nemesis = self._nemesis
-        if step.how in POWER_CUTS:
-            nemesis.power_cut([process.id], step.how, step.seed)
-        else:
+        for _ in range(step.syncs):
+            self._cluster.end_sync(process)
+        if step.how in ("kill", "corrupt-newest"):  # with a power cut, no node could notice that damage (``marker.py``)
             nemesis.kill([process.id])
+        else:
+            nemesis.power_cut([process.id], step.how if step.how in POWER_CUTS else "lost", step.seed)
         if step.how in DISK_DAMAGES:
             kind, _, record = step.how.partition("-")
             self._disk_fault(kind, process, {"record": record}, step.seed)
         self._cluster.next_event()
         self._cluster.start(process)
-        exchange.run(step.rounds)
+        exchange.run()
 
     def _break_disk(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
         if process.id not in self._failing_disks:
@@ -237,7 +223,7 @@ class StepPlayer:
 
     def _disk_fault(self, kind: str, process: SimulatedProcess, params: dict[str, Any], seed: int) -> None:
         evidence = self._nemesis.disk_fault(UNPLANNED, kind, [process.id], params, seed)
-        self._nemesis.record("begin", UNPLANNED, kind, (process.name,), evidence)
+        self._nemesis.record("note", UNPLANNED, kind, (process.name,), evidence)
 
     def _repair_failed_disks(self) -> None:
         """A disk works again after the step in which it failed. A node that stopped for that reason restarts."""
