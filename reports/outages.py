@@ -1,5 +1,6 @@
 """The section of a run's page that lists its outages, each with its faults and its causes."""
 
+from collections import Counter
 from typing import NamedTuple
 
 from harness.runs.record.outage_causes import LABELS, Cause, Phase
@@ -8,10 +9,10 @@ from reports import wording
 from reports.model import RunModel, fault_name
 
 MAX_OUTAGES = 30
-MAX_PHASES = 8
+MAX_PHASES_DRAWN = 100
 MAX_FAULTS = 4
 MIN_NAMED_NS = 20_000_000
-"""Shorter phases are only drawn."""
+"""A cause that took less of an outage is only drawn."""
 MEANINGS: dict[Cause, str] = {
     "no_majority": "the faults left no majority that could communicate",
     "host": "the machine's disk or processors stalled",
@@ -66,7 +67,9 @@ def outages(model: RunModel) -> Outages | None:
 def _row(model: RunModel, outage: Period) -> Row:
     begin_ns, end_ns = outage
     phases = model.service_level.phases(outage)
-    return Row(begin_ns, end_ns - begin_ns, _faults(model, outage), phases, _story(phases))
+    longest = sorted(phases, key=lambda phase: phase.length_ns, reverse=True)[:MAX_PHASES_DRAWN]
+    drawn = sorted(longest, key=lambda phase: phase.begin_ns)
+    return Row(begin_ns, end_ns - begin_ns, _faults(model, outage), drawn, _story(phases))
 
 
 def _faults(model: RunModel, outage: Period) -> str:
@@ -82,6 +85,9 @@ def _faults(model: RunModel, outage: Period) -> str:
 
 
 def _story(phases: list[Phase]) -> str:
-    notable = [phase for phase in phases if phase.length_ns >= MIN_NAMED_NS] or phases
-    words = [f"{LABELS[phase.cause]} {wording.span(phase.length_ns)}" for phase in notable[:MAX_PHASES]]
-    return " → ".join(words) + (" → …" if len(notable) > MAX_PHASES else "")
+    """Each cause is named once, where it first occurs."""
+    times_ns: Counter[Cause] = Counter()
+    for phase in phases:
+        times_ns[phase.cause] += phase.length_ns
+    notable = [cause for cause, time_ns in times_ns.items() if time_ns >= MIN_NAMED_NS]
+    return " → ".join(f"{LABELS[cause]} {wording.span(times_ns[cause])}" for cause in notable or times_ns)

@@ -93,7 +93,7 @@ def timeline_png(model: RunModel) -> bytes:
     """The nodes' lanes, latency of every operation by outcome, throughput and availability over one time axis."""
     lanes = timeline_lanes(model)
     with matplotlib.style.context(["default", STYLE]):
-        heights = (0.1 + 0.2 * max(2, len(lanes)), 2.6, 1.3, 0.75)
+        heights = (0.1 + 0.2 * max(2, len(lanes)), 2.6, 1.3, 1.1)
         figure, panels = figure_with_header(model, heights, shared=True, below=_BELOW_WITH_LEGEND)
         nodes, latency, throughput, availability = panels
         _draw_lanes(nodes, lanes, model)
@@ -295,7 +295,8 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
     level = model.service_level
     rows = level.rows()
     panel.grid(False)
-    panel.set_ylim(max(1, len(rows)), 0)
+    height = max(1, len(rows))
+    panel.set_ylim(height, -0.55 * height)  # the legend has two lines, so it needs room inside the panel
     labels = [f"{kind} {share(measured.share)}" for kind, measured in rows.items()]
     panel.set_yticks([row + 0.5 for row in range(len(rows))], labels)
     panel.tick_params(axis="y", length=0)
@@ -311,8 +312,11 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
         for cause, label in LABELS.items()
         if totals_ns[cause]
     ]
-    title = f"{share(level.served_share)} of {count(level.due, 'due operation')} served"
-    _legend(panel, handles, title, max_columns=CAUSE_COLUMNS)
+    _legend(panel, [], f"{share(level.served_share)} of {count(level.due, 'due operation')} served; outages by cause")
+    if handles:
+        panel.legend(
+            handles=handles, loc="upper left", ncols=CAUSE_COLUMNS, borderaxespad=0, borderpad=0, **_COMPACT_LEGEND
+        )
 
 
 def _cause_style(cause: Cause) -> dict[str, Any]:
@@ -468,7 +472,7 @@ def _band_legend(figure: Figure, lanes: list[Lane]) -> None:
         figure.legend(handles=[caption, *bands], loc="lower right", ncols=len(bands) + 1, **_COMPACT_LEGEND)
 
 
-def _legend(panel: Axes, handles: list[Any] | None, title: str, max_columns: int | None = None) -> None:
+def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
     """Put a title above the panel on the left, and the legend on the right."""
     panel.set_title(title, loc="left", fontsize=8.5, color=QUIET, pad=5)
     if handles is None:
@@ -478,8 +482,7 @@ def _legend(panel: Axes, handles: list[Any] | None, title: str, max_columns: int
             handles=handles,
             loc="lower right",
             bbox_to_anchor=(1.0, 1.0),
-            ncols=min(len(handles), max_columns or len(handles)),
-            labelspacing=0.2,
+            ncols=len(handles),
             borderaxespad=0.15,
             **_COMPACT_LEGEND,
         )

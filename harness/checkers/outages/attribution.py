@@ -14,6 +14,7 @@ from typing import Protocol
 
 from harness.checkers.case import Case
 from harness.plugins.registry import plugin_for
+from harness.runs.record.availability import MIN_THRESHOLD_NS
 from harness.runs.record.fault_reach import NodeEvent, Obstacle, slowdowns
 from harness.runs.record.majority import ConditionsOverTime
 from harness.runs.record.outage_causes import AVOIDABLE, HOST_STALLS, Cause
@@ -24,8 +25,10 @@ ORDINARY_WAIT_NS = 20_000_000
 
 So a shorter phase that is ``unknown`` or ``finding_leader`` joins its neighbour, if that is avoidable too.
 """
-_WAITS_ANYWAY = ("noticing", "slow_leader")
-"""These last as long as a timeout or a fault, whether or not single nodes are stalled meanwhile."""
+_WAITS_ANYWAY = ("noticing", "electing", "failover", "slow_leader")
+"""These mostly wait for a timeout or a fault, so only a stall that would be an outage by itself interrupts them."""
+_WHOLE_CLUSTER = ""
+"""The node of a stall that held up the harness, its message proxy or its clients."""
 
 
 class Witness(Protocol):
@@ -49,6 +52,7 @@ def attribute(case: Case, events: Iterable[NodeEvent], outages: Sequence[Period]
     zero_ns = case.started_ns
     witness: Witness = plugin_for(case.plan).outage_witness(case)
     hindrances = [*slowdowns(case.plan, case.faults, case.ended_ns), *witness.obstacles(), *_host_stalls(case)]
+    hindrances += _long_stalls(hindrances)
     timeline = ConditionsOverTime(case.plan, case.faults, events, case.ended_ns, hindrances)
     causes: dict[Cause, list[Period]] = {}
     for begin_ns, end_ns in outages:
@@ -61,7 +65,15 @@ def attribute(case: Case, events: Iterable[NodeEvent], outages: Sequence[Period]
 def _host_stalls(case: Case) -> Iterator[tuple[Period, Obstacle]]:
     for note in case.notes(HOST_STALLS):
         for begin_ns, end_ns, node in note.evidence["stalls"]:
-            yield (begin_ns, end_ns), Obstacle("stalled" if node else "host stalled", node)
+            yield (begin_ns, end_ns), Obstacle("stalled", node)
+
+
+def _long_stalls(hindrances: Sequence[tuple[Period, Obstacle]]) -> list[tuple[Period, Obstacle]]:
+    return [
+        ((begin_ns, end_ns), Obstacle("stalled long", obstacle.node))
+        for (begin_ns, end_ns), obstacle in hindrances
+        if obstacle.effect == "stalled" and end_ns - begin_ns > MIN_THRESHOLD_NS
+    ]
 
 
 def _phases(outage: Period, timeline: ConditionsOverTime, witness: Witness) -> list[tuple[Cause, Period]]:
@@ -83,12 +95,13 @@ def _cause_at(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> C
     cause = _cause_in_system(time_ns, timeline, witness)
     if now.having("hogged"):
         return cause  # the hogs of a fault may have starved any process
-    if now.having("host stalled"):
-        return "host"
+    stalled = now.having("stalled long" if cause in _WAITS_ANYWAY else "stalled")
     # A pause or a stutter stretches a system call too, and is no fault of the host.
-    stalled = now.having("stalled") - now.having("down") - now.having("throttled")
-    is_held_up = witness.leader_at(time_ns) in stalled or not now.can_serve(without=stalled)
-    return "host" if is_held_up and cause not in _WAITS_ANYWAY else cause
+    stalled -= now.having("down") | now.having("throttled")
+    is_held_up = (
+        _WHOLE_CLUSTER in stalled or witness.leader_at(time_ns) in stalled or not now.can_serve(without=stalled)
+    )
+    return "host" if is_held_up else cause
 
 
 def _cause_in_system(time_ns: int, timeline: ConditionsOverTime, witness: Witness) -> Cause:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from harness.runs.record.fault_reach import CLIENTS, Effect, Obstacle
 
-_NO_FAULTS = ("starting", "crashed", "stalled", "host stalled")
+_NO_FAULTS = ("starting", "crashed", "stalled", "stalled long")
 
 
 class Quorum(NamedTuple):

@@ -41,7 +41,7 @@ Effect = Literal[
     "starting",
     "crashed",
     "stalled",
-    "host stalled",
+    "stalled long",
 ]
 _SLOW_NODES: dict[str, Effect] = {"slow_sync": "slow disk", "stutter": "throttled", "hog": "hogged"}
 _SLOW_LINKS = ("delay", "drop", "reorder", "throttle")

@@ -110,6 +110,12 @@ def test_stall_of_a_node_counts_only_if_the_node_is_needed(tmp_path):
     ]
 
 
+def test_only_a_long_stall_interrupts_a_failover(tmp_path):
+    notes = [N1_LEADS, host_stall(1100, 1160), host_stall(1500, 1800)]
+    found = phases(tmp_path, [fault("kill", "n1", 1000, 2500)], notes)
+    assert found == [("failover", 500), ("host", 300), ("failover", 200)]
+
+
 def test_stall_that_a_fault_may_have_caused_is_not_the_hosts(tmp_path):
     notes = [N1_LEADS, host_stall(1000, 2000)]
     assert phases(tmp_path, [fault("hog", "n2", 900, 2500)], notes) == [("unknown", 1000)]
