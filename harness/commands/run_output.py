@@ -158,7 +158,7 @@ def coverage_lines(directory: Path) -> list[str]:
     if search:
         lines.append(f"search: {search.sentence}")
     if search and search.never_seen:
-        lines.append(f"tried for, but never seen: {'; '.join(search.never_seen)}")
+        lines.append(f"could not trigger: {'; '.join(search.never_seen)}")
     line_coverage = summary_line(directory)
     if line_coverage:
         lines.append(f"line coverage: {line_coverage}")
