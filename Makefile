@@ -16,10 +16,12 @@ UNPINNED := $(WARNED) --deselect 'tests/harness/devtools/documents/test_pages.py
 	--deselect tests/released/test_released_names.py::test_released_callables_accept_their_old_arguments
 # Older versions of Hypothesis warn about their own random generator if the garbage collector has frozen it.
 OLD_HYPOTHESIS := -W 'ignore:It looks like `register_random`'
-TORTURE_RUN := --duration 50s
-TORTURE_ROLES := --duration 25s
+# The options of the four parts of `make torture`. With start-up and reports, they must fit into two minutes on two cores.
+TORTURE_ORDERS := --for 10s
+TORTURE_RUN := --duration 40s
+TORTURE_ROLES := --duration 20s
 # Lockstep needs real processes, and so Linux.
-TORTURE_SIMULATE := --for 25s $(if $(filter Linux,$(shell uname -s)),--lockstep 5)
+TORTURE_SIMULATE := --for 15s $(if $(filter Linux,$(shell uname -s)),--lockstep 2)
 TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk=17 openjdk
 SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
 STARTS := tests/harness/systems/test_bundled_starts.py
@@ -45,15 +47,9 @@ set-up:
 lock: set-up ## update constraints.txt, which `make` installs from, to the newest package versions
 	@$(UV_COMPILE) $(UV_EVERY_PYTHON) --custom-compile-command 'make lock' --output-file constraints.txt
 
-torture: set-up ## test the built-in Paxos on real processes and in the simulator, and write reports (about two minutes)
-	@echo "1 of 3: three replicas"; \
-	$(BIN)/torture run $(TORTURE_RUN); run=$$?; roles=$$run; echo; \
-	[ $$run = 130 ] || { echo "2 of 3: separate proposers, acceptors and learners"; \
-		$(BIN)/torture run --deployment classic --store store/roles $(TORTURE_ROLES); roles=$$?; echo; }; \
-	seed=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' '); \
-	[ $$roles = 130 ] || { echo "3 of 3: simulated runs, from seed $$seed"; \
-		$(BIN)/torture simulate --seed $$seed $(TORTURE_SIMULATE); }; simulated=$$?; echo; \
-	$(BIN)/python -m harness.commands.make_summary $$run $$simulated $$roles
+torture: set-up ## test the built-in Paxos on real processes and in the simulator, and write reports (two minutes; option: SEED=N)
+	@exec $(BIN)/python -m harness.make_torture $(if $(SEED),--seed '$(SEED)') \
+		-- $(TORTURE_ORDERS) -- $(TORTURE_RUN) -- $(TORTURE_ROLES) -- $(TORTURE_SIMULATE)
 
 test: set-up ## run the tests (limit: five minutes on two cores)
 	@$(BIN)/pytest -q -n $$(($(JOBS) + 1)) --dist worksteal -m "$(USUAL)"

@@ -130,9 +130,14 @@ def torture() -> None:
     """
 
 
-@escaped_output(DISPLAY.write_above)
 def main(args: list[str] | None = None) -> None:
     """Run the command line; a user error never shows a traceback. With ``--json``, errors are printed as JSON too."""
+    run_and_exit(torture, "torture", args)
+
+
+@escaped_output(DISPLAY.write_above)
+def run_and_exit(command: click.Command, name: str, args: list[str] | None = None) -> None:
+    """Run a click command as the program ``name``, with the progress display and our exit codes."""
     install_ascii_fallback()
     if os.name != "posix":
         click.echo("torture: Windows is not supported; install it inside WSL 2 or a Linux container", err=True)
@@ -143,21 +148,21 @@ def main(args: list[str] | None = None) -> None:
     try:
         with _signals_as_interrupt(), _progress_shown(arguments, owns_process=args is None):
             colour = False if os.environ.get("NO_COLOR") else None  # None: only on a terminal
-            code: Any = torture.main(arguments, prog_name="torture", standalone_mode=False, color=colour)
+            code: Any = command.main(arguments, prog_name=name, standalone_mode=False, color=colour)
             if sys.stdout is not None:
                 sys.stdout.flush()
     except (OutputClosed, BrokenPipeError):
         _discard_output()
         sys.exit(EXIT_OUTPUT_CLOSED)
     except (Exception, KeyboardInterrupt) as error:
-        code = _exit_code(error)
+        code = exit_code_for(error)
         try:
             _print_error(error, code)
             if "--json" in arguments:
                 from harness.commands.output import emit_result
 
                 verdict = "ERROR" if code == EXIT_HARNESS_ERROR else None
-                emit_result(code, verdict=verdict, error=_text_of(error))
+                emit_result(code, verdict=verdict, error=error_message(error))
             if sys.stdout is not None:
                 sys.stdout.flush()
         except OSError:  # nothing can be printed; keep the exit code, which must not become 1
@@ -218,7 +223,7 @@ def _discard_output() -> None:
                 os.dup2(nowhere, stream.fileno())
 
 
-def _exit_code(error: BaseException) -> int:
+def exit_code_for(error: BaseException) -> int:
     if isinstance(error, click.exceptions.Abort | KeyboardInterrupt) or _is_terminal_closed(error):
         return EXIT_INTERRUPTED
     if isinstance(error, click.ClickException | UserError | BuildChanged):
@@ -234,9 +239,9 @@ def _print_error(error: BaseException, code: int) -> None:
     elif code == EXIT_INTERRUPTED:
         click.echo("interrupted", err=True)
     elif code == EXIT_USAGE:
-        click.echo(f"torture: {_text_of(error)}", err=True)
+        click.echo(f"torture: {error_message(error)}", err=True)
     elif isinstance(error, HarnessFault | MemoryError):
-        click.echo(f"torture: internal error: {_text_of(error)}", err=True)
+        click.echo(f"torture: internal error: {error_message(error)}", err=True)
     else:
         import traceback
 
@@ -244,7 +249,7 @@ def _print_error(error: BaseException, code: int) -> None:
         click.echo("torture: internal error (see above); please report it with the command line and the plan", err=True)
 
 
-def _text_of(error: BaseException) -> str:
+def error_message(error: BaseException) -> str:
     if isinstance(error, click.exceptions.Abort | KeyboardInterrupt):
         return "interrupted"
     if isinstance(error, MemoryError):

@@ -2,6 +2,10 @@
 
 # The module's current path -> old name -> its new name in that module, or "module:name" if it is now elsewhere.
 NAMES: dict[str, dict[str, str]] = {
+    "harness._compat.make_summary": {
+        "words": "summary_lines",
+        "worse": "worst_exit_code",
+    },
     "harness._compat.paxos_roles": {
         "RULE_METHODS": "harness._compat.retired:RULE_METHODS",
         "FOLLOWING": "paxos_impl.proposing.leadership:FOLLOWING",
@@ -346,10 +350,6 @@ NAMES: dict[str, dict[str, str]] = {
         "ALONE": "LOCAL_WORKLOADS",
         "ALONE_S": "LOCAL_SETTLE_S",
         "NEARLY_NEVER": "SINGLE_REQUEST_RATE",
-    },
-    "harness.commands.make_summary": {
-        "words": "summary_lines",
-        "worse": "worst_exit_code",
     },
     "harness.commands.matrix": {
         "FEW": "harness.commands.matrix_output:FEW",

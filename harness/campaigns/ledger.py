@@ -129,6 +129,7 @@ class Ledger:
             runs=state.runs,
             events=state.events,
             commands=state.commands,
+            slots=state.slots,
             failures=state.failures,
             reruns=state.reruns,
             wall_s=state.wall_s,

@@ -105,6 +105,8 @@ class CampaignResult(msgspec.Struct):
     """The programs' calls that the harness refused or ignored in some run."""
     advice: str = ""
     """The one hook or setting that would help the search most, and the measurement behind that."""
+    slots: int = 0
+    """The built-in Paxos in the simulator: in how many slots the learners were compared, over all runs."""
 
     @property
     def verdict(self) -> Verdict:
@@ -155,6 +157,7 @@ class CampaignState:
         self.runs = 0
         self.events = 0
         self.commands = 0
+        self.slots = 0
         self.failures = 0
         self.reruns = 0
         self.repeating = 0
@@ -207,6 +210,7 @@ class CampaignState:
         self.processor_s += row.processor_s
         self.events += row.events
         self.commands += row.commands
+        self.slots += row.slots
         self.by_strategy[row.strategy] += 1
         self.strategy_totals.setdefault(row.strategy, StrategyTotals(row.strategy)).add(row)
         self.cells.update(row.cells)

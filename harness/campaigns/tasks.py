@@ -104,6 +104,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     not_tried: tuple[str, ...] | None = None
     """None if the task ended without a run."""
     refused_calls: tuple[str, ...] = ()
+    slots: int = 0
 
     def stored(self) -> RunRow:
         return replace(
@@ -123,6 +124,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             excused=(),
             not_tried=None,
             refused_calls=(),
+            slots=0,
         )
 
 
@@ -193,6 +195,7 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         excused=tuple(from_seed(excuse, plan.seed) for excuse in attempt.excused),
         not_tried=attempt.not_tried,
         refused_calls=attempt.refused_calls,
+        slots=attempt.slots,
     )
 
 

@@ -1,7 +1,9 @@
 """`torture run`: one run, or a campaign, in real time."""
 
+from __future__ import annotations
+
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -28,6 +30,10 @@ from harness.commands.options import (
 from harness.commands.output import emit
 from harness.commands.progress import Terminal
 from harness.errors import UserError
+
+if TYPE_CHECKING:
+    from harness.campaigns.tally import CampaignResult
+    from harness.runs.result import RunResult
 
 
 class FaultKinds(click.ParamType[tuple[str, ...]]):
@@ -146,29 +152,47 @@ def command(as_json: bool, **options: Any) -> int:
     Clients send requests while nodes are killed, paused and partitioned, and lose power. With --runs or --for, this is
     repeated for many seeds and the failures are grouped by rule. Ctrl-C stops the nodes and keeps the results so far.
     """
-    from harness.api.explaining import explain_traced_run
-    from harness.api.running import run
-    from harness.commands.campaign_output import campaign_summary, print_campaign
-    from harness.commands.run_output import print_verdict, summary
+    from harness.commands.campaign_output import print_campaign
+    from harness.commands.run_output import print_verdict
     from harness.runs.result import RunResult
 
     seconds = options["time_limit"] and options["time_limit"] / 1e9
     with Terminal(quiet=as_json, runs=options["runs"], seconds=seconds) as terminal:
         try:
-            result = run(listener=terminal, **api_options(options))
-            if isinstance(result, RunResult):
-                explain_traced_run(result, terminal)
-        except Interrupted as interrupt:
-            result = interrupt.result
+            result = perform(terminal, **options)
         except KeyboardInterrupt:
             if terminal.recorded is not None:
                 click.echo(f"\nthe record is complete; check it with: torture check {terminal.recorded}", err=True)
             raise
     if as_json:
-        json = summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
-        emit(json | {"warnings": terminal.warnings})
+        emit(json_summary(result, terminal.warnings))
     elif isinstance(result, RunResult):
         print_verdict(result.results, result.directory, terminal.warnings)
     else:
         print_campaign(result, terminal.warnings)
     return int(result.exit_code)
+
+
+def perform(terminal: Terminal, **options: Any) -> RunResult | CampaignResult:
+    """Do the command's work, in its click context. After an interrupt, returns the partial result if there is one."""
+    from harness.api.explaining import explain_traced_run
+    from harness.api.running import run
+    from harness.runs.result import RunResult
+
+    result: RunResult | CampaignResult
+    try:
+        result = run(listener=terminal, **api_options(options))
+        if isinstance(result, RunResult):
+            explain_traced_run(result, terminal)
+    except Interrupted as interrupt:
+        result = interrupt.result
+    return result
+
+
+def json_summary(result: RunResult | CampaignResult, warnings: list[str]) -> dict[str, Any]:
+    from harness.commands.campaign_output import campaign_summary
+    from harness.commands.run_output import summary
+    from harness.runs.result import RunResult
+
+    fields = summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
+    return fields | {"warnings": warnings}

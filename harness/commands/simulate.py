@@ -1,19 +1,24 @@
 """`torture simulate`: a campaign in virtual time."""
 
+from __future__ import annotations
+
 import math
 import time
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from harness.api.listener import Interrupted
+from harness.api.listener import Interrupted, Work
 from harness.commands.help import Command
 from harness.commands.options import Duration, api_options, explain_option, jobs_option, json_option, store_option
 from harness.commands.output import emit
-from harness.commands.progress import Counter, Terminal
-from harness.commands.run import campaign_options, load_options, paxos_options, plan_options
+from harness.commands.progress import Terminal
+from harness.commands.run import campaign_options, json_summary, load_options, paxos_options, plan_options
 from harness.errors import UserError
+
+if TYPE_CHECKING:
+    from harness.campaigns.tally import CampaignResult
 
 LOCKSTEP_SHARE = 0.6
 """No run in lockstep starts after this share of ``--for``."""
@@ -77,9 +82,23 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     fix. Ctrl-C keeps the results so far. Sizes and durations that you do not set are chosen by the system and the
     strategy.
     """
+    from harness.commands.campaign_output import print_campaign
+
+    with Terminal(quiet=as_json, runs=options["runs"]) as terminal:
+        result, confirmed = perform(terminal, lockstep, **options)
+    if as_json:
+        emit(json_summary(result, terminal.warnings) | {"confirmed_in_lockstep": confirmed})
+    else:
+        print_campaign(result, terminal.warnings)
+        if confirmed:
+            click.echo(f"lockstep   {confirmed} of the plans also ran on real processes, with equal digests")
+    return result.exit_code
+
+
+def perform(terminal: Terminal, lockstep: int, **options: Any) -> tuple[CampaignResult, int]:
+    """Do the command's work, in its click context. Also returns how many plans were confirmed in lockstep."""
     from harness.api.running import simulate
     from harness.backends.probe.abilities import require_linux
-    from harness.commands.campaign_output import campaign_summary, print_campaign
     from harness.systems.find import DEFAULT_SYSTEM
 
     if lockstep and (options["system"] not in (None, DEFAULT_SYSTEM) or options["plan"] is not None):
@@ -91,25 +110,16 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     confirmed = 0
     if lockstep:  # this comes first, because the campaign uses all the time that is left
         began_s = time.monotonic()
-        confirmed = _confirm_in_lockstep(given, lockstep, seconds and seconds * LOCKSTEP_SHARE, as_json)
+        confirmed = _confirm_in_lockstep(given, lockstep, seconds and seconds * LOCKSTEP_SHARE, terminal)
         if seconds:
-            seconds = max(seconds * (1 - LOCKSTEP_SHARE), seconds - (time.monotonic() - began_s))
-            given["time_limit"] = seconds
-    with Terminal(quiet=as_json, runs=options["runs"], seconds=seconds) as terminal:
-        try:
-            result = simulate(listener=terminal, **given)
-        except Interrupted as interrupt:
-            result = interrupt.result
-    if as_json:
-        emit(campaign_summary(result) | {"confirmed_in_lockstep": confirmed, "warnings": terminal.warnings})
-    else:
-        print_campaign(result, terminal.warnings)
-        if confirmed:
-            click.echo(f"lockstep   {confirmed} of the plans also ran on real processes, with equal digests")
-    return result.exit_code
+            given["time_limit"] = max(seconds * (1 - LOCKSTEP_SHARE), seconds - (time.monotonic() - began_s))
+    try:
+        return simulate(listener=terminal, **given), confirmed
+    except Interrupted as interrupt:
+        return interrupt.result, confirmed
 
 
-def _confirm_in_lockstep(given: dict[str, Any], count: int, limit_s: float | None, quiet: bool) -> int:
+def _confirm_in_lockstep(given: dict[str, Any], count: int, limit_s: float | None, terminal: Terminal) -> int:
     """Returns how many plans were confirmed within the time limit. Plans that only the simulator can run are skipped."""
     from harness.api.options import Options, normalized
     from harness.paxos.confirm import confirm_in_lockstep
@@ -119,13 +129,12 @@ def _confirm_in_lockstep(given: dict[str, Any], count: int, limit_s: float | Non
     first = given.get("seed", 0)
     seeds = range(first, first + count * LOCKSTEP_CANDIDATES)
     tasks = (task for task in map(make, seeds) if task.make_plan().costs is None)
-    counter = Counter("runs", "lockstep", quiet=quiet)
     began_s = time.monotonic()
     done = 0
     for task in islice(tasks, count):
         if time.monotonic() - began_s >= (limit_s or math.inf):
             return done
-        counter.show(done, count)
+        terminal.work_progress(Work("lockstep", done, count))
         confirm_in_lockstep([task])
         done += 1
     if not done:

@@ -33,6 +33,11 @@ def wrapped(label: str, text: str, *, hang: int = 0) -> str:
     columns = terminal_columns()
     if columns is None:
         return label + text
+    return wrapped_to(columns, label, text, hang=hang)
+
+
+def wrapped_to(columns: int, label: str, text: str, *, hang: int = 0) -> str:
+    """As ``wrapped``, for a given width."""
     from rich.cells import cell_len  # slow to import, and `--help` does not need it
 
     indent = cell_len(label) + hang

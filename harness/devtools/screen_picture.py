@@ -18,7 +18,8 @@ from rich.text import Text
 
 COMMAND = "make torture"
 COLUMNS = 80
-DURING = re.compile(r"0:[34]\d of 0:50.*\n.*\nfaults +(?!none)\w")
+ROWS = 24
+DURING = re.compile(r"0:[23]\d of 0:40.*\n.*\nfaults +(?!none)\w")
 """A moment late in the run at which a fault is active."""
 ENDED = "the command has ended"
 LIMIT_S = 900
@@ -34,7 +35,7 @@ def capture_screens() -> tuple[Text, Text]:
     with tempfile.TemporaryDirectory() as folder:
         tmux = partial(_tmux, Path(folder, "socket"))
         script = f"echo '$ {COMMAND}'; env -u MAKELEVEL -u MAKEFLAGS {COMMAND}; echo {ENDED}; sleep {LIMIT_S}"
-        tmux("new-session", "-d", "-x", str(COLUMNS), "-y", "120", script)
+        tmux("new-session", "-d", "-x", str(COLUMNS), "-y", str(ROWS), script)
         try:
             deadline_s = time.monotonic() + LIMIT_S
             while time.monotonic() < deadline_s:
@@ -52,17 +53,12 @@ def capture_screens() -> tuple[Text, Text]:
     raise SystemExit(f"`{COMMAND}` did not show an active fault, or did not end; run it by hand to see why")
 
 
-def summary(screen: Text) -> Text:
-    """The end of the output. All of it would be too long for a picture."""
-    return screen[screen.plain.rindex("Summary") :]
-
-
 def picture(during: Text, at_end: Text) -> str:
     console = Console(file=io.StringIO(), width=COLUMNS, record=True, force_terminal=True)
     console.print(during, end="\n\n")
     console.rule("at the end", style="dim")
     console.print()
-    console.print(summary(at_end))
+    console.print(at_end)
     svg = console.export_svg(title=COMMAND, theme=MONOKAI, unique_id="screen")
     return re.sub(r"@font-face \{.*?\}", "", svg, flags=re.DOTALL)  # the picture must not fetch a font
 

@@ -135,6 +135,7 @@ def _attempt_of(run: SimulatedRun) -> Attempt:
         digest=run.digest,
         events=run.steps,
         reached=dict.fromkeys(run.situations, 1),
+        slots=run.slots,
     )
 
 

@@ -19,7 +19,7 @@ from harness.backends.probe.abilities import why_no_boxes
 ROOT = Path(harness.__file__).parents[1]
 LAYERS = (
     {"harness.__main__", "harness.pytest_fixture", "harness._compat"},
-    {"harness.devtools.documents"},
+    {"harness.devtools.documents", "harness.make_torture"},
     {"harness.cli"},
     {"harness.commands"},
     {"harness.devtools"},

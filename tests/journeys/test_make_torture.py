@@ -7,16 +7,24 @@ import pytest
 from tests.journeys.tutorial import MAKE_TORTURE
 
 SHORTER = (
-    "--old-file set-up TORTURE_RUN='--duration 30s --seed 1' TORTURE_ROLES='--duration 15s --seed 1' "
-    "TORTURE_SIMULATE='--seed 0 --for 15s --lockstep 10'"
+    "--old-file set-up SEED=1 TORTURE_ORDERS='--for 3s' TORTURE_RUN='--duration 30s' TORTURE_ROLES='--duration 15s' "
+    "TORTURE_SIMULATE='--seed 0 --for 12s --lockstep 10'"
 )
 
 
 @pytest.mark.slow
 def test_make_torture_passes_and_writes_the_reports_and_plots(user_in_clone):
     made = MAKE_TORTURE.follow(user_in_clone, {"make torture": SHORTER})["make torture"]
-    assert made.text.count("✔ PASS") == 3
-    assert {f"store/{part}latest/report.html" for part in ("", "roles/", "campaign/")} <= set(made.files)
+    lines = made.text.splitlines()
+    assert lines[0].startswith("✔ PASS")
+    assert len(lines) <= 21
+    assert max(map(len, lines)) <= 80
+    assert "make torture SEED=1" in lines[-1]
+    stores = ("orders/campaign/", "", "roles/", "campaign/")
+    assert {f"store/{store}latest/report.html" for store in stores} <= set(made.files)
+    replicas = (user_in_clone.folder / "store/latest/report.html").read_text()
+    assert "acknowledged writes are all present" in replicas
+    assert "Faults not tried" in replicas
     roles = (user_in_clone.folder / "store/roles/latest/report.html").read_text()
     assert re.search(r"l0: [\d,]+ slots learned, 0 not. l1: [\d,]+ slots learned, 0 not", roles)
     plots = re.findall(r"`(store/\S+\.png)`", MAKE_TORTURE.text)

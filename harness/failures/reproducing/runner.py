@@ -106,6 +106,8 @@ class Attempt(msgspec.Struct, frozen=True):
     not_tried: tuple[str, ...] | None = None
     """None if the run was not recorded."""
     refused_calls: tuple[str, ...] = ()
+    slots: int = 0
+    """In how many slots of a replicated log the nodes were compared; 0 if that is unknown."""
 
     @property
     def failures(self) -> tuple[Failure, ...]:

@@ -194,6 +194,10 @@ class OnlineOracles:
     def collect_in(self, violations: list[Violation]) -> None:
         self.violations = self._sink.violations = violations
 
+    def learned_slots(self) -> int:
+        """How many slots some learner has learned a value for."""
+        return len(self._decisions.chosen)
+
     def positions(self) -> dict[int, tuple[int, int]]:
         """For each agent, its incarnation and the last slot that its state includes."""
         progress_of = self._decisions.progress_of.items()

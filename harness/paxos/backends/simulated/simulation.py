@@ -55,6 +55,8 @@ class SimulatedRun(msgspec.Struct):
     """Why liveness was not checked; empty if it was."""
     unstarted: list[FaultEvent] = []
     """The note about operations that were due but never started, if there were any."""
+    slots: int = 0
+    """The number of slots in which the learners were compared; 0 without oracles."""
 
 
 class Simulation:
@@ -117,6 +119,7 @@ class Simulation:
             situations=observer.oracles.situations.all_reached() if self.situations is None else self.situations,
             remark=remark,
             unstarted=self.clients.unstarted.notes(self.loop.now_ns),
+            slots=observer.oracles.learned_slots(),
         )
 
     def _run(self) -> None:

@@ -1,7 +1,9 @@
-"""The summary and the exit code of `make torture`."""
+"""The summary that the Makefiles of earlier releases print at the end of `make torture`."""
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -76,3 +78,10 @@ def test_summary_invents_nothing_if_results_are_missing(tmp_path: Path) -> None:
 )
 def test_exit_code_is_the_worse_of_run_and_simulate(codes: tuple[int, int], both: int) -> None:
     assert worst_exit_code(codes) == both
+
+
+def test_it_still_runs_as_a_module(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "harness.commands.make_summary", "130", "130", "130"]
+    ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert ended.returncode == 130
+    assert "was interrupted" in ended.stdout

@@ -1,4 +1,4 @@
-"""The last lines of `make torture`: a summary of its three parts, and where their reports are.
+"""The summary that the Makefiles of earlier releases print at the end of `make torture`.
 
 Run it as ``python -m harness.commands.make_summary RUN SIMULATE ROLES`` with the exit codes of `torture run`, `torture
 simulate` and the run with separate roles. It exits with the worst of them.
@@ -12,6 +12,7 @@ import msgspec
 
 from harness.commands.output import MAX_SENTENCE
 from harness.commands.wrapping import wrapped
+from harness.make_torture.outcome import worst_exit_code
 from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Results, Verdict, read_results
 from reports.failure import verdict_sentence
 from reports.wording import count, printed
@@ -20,13 +21,6 @@ REAL = Path("latest")
 SIMULATED = Path("campaign", "latest")
 ROLES = Path("roles", "latest")
 """The links in the store to the newest run, campaign, and run with separate roles."""
-_WORST_FIRST = (
-    EXIT_CODES[Verdict.FAIL],
-    EXIT_INTERRUPTED,
-    EXIT_CODES[Verdict.ERROR],
-    EXIT_USAGE,
-    EXIT_CODES[Verdict.INCONCLUSIVE],
-)
 _WITHOUT_RESULTS = {EXIT_INTERRUPTED: "was interrupted", EXIT_USAGE: "could not start; see the output above"}
 
 
@@ -35,10 +29,6 @@ class Campaign(msgspec.Struct):
 
     runs: int
     failures: int
-
-
-def worst_exit_code(codes: tuple[int, ...]) -> int:
-    return next((code for code in _WORST_FIRST if code in codes), max(codes))
 
 
 def summary_lines(store: Path, run: int, simulated: int, roles: int | None = None) -> list[str]:

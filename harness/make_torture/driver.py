@@ -1,0 +1,162 @@
+"""Runs the parts of `make torture` one after the other, and prints their result."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import random
+import shlex
+import shutil
+import signal
+import sys
+import traceback
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from harness.campaigns.workers.interrupt import INTERRUPTS
+from harness.cli import error_message, exit_code_for
+from harness.commands import run, simulate
+from harness.commands.display import DISPLAY
+from harness.commands.output import emit, print_styled
+from harness.commands.wrapping import terminal_columns
+from harness.make_torture.outcome import ERROR, FAILED, Outcome, outcome_of_campaign, outcome_of_run, worst_exit_code
+from harness.make_torture.parts import Part, configured_parts
+from harness.make_torture.progress import PartProgress
+from harness.make_torture.screen import COLUMNS, brief, result_screen
+from harness.runs.record.results import EXIT_INTERRUPTED
+from harness.runs.result import RunResult
+
+if TYPE_CHECKING:
+    from harness.campaigns.tally import CampaignResult
+
+SEEDS = 1_000_000
+
+
+def make_torture(seed: int | None, words: Sequence[str]) -> int:
+    """``words`` are the options of the parts. Returns the worst of their exit codes."""
+    if seed is None:
+        seed = random.randrange(SEEDS)
+    outcomes = run_parts(configured_parts(seed, words))
+
+    for number in INTERRUPTS:  # only the result is left to print, and `timeout` sends its signal twice
+        signal.signal(number, signal.SIG_IGN)
+    DISPLAY.show(None)
+    for line in result_screen(outcomes, _repeat_command(seed), _program(), terminal_columns() or COLUMNS):
+        print_styled(line.text, fg=line.colour, bold=line.bold or None)
+    return worst_exit_code([outcome.exit_code for outcome in outcomes])
+
+
+def run_parts(parts: Sequence[Part]) -> list[Outcome]:
+    """One outcome for each part. Only an interrupt keeps later parts from running."""
+    outcomes: list[Outcome] = []
+    with contextlib.suppress(KeyboardInterrupt):
+        for number, part in enumerate(parts, 1):
+            progress = PartProgress(parts, outcomes)
+            progress.step(f"{number} of {len(parts)}: {part.title} ({part.about})")
+            progress.busy("starting")
+            outcome, is_interrupted = _run_part(part, progress)
+            outcomes.append(outcome)
+            progress.step(f"{part.title}: {brief(outcome)}\n")
+            if is_interrupted:
+                break
+    return outcomes + [Outcome(part.title, EXIT_INTERRUPTED, "skipped") for part in parts[len(outcomes) :]]
+
+
+def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
+    """Also returns whether the part was interrupted, which the exit code of a failure does not tell."""
+    try:
+        result = _perform(part, progress)
+    except BrokenPipeError:
+        raise
+    except (Exception, KeyboardInterrupt) as error:
+        if exit_code_for(error) == EXIT_INTERRUPTED:
+            return _failure_before_interrupt(part, progress.recorded) or _interrupted(part), True
+        return _outcome_of_error(part, error), False
+
+    if isinstance(result, RunResult):
+        outcome = outcome_of_run(part.title, result)
+        is_interrupted = result.results.interrupted
+    else:
+        outcome = outcome_of_campaign(part.title, result)
+        is_interrupted = result.interrupted
+    if is_interrupted and outcome.exit_code != FAILED:
+        return _interrupted(part, outcome), True
+    outcome.warnings += progress.warnings
+    return outcome, is_interrupted
+
+
+def _perform(part: Part, progress: PartProgress) -> RunResult | CampaignResult:
+    with part.parse() as context, _as_command_line(part):
+        options = dict(context.params)
+        as_json = options.pop("as_json")
+        result = simulate.perform(progress, **options)[0] if part.is_simulated else run.perform(progress, **options)
+        if as_json:
+            emit(run.json_summary(result, progress.warnings))
+        return result
+
+
+@contextlib.contextmanager
+def _as_command_line(part: Part) -> Iterator[None]:
+    """A run records the command line in its env.json."""
+    before = sys.argv
+    sys.argv = ["torture", *part.arguments]
+    try:
+        yield
+    finally:
+        sys.argv = before
+
+
+def _interrupted(part: Part, so_far: Outcome | None = None) -> Outcome:
+    if so_far is None:
+        return Outcome(part.title, EXIT_INTERRUPTED, "interrupted")
+    return Outcome(
+        part.title, EXIT_INTERRUPTED, "interrupted", runs=so_far.runs, faults=so_far.faults, report=so_far.report
+    )
+
+
+def _failure_before_interrupt(part: Part, recorded: Path | None) -> Outcome | None:
+    """A run may have been checked already, if the interrupt came while it was explained or its report was written."""
+    if recorded is None or not (recorded / "results.json").is_file():
+        return None
+    outcome = outcome_of_run(part.title, RunResult(recorded))
+    return outcome if outcome.exit_code == FAILED else None
+
+
+def _outcome_of_error(part: Part, error: BaseException) -> Outcome:
+    alone = shlex.join(["torture", *part.arguments])
+    outcome = Outcome(part.title, exit_code_for(error), error_message(error), commands=[alone])
+    if outcome.exit_code == ERROR:
+        outcome.sentence = f"{type(error).__name__}: {outcome.sentence}"
+        outcome.report = _saved_traceback(part, error)
+    return outcome
+
+
+def _saved_traceback(part: Part, error: BaseException) -> Path | None:
+    """The file in the part's store. If it cannot be written, the traceback is printed instead."""
+    with part.parse() as context:
+        path = Path(context.params["store"], f"error-{part.title.replace(' ', '-')}.txt")
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("".join(traceback.format_exception(error)), encoding="utf-8", errors="backslashreplace")
+    except OSError:
+        traceback.print_exception(error)
+        return None
+    return path
+
+
+def _program() -> str:
+    """Name the `torture` of this virtual environment by its path, unless the environment is active."""
+    own = Path(sys.executable).with_name("torture")
+    on_path = shutil.which("torture")
+    if not own.exists() or (on_path and own.samefile(on_path)):
+        return "torture"
+    with contextlib.suppress(ValueError):
+        own = own.relative_to(Path.cwd())
+    return shlex.quote(str(own))
+
+
+def _repeat_command(seed: int) -> str:
+    has_own_options = "TORTURE_" in os.environ.get("MAKEFLAGS", "")
+    remark = "  # with the same TORTURE_ variables" if has_own_options else ""
+    return f"make torture SEED={seed}{remark}"

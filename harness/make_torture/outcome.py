@@ -1,0 +1,151 @@
+"""What the screen says about one part, taken from its run, its campaign or its error."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
+from harness.runs.record.store import LATEST
+from reports.wording import count
+
+if TYPE_CHECKING:
+    from harness.campaigns.tally import CampaignResult
+    from harness.runs.record.explanation import Explanation
+    from harness.runs.record.results import Results
+    from harness.runs.result import RunResult
+
+PASSED = EXIT_CODES[Verdict.PASS]
+FAILED = EXIT_CODES[Verdict.FAIL]
+INCONCLUSIVE = EXIT_CODES[Verdict.INCONCLUSIVE]
+ERROR = EXIT_CODES[Verdict.ERROR]
+_VALUE_ORIGIN = " came from "
+"""In an explanation, these words lead to the source line that made a wrong value."""
+_WORST_FIRST = (FAILED, EXIT_INTERRUPTED, ERROR, EXIT_USAGE, INCONCLUSIVE)
+
+
+@dataclass
+class Outcome:
+    title: str
+    exit_code: int
+    sentence: str = ""
+    """Why the part did not pass."""
+    broken: str = ""
+    """The broken rules, in a few words."""
+    cause: str = ""
+    commands: list[str] = field(default_factory=list)
+    """The `torture` commands to run next."""
+    runs: int = 0
+    agreed: int | None = None
+    """On how many instances the learners agreed. None unless they were seen to agree on all."""
+    metrics: dict[str, Any] = field(default_factory=dict)
+    """Those of results.json. A campaign has none."""
+    load_ns: int = 0
+    """How long a single run was under load and faults."""
+    faults: list[str] = field(default_factory=list)
+    """The kind of each fault that took effect in a single run."""
+    report: Path | None = None
+    warnings: list[str] = field(default_factory=list)
+
+
+def worst_exit_code(codes: Sequence[int]) -> int:
+    return next((code for code in _WORST_FIRST if code in codes), max(codes))
+
+
+def outcome_of_run(title: str, run: RunResult) -> Outcome:
+    from reports import failure
+
+    results = run.results
+    outcome = Outcome(
+        title,
+        results.exit_code,
+        sentence=failure.verdict_sentence(results),
+        runs=1,
+        metrics=results.metrics,
+        load_ns=results.healed_ns or results.duration_ns,
+        faults=[fault.kind for fault in results.faults if fault.landed],
+        report=_report_in(run.directory),
+        warnings=_excuse_warnings(results),
+    )
+    agreement = next((check for check in results.checks if check.name == "agreement"), None)
+    if agreement is not None and agreement.verdict is Verdict.PASS:
+        outcome.agreed = agreement.stats.get("slots")
+
+    if failed := failure.summarize_failure(results):
+        outcome.sentence = failure.statement(failed.leading)
+        rules = [violation.rule for violation in (failed.leading, *results.violations)]
+        outcome.broken = _broken_rules(rules)
+        if agreement is not None and agreement.violations:
+            outcome.broken = f"the learners disagreed; it broke {count(len(set(rules)), 'rule')}"
+        outcome.cause = _cause(run.explanation)
+        outcome.commands = [_replay(run.directory), failure.next_command(results, run.directory)]
+    elif results.verdict is not Verdict.PASS:
+        outcome.commands = [results.reproduce]
+    return outcome
+
+
+def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
+    from harness.checkers.anomalies.causes import without_faults
+    from harness.failures.findings.finding import NEW
+
+    outcome = Outcome(
+        title,
+        campaign.exit_code,
+        sentence=campaign.sentence,
+        runs=campaign.runs,
+        report=_report_in(Path(campaign.directory)),
+        warnings=[*_excuse_warnings(campaign), *(f"not deterministic: {text}" for text in campaign.mismatches)],
+    )
+    outcome.warnings += [f"not tested: {gap}" for gap in campaign.untested]
+    if campaign.failures:
+        rules = _broken_rules(cluster.rule for cluster in campaign.clusters)
+        outcome.broken = f"{count(campaign.failures, 'run')} {rules}"
+    else:
+        outcome.agreed = campaign.slots or None
+
+    finding = next((finding for finding in campaign.findings if finding.status == NEW), None)
+    if finding is not None:
+        outcome.sentence = without_faults(finding.sentence)
+        outcome.cause = _cause(finding.explanation)
+        if finding.directory:
+            outcome.commands = list(dict.fromkeys([_replay(Path(finding.directory)), finding.command]))
+    elif campaign.undecided and campaign.verdict is Verdict.PASS:
+        outcome.warnings.append(campaign.sentence)
+    elif campaign.undecided:
+        worst = max(campaign.undecided, key=lambda group: group.rule == Verdict.ERROR)
+        outcome.sentence += f"; seed {worst.first.seed}: {worst.first.sentence}"
+        outcome.commands = [_replay(Path(worst.directory))]
+    return outcome
+
+
+def _broken_rules(rules: Iterable[str]) -> str:
+    first, *others = list(dict.fromkeys(rules)) or ["a rule"]
+    return f"broke {first} and {len(others)} more" if others else f"broke {first}"
+
+
+def _cause(explanation: Explanation | None) -> str:
+    """The source line that made the wrong value, if the explanation has found it; otherwise its first observation."""
+    if explanation is None or not explanation.exact or not explanation.summary:
+        return ""
+    return next((sentence for sentence in explanation.summary if _VALUE_ORIGIN in sentence), explanation.summary[0])
+
+
+def _replay(run: Path) -> str:
+    return f"torture replay {shlex.quote(str(run))}"
+
+
+def _excuse_warnings(result: Results | CampaignResult) -> list[str]:
+    from reports.caveats import caveats_of
+
+    return [f"{row.example} ({row.frequency} {row.rule})" for row in caveats_of(result).warnings]
+
+
+def _report_in(directory: Path) -> Path | None:
+    """The page, by way of a link `latest` if that leads to it. A campaign's link is beside it, a run's one level up."""
+    links = (directory.parent / LATEST, directory.parent.parent / LATEST)
+    shortest = next((link for link in links if link.resolve() == directory.resolve()), directory)
+    page = shortest / "report.html"
+    return page if page.is_file() else None

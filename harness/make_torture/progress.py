@@ -1,0 +1,74 @@
+"""The progress of `make torture`: the list of its parts, above the usual view of the one that is running."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from harness.commands.control_characters import one_line
+from harness.commands.display import View, can_redraw
+from harness.commands.progress import Terminal
+from harness.make_torture.fault_words import fault_noun
+from harness.make_torture.outcome import FAILED, Outcome
+from harness.make_torture.parts import Part
+from harness.make_torture.screen import STATUSES, TITLE_COLUMNS, brief
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from harness.runs.progress import Status
+
+
+@dataclass(frozen=True)
+class PartsView:
+    parts: Sequence[Part]
+    finished: Sequence[Outcome]
+    current: View
+
+    def line(self) -> str:
+        return self.current.line()
+
+    def frame(self, width: int) -> RenderableType:
+        from rich.console import Group
+        from rich.text import Text
+
+        rows = []
+        for outcome in self.finished:
+            status = STATUSES[outcome.exit_code]
+            rows.append(Text(_row(status.mark, outcome.title, brief(outcome)), status.colour))
+        running, *waiting = self.parts[len(self.finished) :]
+        rows.append(Text(_row(">", running.title, running.about), "bold"))
+        rows += [Text(_row(" ", part.title, part.about), "dim") for part in waiting]
+        if any(outcome.exit_code == FAILED for outcome in self.finished):
+            rows.append(Text("Press Ctrl-C to skip the rest and see the failure.", "magenta"))
+        return Group(*rows, Text(), self.current.frame(width))
+
+
+class PartProgress(Terminal):
+    """Listens to the first part that has not finished. On a terminal it prints nothing that would stay there."""
+
+    def __init__(self, parts: Sequence[Part], finished: Sequence[Outcome]) -> None:
+        super().__init__()
+        self._parts = parts
+        self._finished = tuple(finished)
+
+    def note(self, text: str) -> None:
+        self.warning(text)
+
+    def step(self, text: str) -> None:
+        if not can_redraw(sys.stderr):
+            super().step(text)
+
+    def run_progress(self, status: Status) -> None:
+        super().run_progress(replace(status, active=tuple(map(fault_noun, status.active))))
+
+    def _show(self, view: View, *, first_at_once: bool = False) -> None:
+        super()._show(PartsView(self._parts, self._finished, view), first_at_once=first_at_once)
+
+
+def _row(mark: str, title: str, text: str) -> str:
+    return f"{mark} {title:{TITLE_COLUMNS}}  {one_line(text)}"

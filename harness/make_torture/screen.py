@@ -1,0 +1,266 @@
+"""The result of `make torture`, laid out for one screen.
+
+The verdict, the table of the parts and the next commands always appear. The other sections are added in the order of their
+importance, as far as they fit; the reports have them all.
+"""
+
+import math
+from collections import Counter
+from collections.abc import Callable, Sequence
+from itertools import chain
+from typing import NamedTuple
+
+from harness.commands.output import MARKS, MAX_SENTENCE
+from harness.commands.wrapping import wrapped_to
+from harness.make_torture.fault_words import fault_noun
+from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, worst_exit_code
+from harness.runs.record.outage_causes import LABELS
+from harness.runs.record.results import EXIT_INTERRUPTED, EXIT_USAGE
+from reports.wording import count, printed, share, shown, span
+
+COLUMNS = 80
+ROWS = 21
+"""A screen has 24. The command line, make's own line about a failure and the next prompt take the others."""
+TITLE_COLUMNS = 14
+LABEL_COLUMNS = 9
+HEADLINE_ROWS = 4
+CAUSE_ROWS = 3
+PARAGRAPH_ROWS = 2
+
+
+class Status(NamedTuple):
+    word: str
+    mark: str
+    colour: str
+
+
+STATUSES = {
+    PASSED: Status("PASS", *MARKS["PASS"]),
+    FAILED: Status("FAIL", *MARKS["FAIL"]),
+    INCONCLUSIVE: Status("INCONCLUSIVE", *MARKS["INCONCLUSIVE"]),
+    ERROR: Status("ERROR", *MARKS["ERROR"]),
+    EXIT_USAGE: Status("NOT DONE", "!", "yellow"),
+    EXIT_INTERRUPTED: Status("INTERRUPTED", "-", "yellow"),
+}
+"""By exit code."""
+
+
+class Line(NamedTuple):
+    text: str
+    colour: str | None = None
+    bold: bool = False
+
+
+def result_screen(
+    outcomes: Sequence[Outcome], repeat: str, program: str = "torture", columns: int = COLUMNS
+) -> list[Line]:
+    """``repeat`` runs the same plans again, and ``program`` is how the user calls `torture`.
+
+    A terminal that is narrower than ``COLUMNS`` gets the same text in more rows.
+    """
+    columns = max(columns, COLUMNS)
+    exit_code = worst_exit_code([outcome.exit_code for outcome in outcomes])
+    leading = next(outcome for outcome in outcomes if outcome.exit_code == exit_code)
+    at_fault = [] if exit_code in (PASSED, EXIT_INTERRUPTED) else [leading]
+    others = [outcome for outcome in outcomes if outcome not in at_fault]
+    # In the order of the screen. The empty ones are filled in below, the most important first, if they fit.
+    sections: dict[str, list[Line]] = {
+        "verdict": _verdict(leading, outcomes, columns),
+        "cause": [],
+        "warnings": [],
+        "table": [Line(""), *_table(outcomes, columns), Line("")],
+        "outages": [],
+        "faults": [],
+        "report": _reports("report", at_fault),
+        "commands": [line for outcome in at_fault for line in _commands(outcome, program)],
+        "reports": [],
+        "repeat": [_labelled("repeat", repeat)],
+    }
+    for name, lines in (
+        ("cause", _paragraph("cause", leading.cause, columns, CAUSE_ROWS)),
+        ("warnings", _warnings(outcomes, columns)),
+        ("reports", _reports("others" if at_fault else "reports", others)),
+        ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS)),
+        ("faults", _faults(outcomes, columns)),
+        ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS + 1)),
+    ):
+        extended = sections | {name: lines}
+        if sum(_rows(line, columns) for line in chain(*extended.values())) <= ROWS:
+            sections = extended
+    return list(chain(*sections.values()))
+
+
+def brief(outcome: Outcome) -> str:
+    """The outcome in a few words."""
+    if outcome.broken and outcome.agreed:
+        return f"{outcome.broken}; learners agreed"
+    if outcome.broken:
+        return outcome.broken
+    if outcome.exit_code == EXIT_INTERRUPTED:
+        return outcome.sentence
+    if outcome.exit_code != PASSED:
+        return f"{STATUSES[outcome.exit_code].word}: {outcome.sentence}"
+    if outcome.agreed:
+        return f"the learners agreed on {count(outcome.agreed, 'instance')}"
+    return "no rule was broken"
+
+
+def _verdict(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> list[Line]:
+    status = STATUSES[leading.exit_code]
+    if leading.exit_code == EXIT_INTERRUPTED:
+        sentence = "The test is incomplete. It had found no violation."
+    elif leading.exit_code != PASSED:
+        sentence = f"{leading.title}: {leading.sentence}"
+    elif all(outcome.agreed for outcome in outcomes):
+        sentence = "The learners agreed on every instance, and no other rule was broken."
+    else:
+        sentence = "No new violation was found."
+    rows = _wrapped(f"{status.mark} {status.word}  ", sentence, columns, HEADLINE_ROWS)
+    return [Line(row, status.colour, bold=True) for row in rows]
+
+
+def _table(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
+    heading = _figures("instances agreed", "served", "median latency", "p99")
+    lines = [Line(f"  {'':{TITLE_COLUMNS}}{'runs':>7}  {heading}")]
+    for outcome in outcomes:
+        status = STATUSES[outcome.exit_code]
+        runs = count(outcome.runs) if outcome.runs else ""
+        label = f"{status.mark} {outcome.title:{TITLE_COLUMNS}}{runs:>7}  "
+        if outcome.exit_code == PASSED and not outcome.broken:
+            lines.append(Line((label + _figures_of(outcome)).rstrip()))
+        else:
+            (row,) = _wrapped(label, brief(outcome), columns, max_rows=1)
+            lines.append(Line(row, status.colour))
+    return lines
+
+
+def _figures_of(outcome: Outcome) -> str:
+    agreed = f"all {outcome.agreed:,}" if outcome.agreed else "not counted"
+    latency_ns = outcome.metrics.get("latency_ns", {}).get("ok")
+    if not latency_ns:
+        return _figures(agreed)
+    served = share(outcome.metrics.get("served_share"))
+    return _figures(agreed, served, span(latency_ns["p50"]), span(latency_ns["p99"]))
+
+
+def _figures(agreed: str, served: str = "", median: str = "", p99: str = "") -> str:
+    return f"{agreed:>16}{served:>10}{median:>17}{p99:>10}"
+
+
+def _outages(outcomes: Sequence[Outcome], columns: int, max_rows: int) -> list[Line]:
+    """``max_rows`` is for each part."""
+    lines: list[Line] = []
+    for outcome in outcomes:
+        if "outage_causes_ns" in outcome.metrics:
+            label = f"{'' if lines else 'outages':{LABEL_COLUMNS}}"
+            lines += map(Line, _outage_rows(label, outcome, columns, max_rows))
+    return lines
+
+
+def _outage_rows(label: str, outcome: Outcome, columns: int, max_rows: int) -> list[str]:
+    total_ns = outcome.metrics["outage_ns"]
+    if not total_ns:
+        return [f"{label}{outcome.title}: none"]
+    heading = f"{label}{outcome.title}, {_seconds(total_ns)} of {outcome.load_ns / 1e9:.0f} s:"
+    causes_ns = Counter({LABELS[cause]: ns for cause, ns in outcome.metrics["outage_causes_ns"].items() if ns})
+    return _breakdown(heading, causes_ns, lambda cause, ns: f"{cause} {_seconds(ns)}", columns, max_rows)
+
+
+def _seconds(ns: int) -> str:
+    return f"{ns / 1e9:.1f} s" if ns >= 0.05e9 else "<0.1 s"
+
+
+def _faults(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
+    nouns = Counter(fault_noun(kind) for outcome in outcomes for kind in outcome.faults)
+    if not nouns:
+        return []
+    heading = f"{'faults':{LABEL_COLUMNS}}{nouns.total()} on real processes:"
+    rows = _breakdown(heading, nouns, lambda noun, number: count(number, noun), columns, PARAGRAPH_ROWS)
+    return [Line(row) for row in rows]
+
+
+def _breakdown(
+    heading: str, amounts: Counter[str], describe: Callable[[str, int], str], columns: int, max_rows: int
+) -> list[str]:
+    """The amounts after the heading, the largest first. Those for which there is no room are added up as "other"."""
+    ranked = amounts.most_common()
+    rows = [heading]
+    for listed in range(len(ranked), 0, -1):
+        items = [describe(name, amount) for name, amount in ranked[:listed]]
+        if rest := sum(amount for _, amount in ranked[listed:]):
+            items.append(describe("other", rest))
+        rows = _filled(heading, items, columns)
+        if len(rows) <= max_rows:
+            break
+    return rows
+
+
+def _filled(heading: str, items: Sequence[str], columns: int) -> list[str]:
+    """A list with commas, in which no item is split between two rows."""
+    rows = [heading]
+    for item in items:
+        if len(f"{rows[-1]} {item},") > columns:
+            rows.append(" " * (LABEL_COLUMNS + 1))
+        rows[-1] += f" {item},"
+    rows[-1] = rows[-1].removesuffix(",")
+    return rows
+
+
+def _warnings(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
+    warnings = [f"{outcome.title}: {warning}" for outcome in outcomes for warning in outcome.warnings]
+    if not warnings:
+        return []
+    number = f"(1 of {len(warnings)}) " if warnings[1:] else ""
+    lines = _paragraph("warning", number + warnings[0], columns, PARAGRAPH_ROWS)
+    return [line._replace(colour="yellow") for line in lines]
+
+
+def _reports(label: str, outcomes: Sequence[Outcome]) -> list[Line]:
+    pages = {outcome.title: shown(str(outcome.report), MAX_SENTENCE) for outcome in outcomes if outcome.report}
+    width = max(map(len, pages.values()), default=0)
+    lines: list[Line] = []
+    for title, page in pages.items():
+        lines.append(_labelled("" if lines else label, f"{page:{width}}  {title}"))
+    return lines
+
+
+def _commands(outcome: Outcome, program: str) -> list[Line]:
+    """A command is neither wrapped nor cut, so that it can be copied."""
+    lines = []
+    for command in outcome.commands:
+        arguments = command.removeprefix("torture ")
+        verb = arguments.split()[0]
+        label = "again" if verb in ("run", "simulate") else verb
+        lines.append(_labelled(label, shown(f"{program} {arguments}", MAX_SENTENCE))._replace(bold=True))
+    return lines
+
+
+def _labelled(label: str, text: str) -> Line:
+    return Line(f"{label:{LABEL_COLUMNS}}{text}")
+
+
+def _paragraph(label: str, text: str, columns: int, max_rows: int) -> list[Line]:
+    if not text:
+        return []
+    return [Line(row) for row in _wrapped(f"{label:{LABEL_COLUMNS}}", text, columns, max_rows)]
+
+
+def _wrapped(label: str, text: str, columns: int, max_rows: int) -> list[str]:
+    """The text in at most this many rows. An ellipsis marks where it is cut."""
+    from rich.cells import cell_len, chop_cells
+
+    plain = printed(" ".join(text.split()), MAX_SENTENCE)
+    rows = wrapped_to(columns, label, plain).splitlines()
+    rows = [piece for row in rows for piece in chop_cells(row, columns)]  # a word may be longer than a row
+    if len(rows) > max_rows:
+        last = rows[max_rows - 1]
+        if cell_len(last) > columns - len("..."):  # a terminal without Unicode gets three dots
+            last = chop_cells(last, columns - len("..."))[0]
+        rows[max_rows - 1 :] = [last + "…"]
+    return rows
+
+
+def _rows(line: Line, columns: int) -> int:
+    from rich.cells import cell_len
+
+    return max(1, math.ceil(cell_len(line.text) / columns))

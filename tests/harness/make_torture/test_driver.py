@@ -1,0 +1,77 @@
+"""The driver of `make torture` in a terminal. Simulated runs stand in for those on real processes, which a journey has."""
+
+import json
+import shlex
+import sys
+
+import pytest
+
+from harness.errors import UserError
+from harness.make_torture import driver
+from harness.make_torture.parts import configured_parts
+from tests.screen import Screen
+
+ORDERS = "--runs 3 --jobs 1"
+RUN = "--backend simulator --duration 1s --faults kill"
+SIMULATE = "--runs 1 --jobs 1 --duration 300ms"
+
+
+def words(orders=ORDERS, run=RUN, roles=RUN, simulate=SIMULATE):
+    return shlex.split(f"{orders} -- {run} -- {roles} -- {simulate}")
+
+
+def on_screen(folder, **options):
+    return Screen([sys.executable, "-m", "harness.make_torture", "--seed", 1, "--", *words(**options)], cwd=folder)
+
+
+def test_wrong_option_is_refused_before_any_part_runs():
+    with pytest.raises(UserError, match=r"TORTURE_SIMULATE .*--duratoin"):
+        configured_parts(1, words(simulate="--duratoin 1s"))
+
+
+def test_variables_override_the_seed_and_the_store():
+    parts = configured_parts(1, words(roles="--seed 5 --store 'my store'"))
+    options = [part.parse().params for part in parts]
+    assert [one["seed"] for one in options] == [1, 1, 5, 1]
+    assert [str(one["store"]) for one in options] == ["store/orders", "store", "my store", "store"]
+
+
+def test_error_in_one_part_is_kept_and_the_next_part_runs(tmp_path, monkeypatch):
+    def broken(*_, **__):
+        raise RuntimeError("a bug of the harness")
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(driver.run, "perform", broken)
+
+    errored, simulated = driver.run_parts(configured_parts(1, words())[2:])
+
+    assert errored.exit_code == 70
+    assert "a bug of the harness" in errored.sentence
+    assert "in broken" in errored.report.read_text()
+    assert simulated.exit_code == 0
+    assert simulated.agreed == json.loads((tmp_path / "store/campaign/latest/campaign.json").read_text())["slots"] > 0
+
+
+@pytest.mark.slow
+def test_interrupt_skips_the_other_parts_and_leaves_only_the_result(tmp_path):
+    with on_screen(tmp_path, orders="--for 10m --jobs 1") as screen:
+        screen.wait_for("> message orders", "searching")
+        screen.type("\x03")
+        assert screen.finish() == 130
+    assert screen.text.removeprefix("^C").startswith("- INTERRUPTED")
+    assert screen.text.count("skipped") == 3
+    assert "searching" not in screen.text
+    assert not (tmp_path / "store/latest").exists()
+
+
+@pytest.mark.slow
+def test_failure_shows_at_once_and_outlasts_an_interrupt(tmp_path):
+    orders = "--mutant P01 --runs 2000 --jobs 1 --fail-fast --no-explain"
+    with on_screen(tmp_path, orders=orders, run="--backend simulator --for 10m") as screen:
+        screen.wait_for("✘ message orders", "Press Ctrl-C")
+        screen.type("\x03")
+        assert screen.finish() == 1
+    assert screen.text == screen.visible
+    assert screen.text.removeprefix("^C").startswith("✘ FAIL  message orders: ")
+    replay = next(line for line in screen.unwrapped.splitlines() if line.startswith("replay"))
+    assert (tmp_path / replay.split()[-1] / "plan.json").is_file()
