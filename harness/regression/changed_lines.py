@@ -72,6 +72,48 @@ def affected_lines(old: Mapping[str, str], new: Mapping[str, str]) -> list[Line]
     return sorted(lines | set(_branches(lines, program)))
 
 
+def is_confined_to_functions(old: str, new: str) -> bool:
+    """Whether a run that enters no changed function does the same in both versions of a module.
+
+    Functions, imports and constants may have been added, because only changed statements can use them.
+    """
+    try:
+        before = [one.key for one in _statements(old) if not one.in_function]
+        after = [one for one in _statements(new) if not one.in_function]
+        nested_before = _bodies(_statements(old))
+        nested_after = _bodies(_statements(new))
+    except (SyntaxError, ValueError):
+        return False
+    kept = [one.key for one in after if one.key in before or not _is_inert(one, before_text=old)]
+    probed = {line.function for line in affected_lines({"": old}, {"": new})}
+    edited = {function for function, body in nested_after.items() if nested_before.get(function) != body}
+    return kept == before and edited <= probed
+
+
+def _bodies(statements: Sequence[_Statement]) -> dict[str, list[object]]:
+    bodies: dict[str, list[object]] = {}
+    for one in statements:
+        if one.in_function:
+            bodies.setdefault(one.scope, []).append(one.key)
+    return bodies
+
+
+def _is_inert(added: _Statement, before_text: str) -> bool:
+    """Whether a new statement outside functions leaves the old code alone."""
+    node = added.node
+    if isinstance(node, _FUNCTIONS):
+        return not node.decorator_list
+    if added.scope:
+        return False  # a new field changes how its class is encoded or compared
+    if isinstance(node, ast.Import | ast.ImportFrom):
+        names = {alias.asname or alias.name for alias in node.names}
+    elif isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant):
+        names = _assigned_names(node)
+    else:
+        return False
+    return bool(names) and not any(name in before_text for name in names)
+
+
 def with_probes(text: str, indexes: Mapping[int, int], hits_module: str) -> ast.Module:
     """The module with ``HITS[index] = 1`` before the statement at each line number in ``indexes``.
 

@@ -86,6 +86,17 @@ class Broken(msgspec.Struct, frozen=True):
     run_directory: str = ""
 
 
+class ArmUse(msgspec.Struct, frozen=True):
+    """What the search did with one way of running the code."""
+
+    name: str
+    runs: int
+    runs_on_change: int
+    """Runs that are made together, such as orders of messages, all count if one has executed a changed line."""
+    budget_s: float
+    """How much of the budget they took, summed over the jobs."""
+
+
 class Reach(msgspec.Struct, frozen=True):
     """How well the search covered the change."""
 
@@ -100,6 +111,7 @@ class Reach(msgspec.Struct, frozen=True):
     """The changed lines that no run executed."""
     functions: tuple[str, ...] = ()
     """The changed functions."""
+    arms: tuple[ArmUse, ...] = ()
 
 
 class GateResult(msgspec.Struct, frozen=True):

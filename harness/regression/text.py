@@ -17,6 +17,7 @@ MAX_MISSED = 12
 MAX_CHANGED = 10
 MAX_FUNCTIONS = 3
 WIDTH = 80
+ARM_COLUMNS = ("search", "runs", "on the change", "budget")
 
 
 def lines(result: GateResult) -> Iterator[str]:
@@ -35,6 +36,7 @@ def lines(result: GateResult) -> Iterator[str]:
         yield from _wrapped(sentence)
         for place in missed_places(result, MAX_MISSED):
             yield f"      {shown(place, 200)}"
+    yield from _arm_lines(result)
     for unknown in result.unknown:
         yield from _wrapped(f"{DECISION_SIGNS['unknown']} {unknown}")
     for comparison in result.comparisons:
@@ -50,6 +52,23 @@ def _wrapped(sentence: str) -> list[str]:
         WIDTH, initial_indent="  ", subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
     )
     return wrapper.wrap(shown(sentence, 1000))
+
+
+def _arm_lines(result: GateResult) -> Iterator[str]:
+    if rows := arm_rows(result):
+        for indent, (name, runs, on_change, time) in zip([2] + [4] * len(rows), [ARM_COLUMNS, *rows], strict=True):
+            yield f"{' ' * indent + name:32} {runs:>7} {on_change:>14} {time:>7}"
+
+
+def arm_rows(result: GateResult) -> list[tuple[str, ...]]:
+    """Where the search has spent its time. Empty if a violation has ended it."""
+    reach = result.reach
+    if reach is None or result.broken:
+        return []
+    return [
+        (arm.name, f"{arm.runs:,}", f"{arm.runs_on_change:,}" if reach.lines else "-", f"{arm.budget_s:.0f} s")
+        for arm in reach.arms
+    ]
 
 
 def _comparison_lines(comparison: Comparison) -> Iterator[str]:
@@ -172,6 +191,8 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield "\n".join(
             [text(sentence, 300), *(f"- {code(place, 200)}" for place in missed_places(result, MAX_MISSED))]
         )
+    if rows := arm_rows(result):
+        yield table(ARM_COLUMNS, rows)
     for unknown in result.unknown:
         yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} {text(unknown, 400)}"
     for comparison in result.comparisons:

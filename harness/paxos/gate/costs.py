@@ -1,13 +1,15 @@
 """Measures the cost scenarios in both revisions. ``harness.regression.samples`` compares them."""
 
+import time
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.paxos.gate.arms import scenario_check
 from harness.paxos.gate.scenarios import CostScenario, LibraryScenario
 from harness.paxos.gate.session import Session
-from harness.paxos.meters.requests import ALLOCATED, Check, Failed, Sample
+from harness.paxos.meters.requests import ALLOCATED, Failed, Sample
 from harness.regression.result import Finding, is_accepted
 from harness.regression.samples import FIRST_SEED, Cost, Scenario
 from reports.wording import count, joined
@@ -45,11 +47,11 @@ class CostStage:
     def findings(self) -> tuple[Finding, ...]:
         return tuple(finding for samples in self._samples.values() for finding in samples.findings())
 
-    def run(self, until: float, accepted: Sequence[str]) -> None:
+    def run(self, until: float, accepted: Sequence[str], without: Sequence[AnyScenario] = ()) -> None:
         """Begin scenarios until that share of the budget is spent. Suspects are always decided. Raises Violated."""
-        first_pairs = [_Pair(scenario, FIRST_SEED) for scenario in self._scenarios]
+        first_pairs = [_Pair(scenario, FIRST_SEED) for scenario in self._scenarios if scenario not in without]
         self._measure(self._session.until(until, first_pairs, at_least=2))
-        skipped = [name for name, samples in self._samples.items() if not samples.head]
+        skipped = [pair.scenario.name for pair in first_pairs if not self._samples[pair.scenario.name].head]
         if skipped := [name for name in skipped if name not in self._unmeasurable]:
             self._session.notes.append(f"the budget left no time for {_named(skipped)}")
         while not self._has_regression(accepted) and (suspect := self._prime_suspect(accepted)):
@@ -83,7 +85,8 @@ class CostStage:
         return max(suspects, key=priority, default=None)
 
     def _measure(self, pairs: Iterator[_Pair]) -> None:
-        for pair, (base, head) in self._session.each(self._run_pair, pairs, "measuring costs"):
+        for pair, (base, head, waited_s) in self._session.each(self._run_pair, pairs, "measuring costs"):
+            self._session.extra_s += waited_s
             name = pair.scenario.name
             if isinstance(head, Failed):
                 self._unmeasurable.add(name)
@@ -100,16 +103,19 @@ class CostStage:
         """A run with all checks shows whether the system or the measuring has failed."""
         what = f"scenario {pair.scenario.name!r}"
         if not self._store and isinstance(pair.scenario, CostScenario):
-            request = Check(plan=pair.scenario.encoded(pair.seed), as_released=True)
+            request = scenario_check(pair.scenario, pair.seed)
             self._session.count_run(what, request, self._session.head.ask(request).value)
         self.unknown.append(f"the {what} could not be measured: {failure.sentence}")
 
-    def _run_pair(self, pair: _Pair) -> tuple[Sample | Failed | None, Sample | Failed]:
+    def _run_pair(self, pair: _Pair) -> tuple[Sample | Failed | None, Sample | Failed, float]:
+        """Returns the samples of base and head, and for how long real processes have kept the job waiting."""
         session = self._session
         request = pair.scenario.request(pair.seed, self._store)
         if session.base is None:
-            return None, session.head.ask(request).value
+            return None, session.head.ask(request).value, 0.0
         # The revisions take turns to go first, so that a rising load on the machine favours neither.
         order = (session.base, session.head) if pair.seed % 2 else (session.head, session.base)
-        samples = {revision: revision.ask(request).value for revision in order}
-        return samples[session.base], samples[session.head]
+        began_s = time.monotonic()
+        answers = {revision: revision.ask(request) for revision in order}
+        waited_s = time.monotonic() - began_s - sum(answer.processor_s for answer in answers.values())
+        return answers[session.base].value, answers[session.head].value, max(0.0, waited_s) if self._store else 0.0

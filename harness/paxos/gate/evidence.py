@@ -7,9 +7,11 @@ from msgspec.structs import replace
 
 from harness.paxos.gate.revision import CannotRun, Revision, run_torture
 from harness.paxos.gate.session import Session, Violated
-from harness.paxos.meters.requests import Check, Checked, Failed
+from harness.paxos.meters.requests import Check, Checked, CheckFiles, CheckLibrary, CheckServer, Failed
 from harness.regression.result import Broken
 from harness.runs.record.store import new_run_directory
+
+LIMIT_S = 600
 
 
 def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broken:
@@ -17,13 +19,19 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
     session.show("explaining a violation")
     outcome = violated.outcome
     what = violated.what
-    if violated.request.library:
-        return Broken(f"{what} (harness/paxos/meters/library.py)", outcome.rule, outcome.sentence)
+    request = violated.request
+    if isinstance(request, CheckLibrary | CheckFiles):
+        return Broken(f"{what}, seed {request.seed}", outcome.rule, outcome.sentence)
     if isinstance(outcome, Failed):
-        return Broken(what, outcome.rule, outcome.sentence, _keep_plan(violated.request, session.head, store))
-    if outcome.directory:
-        directory = str(shutil.move(outcome.directory, store / "gate"))
-        run_torture(code, "report", str(Path(directory).absolute()))
+        directory = _keep_plan(request, session.head, store) if isinstance(request, Check) else ""
+        return Broken(what, outcome.rule, outcome.sentence, directory)
+    if isinstance(request, CheckServer):
+        directory = _repeat_without_probes(Path(outcome.directory), session.scratch, code, store)
+        if not directory:
+            what += ", in a run that passes without the gate's probes"
+            directory = _move(outcome.directory, code, store)
+    elif outcome.directory:
+        directory = _move(outcome.directory, code, store)
     else:
         directory = _record(outcome.plan, session.scratch, code, store)
         if _base_fails_too(outcome, session.base):
@@ -31,6 +39,21 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
     if directory:
         run_torture(code, "explain", str(Path(directory).absolute()), "--store", str(session.scratch / "store"))
     return Broken(what, outcome.rule, outcome.sentence, directory)
+
+
+def _move(run: str, code: Path, store: Path) -> str:
+    kept = new_run_directory(store, "gate", 0)
+    kept.rmdir()
+    shutil.move(run, kept)
+    run_torture(code, "report", str(kept.absolute()))
+    return str(kept)
+
+
+def _repeat_without_probes(run: Path, scratch: Path, code: Path, store: Path) -> str:
+    """Probes make system calls, so only this run replays exactly. Returns its directory if it fails too."""
+    options = ("--backend", "virtual", "--plan", str(run / "plan.json"), "--store", str(scratch / "server"))
+    printed = run_torture(code, "run", *options, timeout_s=LIMIT_S)
+    return _move(printed["run_directory"], code, store) if printed.get("verdict") == "FAIL" else ""
 
 
 def _base_fails_too(outcome: Checked, base: Revision | None) -> bool:

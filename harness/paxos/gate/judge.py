@@ -1,12 +1,13 @@
 """Judges a change to the built-in Paxos: safety, liveness and cost, against a base that is measured in the same run.
 
-The stages are a short search, the costs, recovery from faults, the TCP server, and then the search again for the rest of
-the budget. The first violation ends the gate at once, and a regression ends it after its stage.
+The stages are a search of message orders, a short search with all arms, the costs, recovery from faults, and then the search
+again for the rest of the budget. A stage that the change cannot affect is left out. The first violation ends the gate at
+once, and a regression ends it after its stage.
 """
 
 import shutil
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -17,10 +18,9 @@ from msgspec.structs import replace
 from harness.api.listener import Listener
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
-from harness.paxos.gate import scenarios, sources
+from harness.paxos.gate import arms, scenarios, sources
 from harness.paxos.gate.costs import CostStage
 from harness.paxos.gate.evidence import keep
-from harness.paxos.gate.real_checks import RealChecks
 from harness.paxos.gate.recovery import RecoveryStage
 from harness.paxos.gate.revision import (
     CannotRun,
@@ -32,12 +32,11 @@ from harness.paxos.gate.revision import (
     copy_packages,
 )
 from harness.paxos.gate.search import Search
-from harness.paxos.gate.server_search import ServerSearch
-from harness.paxos.gate.session import Moment, Session, Violated
+from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Moment, Session, Violated
+from harness.paxos.gate.sources import Scope
 from harness.paxos.meters.requests import Check, Failed, MeasureLibrary
 from harness.regression.base import NO_HISTORY
 from harness.regression.change import Change, find_change
-from harness.regression.changed_lines import Line
 from harness.regression.checkout import check_out
 from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.preconditions import without_base
@@ -46,14 +45,20 @@ from harness.regression.result import Broken, Comparison, GateResult
 from harness.regression.seeds import seed_of
 from harness.runs.record.own_commit import PACKAGE_ROOT
 from harness.temporary import TemporaryDirectory, remove_leftovers
+from reports.wording import count, joined
 
+ORDERS_SHARE = 0.05
+"""The share of the budget that the first stage gets."""
 # When each stage must end, as a share of the budget. On two idle cores the measurements need far less.
-FIRST_SEARCH_UNTIL = 0.15
-REAL_CHECKS_UNTIL = 0.45
+FIRST_SEARCH_UNTIL = 0.2
+SCREENING_UNTIL = 0.4
 COSTS_UNTIL = 0.65
 REAL_COSTS_UNTIL = 0.75
 RECOVERY_UNTIL = 0.8
-SERVER_UNTIL = 0.9
+FRUITLESS_SEARCH_UNTIL = 0.6
+"""If no run has entered a changed function by then, the rest of the budget is not spent."""
+TREES = "lib/python"
+"""Virtual time lets a program read compiled modules, which hold the probes, only below a folder of this name."""
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -91,10 +96,10 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
     with TemporaryDirectory() as scratch:
         scratch = scratch.resolve()
         listener.busy("checking out")
-        lines = _prepare_trees(scratch, root, repository, change, changed)
-        code = root if change is None or change.in_working_tree else scratch / "head"
-        with _session(scratch, len(lines), options, listener, began, seed) as session:
-            gate = _Gate(session, lines, list(changed), result, ServerSearch(session, code, options.store))
+        scope = _prepare_trees(scratch / TREES, root, repository, change, changed)
+        code = root if change is None or change.in_working_tree else scratch / TREES / "head"
+        with _session(scratch, len(scope.lines), options, listener, began, seed) as session:
+            gate = _Gate(session, scope, result)
             gate.run(code, options.store)
     remove_leftovers()  # of real processes that were killed
     return gate.result
@@ -119,64 +124,65 @@ def _against_baseline(result: GateResult, why: str) -> GateResult:
 
 
 def _prepare_trees(
-    scratch: Path, root: Path, repository: Repository | None, change: Change | None, changed: dict[str, str]
-) -> list[Line]:
-    """Fill base/, head/ and probed/, and return the probed lines. Later edits to the working tree have no effect."""
-    head = scratch / "head"
+    trees: Path, root: Path, repository: Repository | None, change: Change | None, changed: dict[str, str]
+) -> Scope:
+    """Fill base/, head/ and probed/. Later edits to the working tree have no effect."""
+    trees.mkdir(parents=True)
+    head = trees / "head"
     if repository and change and not change.in_working_tree:
         check_out(repository, change.head, head, sources.PACKAGES)
         borrow_compiled(head, root)
     else:
         copy_packages(root, head)
-    lines = sources.lines_to_aim_at(changed, head)
+    scope = sources.scope_of(changed, head)
     add_meters(head)
-    shutil.copytree(head, scratch / "probed", ignore_dangling_symlinks=True, ignore=shutil.ignore_patterns(".git"))
-    add_probes(scratch / "probed", lines)
-    add_counters(head)
+    shutil.copytree(head, trees / "probed", ignore_dangling_symlinks=True, ignore=shutil.ignore_patterns(".git"))
+    add_probes(trees / "probed", scope.lines)
     if repository and change and change.base:
-        check_out(repository, change.base, scratch / "base", sources.PACKAGES)
-        borrow_compiled(scratch / "base", root)
-        add_meters(scratch / "base")
-        add_counters(scratch / "base")
-    return lines
+        check_out(repository, change.base, trees / "base", sources.PACKAGES)
+        borrow_compiled(trees / "base", root)
+        add_meters(trees / "base")
+    return scope
 
 
 @contextmanager
 def _session(
     scratch: Path, probes: int, options: Options, listener: Listener, began: Moment, seed: int
 ) -> Iterator[Session]:
-    head = Revision(scratch / "head")
-    probed = Revision(scratch / "probed", probes)
-    base = Revision(scratch / "base") if (scratch / "base").exists() else None
+    trees = scratch / TREES
+    head = Revision(trees / "head")
+    probed = Revision(trees / "probed", probes)
+    base = Revision(trees / "base") if (trees / "base").exists() else None
     with ExitStack() as stack:
-        # Beyond the jobs, one thread waits for real processes, and one for the base to start.
-        threads = stack.enter_context(ThreadPoolExecutor(options.jobs + 2))
+        # Beyond the jobs, threads wait for runs in real time, and one for the base to start.
+        threads = stack.enter_context(ThreadPoolExecutor(options.jobs * (1 + WAITING_RUNS_PER_JOB) + 1))
         for revision in filter(None, (head, probed, base)):
             stack.callback(revision.close)
         yield Session(head, probed, base, scratch, options.jobs, options.budget_s, listener, threads, began, seed)
 
 
-def _library_scenarios() -> list[scenarios.LibraryScenario]:
-    has_virtual_time = not why_no_virtual_time()
-    return [one for one in scenarios.LIBRARY if has_virtual_time or isinstance(one.load, MeasureLibrary)]
+def _library_scenarios(scope: Scope) -> list[scenarios.LibraryScenario]:
+    """Those that the change can affect, and that this machine can run."""
+
+    def is_wanted(load: object) -> bool:
+        if not isinstance(load, MeasureLibrary):
+            return not why_no_virtual_time()
+        return load.over_tcp or scope.can_affect(arms.CLUSTER.can_run)
+
+    return [one for one in scenarios.LIBRARY if is_wanted(one.load)] if scope.is_in_library else []
 
 
 class _Gate:
-    def __init__(
-        self, session: Session, lines: Sequence[Line], files: Sequence[str], result: GateResult, server: ServerSearch
-    ) -> None:
+    def __init__(self, session: Session, scope: Scope, result: GateResult) -> None:
         self._session = session
-        self._server = server
+        self._scope = scope
         self._result = result
-        real_files_changed = any(path.startswith(sources.REAL_PROCESSES) for path in files)
-        self._real = RealChecks(session, real_files_changed) if sys.platform == "linux" else None
-        self._search = Search(session, lines, self._real)
+        self._search = Search(session, scope)
         self._costs = CostStage(session, scenarios.SIMULATED, scenarios.SIMULATED_COSTS)
         self._real_costs = CostStage(session, scenarios.REAL, scenarios.REAL_COSTS, real=True)
-        self._library_costs = CostStage(session, _library_scenarios(), scenarios.LIBRARY_COSTS, real=True)
+        self._library_costs = CostStage(session, _library_scenarios(scope), scenarios.LIBRARY_COSTS, real=True)
         self._recovery: RecoveryStage | None = None
-        if self._real is None:
-            session.notes.append("real processes were not checked, because they need Linux")
+        self._unmeasured: list[str] = []
 
     def run(self, code: Path, store: Path) -> None:
         try:
@@ -194,42 +200,64 @@ class _Gate:
 
     def _run_stages(self) -> None:
         session = self._session
+        search = self._search
+        search.run(session.spent() + ORDERS_SHARE, only=[arms.ORDERS])
+        for revision in filter(None, (session.head, session.base)):
+            add_counters(revision.tree)  # this takes seconds, which the first stage does not wait for
         trying_base = session.threads.submit(self._why_base_cannot_run)
-        self._search.run(FIRST_SEARCH_UNTIL)
+        search.run(FIRST_SEARCH_UNTIL)
         if why := trying_base.result():
             session.base = None
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
         for measure in (self._measure_costs, self._measure_real_costs, self._measure_recovery):
             measure()
             if self.result.worse:
-                self._search.collect_real_runs(block=True)
+                search.finish()
                 session.notes.append("the gate ended early, because of the regression")
                 return
-        server_until = (session.spent() + 1) / 2 if self._search.reaches_change else SERVER_UNTIL
-        if self._search.needs_server and (broken := self._server.run(min(server_until, SERVER_UNTIL))):
-            self._result = replace(self._result, broken=(broken,))
+        self._search_to_the_end()
+
+    def _search_to_the_end(self) -> None:
+        search = self._search
+        search.run(FRUITLESS_SEARCH_UNTIL)
+        if self._scope.is_confined and not search.has_reached_change:
+            search.finish()
+        if self._scope.is_confined and not search.has_reached_change:
+            self._session.notes.append("the search ended early, because no run had entered a changed function")
             return
-        self._search.run(until=1.0)
-        self._search.collect_real_runs(block=True)
+        search.run(until=1.0)
+        search.finish()
+
+    def _can_affect(self, arm: arms.Arm, what: str) -> bool:
+        can_affect = self._scope.can_affect(arm.can_run)
+        if not can_affect:
+            self._unmeasured.append(what)
+        return can_affect
 
     def _measure_costs(self) -> None:
-        self._costs.run(COSTS_UNTIL, self._result.accepted)
-        self._search.collect_real_runs(block=False)
+        if not self._can_affect(arms.SIMULATOR, "the costs in the simulator"):
+            return
+        unaffected = self._search.unaffected(scenarios.SIMULATED, SCREENING_UNTIL) if self._session.base else []
+        if unaffected:
+            some = f"{len(unaffected)} of {count(len(scenarios.SIMULATED), 'cost scenario')}"
+            self._session.notes.append(f"{some} entered no changed function, and so were not measured")
+        self._costs.run(COSTS_UNTIL, self._result.accepted, without=unaffected)
+        self._search.collect_finished()
 
     def _measure_real_costs(self) -> None:
-        """Real processes call the protocol in their own way, so any change can affect their costs alone."""
-        if self._session.base is None or self._real is None:
+        """Real processes call the protocol in their own way, so any change to it can affect their costs alone."""
+        if self._session.base is None or sys.platform != "linux":
             return
-        self._search.run(REAL_CHECKS_UNTIL, only_while_waiting=True)
-        self._search.collect_real_runs(block=True)
-        self._real_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
-        if self._search.needs_server and not self.result.worse:
+        self._search.finish()
+        if self._can_affect(arms.PROCESSES, "the costs of real processes"):
+            self._real_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
+        if not self.result.worse:
             self._library_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
 
     def _measure_recovery(self) -> None:
-        self._recovery = RecoveryStage(self._session)
-        self._recovery.run(RECOVERY_UNTIL)
-        self._search.collect_real_runs(block=True)
+        if self._can_affect(arms.SIMULATOR, "the metrics under faults"):
+            self._recovery = RecoveryStage(self._session, self._scope.is_confined)
+            self._recovery.run(RECOVERY_UNTIL)
 
     def _why_base_cannot_run(self) -> str:
         if self._session.base is None:
@@ -244,8 +272,10 @@ class _Gate:
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
         cost_stages = (self._costs, self._real_costs, self._library_costs)
-        unknown = [sentence for stage in (*cost_stages, self._server) for sentence in stage.unknown]
-        notes = list(self._session.notes)
+        unknown = [sentence for stage in (*cost_stages, self._search) for sentence in stage.unknown]
+        notes = [*self._search.notes, *self._session.notes]
+        if self._unmeasured:
+            notes.append(f"not measured, because their runs use no changed file: {joined(self._unmeasured)}")
         first_round = None
         if self._recovery is not None:
             comparisons += filter(None, [self._recovery.comparison])
@@ -253,8 +283,6 @@ class _Gate:
             first_round = self._recovery.first_round
         if costs := tuple(finding for stage in cost_stages for finding in stage.findings):
             comparisons.append(Comparison("costs", True, "pair of runs", costs))
-        if self._real is not None:
-            (notes if self._real.passed else unknown).extend(self._real.undecided)
         return replace(
             self._result,
             schedules=self._session.runs,

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from harness.paxos.gate.figures import figures_from
-from harness.paxos.gate.revision import Revision
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import Check, Checked, Failed
 from harness.regression.decision import compare_virtual, with_noise_marked
@@ -13,6 +12,7 @@ from harness.regression.gate import BASELINE, PLANS, SALT_SEED_STEP, hash_of_pla
 from harness.regression.result import Comparison, Finding
 from harness.runs.record.figures import Figures, pooled
 from nemesis.plan import decode_plan
+from reports.wording import count
 
 ROUNDS = (40, 120, 240)
 """The numbers of plans after which the gate decides whether it needs more."""
@@ -24,9 +24,11 @@ Outcomes = list[tuple[Check, Checked | Failed]]
 
 
 class RecoveryStage:
-    """Without a base, it compares with the stored baseline."""
+    """Without a base, it compares with the stored baseline. For ``is_confined``, see ``Scope``."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Session, is_confined: bool) -> None:
+        self._is_confined = is_confined
+        self._unaffected = 0
         self._session = session
         self._plans = PLANS.read_bytes().splitlines()
         self._baseline = None if session.base else read_baseline(BASELINE)
@@ -56,6 +58,9 @@ class RecoveryStage:
                 break
             self._measure(order[tried:plans], until, at_least=plans if is_suspicious else 0)
             tried = len(self._head)
+        if self._unaffected:
+            some = f"{self._unaffected} of {count(len(self._head), 'stored plan')}"
+            self._session.notes.append(f"{some} entered no changed function, and so were not run on the base")
         if self.comparison is not None and len(self._head) < len(self._plans):
             self.comparison = replace(self.comparison, findings=tuple(map(with_noise_marked, self.comparison.findings)))
 
@@ -67,6 +72,7 @@ class RecoveryStage:
         ):
             for request, outcome in head:
                 session.count_run(f"stored plan {index + 1}", request, outcome)
+            self._unaffected += base is head
             before = self._baseline.figures[index] if self._baseline else _figures(base)
             after = _figures(head, with_unstarted=all(map(_notes_unstarted, base)))
             if before is not None and after is not None:
@@ -81,11 +87,14 @@ class RecoveryStage:
         salts = self._baseline.salts if self._baseline else 1
         request = Check(plan=self._plans[index], observe=True, as_released=True)
         requests = [replace(request, salt=salt * SALT_SEED_STEP) for salt in range(salts)]
-        return _outcomes(self._session.base, requests), _outcomes(self._session.probed, requests)
-
-
-def _outcomes(revision: Revision | None, requests: Sequence[Check]) -> Outcomes:
-    return [(request, revision.ask(request).value) for request in requests] if revision else []
+        answers = [self._session.probed.ask(one) for one in requests]
+        head: Outcomes = [(one, answer.value) for one, answer in zip(requests, answers, strict=True)]
+        base = self._session.base
+        if base is None:
+            return [], head
+        if self._is_confined and not any(answer.executed for answer in answers):
+            return head, head
+        return [(one, base.ask(one).value) for one in requests], head
 
 
 def _notes_unstarted(run: tuple[Check, Checked | Failed]) -> bool:

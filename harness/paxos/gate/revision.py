@@ -20,14 +20,18 @@ from typing import Any, NamedTuple
 
 from harness.errors import UserError
 from harness.paxos.gate.sources import PACKAGES, matters
-from harness.paxos.meters.requests import HITS_VARIABLE, Request
+from harness.paxos.meters.hits import HITS_VARIABLE
+from harness.paxos.meters.requests import COSTS_VARIABLE, Request
 from harness.regression.changed_lines import Line, with_probes
 from harness.regression.work_counters import with_counters
 from harness.runs.record.own_commit import PACKAGE_ROOT, git_environment
 
 METERS = "harness.paxos.meters"
 _METERS_FOLDER = Path(*METERS.split("."))
-_INSTALL_METER = f"\n__import__('importlib').import_module('{METERS}.real_agent').install()\n"
+_INSTALL_METER = f"""
+if "{COSTS_VARIABLE}" in __import__("os").environ:
+    __import__("importlib").import_module("{METERS}.real_agent").install()
+"""
 _FORGET_EDITABLE_INSTALL = """\
 import sys
 
@@ -51,6 +55,7 @@ class Answer(NamedTuple):
     value: Any
     executed: frozenset[int]
     """The indexes of the probed lines that ran."""
+    processor_s: float
 
 
 def copy_packages(source: Path, tree: Path) -> None:
@@ -178,8 +183,7 @@ class _Server:
         self.processor_s = 0.0
         self._tree = tree
         self._hits = tree / f"hits.{number}"
-        self._no_hits = bytes(max(1, probes))
-        self._hits.write_bytes(self._no_hits)
+        self._hits.write_bytes(bytes(max(1, probes)))
         self._log = tree / f"errors.{number}"
         with self._log.open("wb") as errors:
             self._process = subprocess.Popen(
@@ -194,8 +198,7 @@ class _Server:
 
     def ask(self, request: Request) -> Answer:
         assert self._process.stdin is not None and self._process.stdout is not None
-        with self._hits.open("r+b") as hits:
-            hits.write(self._no_hits)
+        before_s = self.processor_s
         try:
             self._process.stdin.write(pickle.dumps(request))
             self._process.stdin.flush()
@@ -203,7 +206,8 @@ class _Server:
             self.processor_s = pickle.load(self._process.stdout)
         except (EOFError, OSError, ValueError, pickle.UnpicklingError) as error:
             raise CannotRun(self._last_words()) from error
-        return Answer(value, frozenset(index for index, hit in enumerate(self._hits.read_bytes()) if hit))
+        executed = frozenset(index for index, hit in enumerate(self._hits.read_bytes()) if hit)
+        return Answer(value, executed, self.processor_s - before_s)
 
     def kill(self) -> None:
         with contextlib.suppress(ProcessLookupError):

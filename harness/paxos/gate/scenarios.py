@@ -335,4 +335,4 @@ REAL_CHECKS: dict[str, Json] = {
         cluster={"deployment": "classic"},
     ),
 }
-"""Plans for real processes, by name. A change to other code gets only the first two."""
+"""Plans for real processes, by name."""

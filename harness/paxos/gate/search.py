@@ -1,121 +1,257 @@
-"""Searches for a violation, in the simulator and on real processes, and notes which changed lines have run."""
+"""Searches for a violation with all arms, gives the time to those that execute the change, and notes what has run."""
 
-from collections import Counter
-from collections.abc import Sequence
-from itertools import takewhile
+import sys
+import time
+from collections.abc import Collection, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from harness.paxos.gate.real_checks import RealChecks
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.paxos.gate import arms
+from harness.paxos.gate.arms import ARMS, Arm
+from harness.paxos.gate.real_checks import ask_until_certain, blame
 from harness.paxos.gate.revision import Answer
-from harness.paxos.gate.scenarios import SIMULATED
-from harness.paxos.gate.session import Session
-from harness.paxos.gate.sources import LIBRARY
-from harness.paxos.meters.requests import Check
+from harness.paxos.gate.scenarios import CostScenario
+from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
+from harness.paxos.gate.sources import Scope
+from harness.paxos.meters.requests import AnyCheck, Failed
 from harness.regression.aim import Aim, Choice
-from harness.regression.changed_lines import Line
-from harness.regression.result import Reach
+from harness.regression.result import ArmUse, Reach
+from harness.regression.samples import FIRST_SEED
+from harness.regression.shares import Tally, shares_of
+from reports.wording import count, joined
 
-STRATEGIES = {
-    "portfolio": 12.0,
-    "combined-features": 1.5,
-    "large-values": 1.5,
-    "reads": 1.5,
-    "members": 1.5,
-    "damaged-disk": 1.5,
-    "checksums": 1.0,
-    "multi_ops": 1.0,
-    "epochs": 0.7,
-    "sizes": 1.0,
-    "malformed": 0.4,
-    "resumed-election": 0.6,
-    "long_promise": 0.6,
-    "snapshot-catch-up": 0.6,
-    "leader-behind-compaction": 0.4,
-    "extreme-sizes": 0.6,
-    "lost-replies": 0.6,
-    "bad-clocks": 0.4,
-    "crash-before-first-sync": 0.4,
-}
-"""Strategy -> its weight. The portfolio contains the others too, but has each feature in only a few of its plans."""
-SCENARIOS = {f"scenario {scenario.name!r}": scenario for scenario in SIMULATED}
-"""The cost scenarios are checked too: they are longer than generated plans, and have larger states."""
-SCENARIO_WEIGHT = 0.02
-MIN_RUNS = len(STRATEGIES)
+MIN_SIMULATED_RUNS = len(arms.STRATEGIES)
 """However short the budget is, each strategy is tried."""
-SALT_STEP = 1_000_000
+MIN_ORDER_REQUESTS = 3
+SELDOM = 0.5
+"""A share of the simulated runs."""
+
+
+@dataclass
+class _Account:
+    """What one arm has done."""
+
+    arm: Arm
+    aim: Aim
+    tally: Tally
+    is_open: bool
+    """Whether it takes part in the search."""
+    started: int = 0
+    runs: int = 0
+    runs_on_change: int = 0
+    charged_s: float = 0.0
+    undecided: list[str] = field(default_factory=list)
+
+    @property
+    def mean_s(self) -> float:
+        return self.charged_s / self.tally.tries if self.tally.tries else self.arm.typical_s
+
+    @property
+    def slots(self) -> int:
+        """How much of the machine one of its runs takes."""
+        return 1 if self.arm.is_real_time else WAITING_RUNS_PER_JOB
+
+
+class _Run(NamedTuple):
+    account: _Account
+    choice: Choice
+    request: AnyCheck
 
 
 class Search:
-    def __init__(self, session: Session, lines: Sequence[Line], real: RealChecks | None) -> None:
+    def __init__(self, session: Session, scope: Scope) -> None:
         self._session = session
-        self._lines = lines
-        self._real = real
-        self._aim = Aim(STRATEGIES | dict.fromkeys(SCENARIOS, SCENARIO_WEIGHT), lines, session.seed)
-        self._changed = {index for index, line in enumerate(lines) if line.changed}
-        self._runs = 0
-        self._on_target = 0
-        self._runs_by_line: Counter[int] = Counter()
-        self._simulated: set[int] = set()
+        self._scope = scope
+        self._changed = {index for index, line in enumerate(scope.lines) if line.changed}
+        self._accounts = {arm.name: self._new_account(arm) for arm in ARMS}
+        self._running: dict[Future[tuple[Answer, float]], _Run] = {}
 
-    def run(self, until: float, *, only_while_waiting: bool = False) -> None:
-        """Search until that share of the budget is spent, or only while required real runs go on. Raises Violated."""
+    def _new_account(self, arm: Arm) -> _Account:
+        scope = self._scope
+        aim = Aim(arm.sources, scope.lines, self._session.seed)
+        # The TCP server in virtual time is slow, and the simulator checks the protocol better.
+        is_open = scope.is_in_library if arm is arms.SERVER else scope.can_affect(arm.can_run)
+        account = _Account(arm, aim, Tally(arm.weight, arm.can_run), is_open)
+        if is_open and (why := _why_unavailable(arm)):
+            self._close(account, why)
+        return account
+
+    # -- running
+
+    def run(self, until: float, only: Collection[Arm] = ARMS) -> None:
+        """Search until that share of the budget is spent. Runs in real time may still go on. Raises Violated."""
+        # The arms that wait start first, so that the others can run meanwhile.
+        accounts = [self._accounts[arm.name] for arm in sorted(only, key=lambda arm: not arm.is_real_time)]
+        while True:
+            while self._has_room() and (account := self._next_account(accounts, until)):
+                self._start(account)
+            is_computing = any(not run.account.arm.is_real_time for run in self._running.values())
+            if not is_computing and not self._next_account(accounts, until):
+                return
+            self._collect(timeout_s=1.0)
+
+    def unaffected(self, scenarios: Sequence[CostScenario], until: float) -> list[CostScenario]:
+        """Check the first run of each scenario with the probes. Returns those that are the same in both revisions.
+
+        That saves measuring them, so it is done only if the change is out of the way of most runs. Raises Violated.
+        """
+        account = self._accounts[arms.SIMULATOR.name]
+        usual_rate = max(map(account.tally.rate, range(len(self._scope.lines))), default=0.0)
+        if not self._scope.is_confined or usual_rate > SELDOM:
+            return []
+        runs = {
+            one.name: _Run(account, Choice(arms.source_of(one), FIRST_SEED), arms.scenario_check(one, FIRST_SEED))
+            for one in scenarios
+        }
         session = self._session
-        choices = session.until(until, iter(self._aim.choose, None), at_least=max(0, MIN_RUNS - self._runs))
-        if only_while_waiting:
-            choices = takewhile(lambda _: self._real is not None and self._real.is_busy, choices)
-        for choice, answer in session.each(self._simulate, choices, "searching"):
-            self._aim.record(choice, answer.executed)
-            self._simulated |= answer.executed
-            self._count(answer.executed)
-            session.count_run(f"{choice.source}, seed {choice.seed}", _request(choice), answer.value)
-            self.collect_real_runs(block=False)
+        same = []
+        for scenario, (answer, charged_s) in session.each(
+            lambda one: self._ask(runs[one.name]), session.until(until, scenarios), "searching"
+        ):
+            account.started += 1
+            self._record(runs[scenario.name], answer, charged_s)
+            if not answer.executed:
+                same.append(scenario)
+        return same
 
-    def collect_real_runs(self, *, block: bool) -> None:
-        """Without ``block``, the next run on real processes begins. With it, all required ones are waited for."""
-        if self._real is not None:
-            for executed in self._real.collect(block=block, keep_going=self.needs_real_processes and not block):
-                self._count(executed)
+    def collect_finished(self) -> None:
+        """Raises Violated."""
+        self._collect(timeout_s=0)
+
+    def finish(self) -> None:
+        """Wait for the runs in real time. Raises Violated."""
+        while self._running:
+            self._collect(timeout_s=1.0)
+
+    def _has_room(self) -> bool:
+        return sum(run.account.slots for run in self._running.values()) < self._session.jobs * WAITING_RUNS_PER_JOB
+
+    def _next_account(self, accounts: list[_Account], until: float) -> _Account | None:
+        """The arm that is furthest behind its share, of those whose next run fits into the time."""
+        accounts = [account for account in accounts if account.is_open]
+        for account in accounts:
+            if account.started < self._minimum(account.arm):
+                return account
+        left_s = (until - self._session.spent()) * self._session.budget_s
+        candidates = [account for account in accounts if account.mean_s < left_s]
+        for account in candidates:
+            if not account.started:
+                return account
+        tallies = {name: account.tally for name, account in self._accounts.items() if account.is_open}
+        shares = shares_of(tallies, self._scope.lines)
+
+        def progress(account: _Account) -> float:
+            return (account.started + 0.5) * account.mean_s / shares[account.arm.name]
+
+        return min(candidates, key=progress, default=None)
+
+    def _minimum(self, arm: Arm) -> int:
+        """The requests that an arm gets however short the budget is."""
+        if arm is arms.ORDERS:
+            return MIN_ORDER_REQUESTS
+        if arm is arms.SIMULATOR:
+            return MIN_SIMULATED_RUNS
+        return int(arm is arms.PROCESSES or self._scope.is_in_library)
+
+    def _start(self, account: _Account) -> None:
+        choice = account.aim.choose()
+        run = _Run(account, choice, account.arm.request(choice, str(self._session.scratch)))
+        account.started += 1
+        self._running[self._session.threads.submit(self._ask, run)] = run
+
+    def _ask(self, run: _Run) -> tuple[Answer, float]:
+        """Returns the answer, and how much of the budget it took."""
+        session = self._session
+        began_s = time.monotonic()
+        is_real_time = run.account.arm.is_real_time
+        answer = ask_until_certain(session.probed, run.request) if is_real_time else session.probed.ask(run.request)
+        if isinstance(answer.value, Failed) and run.request.store:
+            answer = answer._replace(value=blame(answer.value, run.request, session.base))
+        if is_real_time:
+            return answer, max(answer.processor_s, (time.monotonic() - began_s) / WAITING_RUNS_PER_JOB)
+        return answer, answer.processor_s + (0.0 if isinstance(answer.value, Failed) else answer.value.tracer_s)
+
+    def _collect(self, timeout_s: float) -> None:
+        self._session.show("searching")
+        done, _ = wait(self._running, timeout_s, return_when=FIRST_COMPLETED)
+        for future in done:
+            self._record(self._running.pop(future), *future.result())
+
+    def _record(self, run: _Run, answer: Answer, charged_s: float) -> None:
+        account = run.account
+        outcome = answer.value
+        account.charged_s += charged_s
+        self._session.extra_s += charged_s - answer.processor_s
+        runs = 1 if isinstance(outcome, Failed) else outcome.runs
+        if not runs:
+            self._close(account, "this revision lacks that")
+            return
+        what = _describe(run)
+        account.aim.record(run.choice, answer.executed)
+        account.tally.record(answer.executed)
+        if not isinstance(outcome, Failed) and outcome.undecided:
+            account.undecided.append(f"a run had no verdict ({what}): {outcome.sentence}")
+            return
+        account.runs += runs
+        account.runs_on_change += runs if answer.executed & self._changed else 0
+        self._session.count_run(what, run.request, outcome)
+
+    def _close(self, account: _Account, why: str) -> None:
+        if account.is_open:
+            account.is_open = False
+            self._session.notes.append(f"the search left out the {account.arm.name}: {why}")
+
+    # -- what has run
 
     @property
-    def reaches_change(self) -> bool:
-        """Whether the simulator has run a changed line."""
-        return not self._changed.isdisjoint(self._simulated)
+    def has_reached_change(self) -> bool:
+        """Whether a run has entered a changed function."""
+        return any(account.tally.tries_by_line for account in self._accounts.values())
 
     @property
-    def needs_real_processes(self) -> bool:
-        """Whether some changed code has run on real processes, but never in the simulator."""
-        if self._real is None:
-            return False
-        return self._real.files_changed or bool(self._changed & (self._runs_by_line.keys() - self._simulated))
+    def notes(self) -> list[str]:
+        notes = [one for account in self._accounts.values() if account.runs for one in _first_of(account.undecided)]
+        if unused := [arm.name for arm in ARMS if not self._scope.can_affect(arm.can_run)]:
+            notes.insert(0, f"not searched, because they use no changed file: {joined(unused)}")
+        return notes
 
     @property
-    def needs_server(self) -> bool:
-        """Whether the change has code that the library's TCP server may run, but the simulator has not."""
-        return any(self._lines[index].path.startswith(LIBRARY) for index in self._changed - self._simulated)
+    def unknown(self) -> list[str]:
+        """The arms that have had no verdict at all."""
+        return [one for account in self._accounts.values() if not account.runs for one in _first_of(account.undecided)]
 
     @property
     def reach(self) -> Reach:
-        changed = sorted(self._changed)
-        missed = tuple(self._lines[index] for index in changed if not self._runs_by_line[index])
+        lines = self._scope.lines
+        accounts = [account for account in self._accounts.values() if account.runs]
+        executed = set().union(*(account.tally.tries_by_line for account in self._accounts.values()))
         return Reach(
-            runs=self._runs,
-            runs_on_change=self._on_target,
-            real_runs=self._real.passed if self._real else 0,
-            lines=len(changed),
-            missed=missed,
-            functions=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in self._lines)),
+            runs=sum(account.runs for account in accounts),
+            runs_on_change=sum(account.runs_on_change for account in accounts),
+            real_runs=sum(account.runs for account in accounts if account.arm.is_real_time),
+            lines=len(self._changed),
+            missed=tuple(lines[index] for index in sorted(self._changed - executed)),
+            functions=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in lines)),
+            arms=tuple(ArmUse(one.arm.name, one.runs, one.runs_on_change, round(one.charged_s, 1)) for one in accounts),
         )
 
-    def _simulate(self, choice: Choice) -> Answer:
-        return self._session.probed.ask(_request(choice))
 
-    def _count(self, executed: frozenset[int]) -> None:
-        self._runs += 1
-        self._on_target += bool(executed & self._changed)
-        self._runs_by_line.update(executed)
+def _why_unavailable(arm: Arm) -> str | None:
+    if arm is arms.SERVER:
+        return why_no_virtual_time()
+    return "that needs Linux" if arm.is_real_time and sys.platform != "linux" else None
 
 
-def _request(choice: Choice) -> Check:
-    salt = choice.salt * SALT_STEP
-    if choice.source in SCENARIOS:
-        return Check(plan=SCENARIOS[choice.source].encoded(choice.seed), salt=salt, as_released=True)
-    return Check(choice.source, choice.seed, salt=salt)
+def _describe(run: _Run) -> str:
+    arm = run.account.arm
+    if arm is arms.SIMULATOR:
+        return f"{run.choice.source}, seed {run.choice.seed}"
+    return arm.name if len(arm.sources) == 1 else f"{arm.name}, {run.choice.source}"
+
+
+def _first_of(sentences: list[str]) -> list[str]:
+    if len(sentences) > 1:
+        return [f"{sentences[0]}; nor had {count(len(sentences) - 1, 'other')}"]
+    return sentences

@@ -10,7 +10,7 @@ from typing import NamedTuple, Self, TypeVar
 
 from harness.api.listener import Listener, Work
 from harness.paxos.gate.revision import Revision
-from harness.paxos.meters.requests import Check, Checked, Failed
+from harness.paxos.meters.requests import AnyCheck, Checked, Failed
 from reports.wording import count
 
 Item = TypeVar("Item")
@@ -18,6 +18,8 @@ Result = TypeVar("Result")
 
 MAX_STRETCH = 3
 """However busy the machine is, the budget ends after this multiple of it in real time."""
+WAITING_RUNS_PER_JOB = 3
+"""Runs in real time mostly wait, so a job makes several at once. Each is charged that part of its duration at least."""
 
 
 class Moment(NamedTuple):
@@ -32,7 +34,7 @@ class Moment(NamedTuple):
 class Violated(Exception):
     """A run of the newer code broke a rule, which ends the gate."""
 
-    def __init__(self, what: str, request: Check, outcome: Checked | Failed) -> None:
+    def __init__(self, what: str, request: AnyCheck, outcome: Checked | Failed) -> None:
         super().__init__(what)
         self.what = what
         self.request = request
@@ -56,13 +58,13 @@ class Session:
     runs: int = 0
     """The checked runs of the newer code."""
     notes: list[str] = field(default_factory=list)
-    other_processor_s: float = 0.0
-    """Used by processes other than those of the revisions."""
+    extra_s: float = 0.0
+    """What the budget is charged besides the processor time of the revisions: waiting, and other processes."""
 
     def spent(self) -> float:
         """The share of the budget that is used up. It counts processor time, so a busy machine checks no less."""
         workers_s = sum(revision.processor_s for revision in (self.head, self.probed, self.base) if revision)
-        workers_s += self.other_processor_s
+        workers_s += self.extra_s
         per_job_s = (workers_s + time.process_time() - self.began.processor_s) / self.jobs
         real_s = time.monotonic() - self.began.real_s
         return max(per_job_s, real_s / MAX_STRETCH) / self.budget_s
@@ -92,9 +94,9 @@ class Session:
         while self.spent() < share and (taken := list(islice(waiting, 1))):
             yield taken[0]
 
-    def count_run(self, what: str, request: Check, outcome: Checked | Failed) -> Checked:
+    def count_run(self, what: str, request: AnyCheck, outcome: Checked | Failed) -> Checked:
         """Raises Violated if the run broke a rule."""
-        self.runs += 1
+        self.runs += 1 if isinstance(outcome, Failed) else outcome.runs
         if isinstance(outcome, Failed) or outcome.rule:
             raise Violated(what, request, outcome)
         return outcome

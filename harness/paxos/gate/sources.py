@@ -1,9 +1,11 @@
 """Which files make up the built-in Paxos, and what a change does to them."""
 
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.regression.change import Change
-from harness.regression.changed_lines import Line, affected_lines, same_code
+from harness.regression.changed_lines import Line, affected_lines, is_confined_to_functions, same_code
 from harness.regression.repository import Repository
 from harness.runs.record.own_commit import PACKAGE_ROOT
 
@@ -13,14 +15,33 @@ SYSTEM = "paxos_impl/"
 SURROUNDINGS = ("harness/paxos/", "harness/backends/ipc/", "nemesis/", "harness/plugins/paxos.toml", "constraints.txt")
 """What configures, hosts and checks the system."""
 UNUSED = ("paxos_impl/mutants/", "harness/paxos/mutation/")
-REAL_PROCESSES = (
+LIBRARY = (
     "paxos_impl/process/",
-    "paxos_impl/ipc/",
-    "harness/backends/ipc/",
-    "harness/paxos/backends/processes/",
+    "paxos_impl/library/",
+    "paxos_impl/__main__.py",
+    "paxos_impl/comparing.py",
+    "paxos_impl/settings.py",
+    "paxos_impl/state_machine.py",
 )
-LIBRARY = ("paxos_impl/process/", "paxos_impl/library/", "paxos_impl/comparing.py", "paxos_impl/settings.py")
 """What the library's TCP server has besides the protocol."""
+
+
+class Scope(NamedTuple):
+    """Where a change can have an effect."""
+
+    files: Sequence[str]
+    """Empty if there is no base, and so anything may have changed."""
+    lines: Sequence[Line]
+    """The statements that get probes."""
+    is_confined: bool
+    """Whether a run that passes no probe does the same in both revisions."""
+
+    def can_affect(self, can_run: Callable[[str], bool]) -> bool:
+        return not self.files or any(map(can_run, self.files))
+
+    @property
+    def is_in_library(self) -> bool:
+        return any(path.startswith(LIBRARY) for path in self.files)
 
 
 def project_root() -> Path:
@@ -54,8 +75,10 @@ def changed_code(repository: Repository, change: Change) -> dict[str, str]:
     return changed
 
 
-def lines_to_aim_at(old: dict[str, str], tree: Path) -> list[Line]:
+def scope_of(old: dict[str, str], tree: Path) -> Scope:
     """``old`` is the result of ``changed_code``, and ``tree`` holds the newer code."""
     paths = [str(file.relative_to(tree)) for file in (tree / SYSTEM).rglob("*.py")]
     new = {path: (tree / path).read_text(encoding="utf-8", errors="replace") for path in paths if matters(path)}
-    return affected_lines({path: text for path, text in old.items() if path in new}, new)
+    lines = affected_lines({path: text for path, text in old.items() if path in new}, new)
+    is_confined = bool(old) and all(path in new and is_confined_to_functions(old[path], new[path]) for path in old)
+    return Scope(list(old), lines, is_confined)

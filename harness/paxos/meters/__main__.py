@@ -19,9 +19,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.paxos.meters import library, library_costs, real, server_recovery, simulated
+from harness.paxos.meters import files_contract, hits, library, library_costs, orders, real, requests, server, simulated
 from harness.paxos.meters.plans import plan_from
-from harness.paxos.meters.requests import Check, Checked, Failed, Measure, MeasureLibrary, MeasureServer, Request
+from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Request
 from nemesis.plan import Plan, encode_plan
 from nemesis.strategies import STRATEGIES, generate
 
@@ -37,9 +37,13 @@ def main() -> None:
     for strategy in STRATEGIES.values():
         import_module(strategy.module)
     gc.freeze()
+    marks = hits.mapped()
+    marked_by_imports = marks[:]  # what these lines have computed is part of every run
     with contextlib.suppress(EOFError):
         while True:
-            answers.write(_answer_in_child(pickle.load(sys.stdin.buffer)))
+            request = pickle.load(sys.stdin.buffer)
+            marks[:] = marked_by_imports
+            answers.write(_answer_in_child(request))
             used = os.times()
             answers.write(pickle.dumps(used.user + used.system + used.children_user + used.children_system))
             answers.flush()
@@ -74,7 +78,7 @@ def _guarded_answer(request: Request) -> object:
         _lower_limit(resource.RLIMIT_CPU, PROCESSOR_LIMIT_S)
         _lower_limit(resource.RLIMIT_AS, MEMORY_LIMIT_BYTES)
     try:
-        return _check(request) if isinstance(request, Check) else _measure(request)
+        return _answer(request)
     except Exception as error:
         place = traceback.extract_tb(error.__traceback__)[-1]
         where = f"{Path(place.filename).name}, line {place.lineno}"
@@ -86,10 +90,29 @@ def _lower_limit(kind: int, limit: int) -> None:
         resource.setrlimit(kind, (limit, resource.getrlimit(kind)[1]))
 
 
-def _check(request: Check) -> Checked | Failed:
-    if request.library:
+def _answer(request: Request) -> object:
+    if isinstance(request, requests.CheckLibrary | requests.CheckFiles | requests.MeasureLibrary):
         signal.alarm(LIBRARY_LIMIT_S)
-        return library.check(request.store)
+    match request:
+        case Check():
+            return _check(request)
+        case requests.CheckOrders():
+            return orders.check(request)
+        case requests.CheckLibrary():
+            return library.check(request)
+        case requests.CheckFiles():
+            return files_contract.check(request.store, request.seed)
+        case requests.CheckServer():
+            return server.check(request)
+        case Measure():
+            return _measure(request)
+        case requests.MeasureLibrary():
+            return library_costs.measure(request)
+        case requests.MeasureServer():
+            return server.measure(request)
+
+
+def _check(request: Check) -> Checked | Failed:
     plan = _plan_of(request)
     if request.only_plan:
         return Checked(plan=encode_plan(plan))
@@ -107,16 +130,11 @@ def _plan_of(request: Check) -> Plan:
     if request.strategy:
         plan = generate(request.strategy, request.seed)
     else:
-        plan = plan_from(request.plan, as_released=request.as_released)
+        plan = plan_from(request.plan, as_released=request.as_released, real_timeouts=request.real_timeouts)
     return replace(plan, name="gate", seed=plan.seed + request.salt)
 
 
-def _measure(request: Measure | MeasureLibrary | MeasureServer) -> object:
-    if isinstance(request, MeasureLibrary):
-        signal.alarm(LIBRARY_LIMIT_S)
-        return library_costs.measure(request)
-    if isinstance(request, MeasureServer):
-        return server_recovery.measure(request)
+def _measure(request: Measure) -> object:
     plan = plan_from(request.plan, as_released=True, real_timeouts=request.real_timeouts)
     if request.store:
         return real.measure(plan, Path(request.store))

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
+import paxos_impl
 from harness.paxos.meters.requests import Checked
 
 SEQUENCES = 40
@@ -145,9 +146,11 @@ def _syncs_go_to(disk: _Disk) -> Iterator[None]:
         yield
 
 
-def check(store: str) -> Checked:
+def check(store: str, first_seed: int = 0) -> Checked:
+    if not hasattr(paxos_impl, "Cluster"):
+        return Checked(runs=0)
     open_files = import_module("paxos_impl.process.files").DirectoryFiles  # version 0.3 lacks this module
-    for seed in range(SEQUENCES):
+    for seed in range(first_seed, first_seed + SEQUENCES):
         with tempfile.TemporaryDirectory(dir=store) as directory:
             sequence = _Sequence(open_files, Path(directory), seed)
             try:

@@ -1,87 +1,183 @@
-"""Checks the built-in Paxos as a library, whose cluster, router, TCP server and client no plan runs."""
+"""Checks the built-in Paxos as a library, whose cluster, router, TCP server and client no plan runs.
 
+A run injects a few faults under load, and waits until every timeout that they have started has expired. Then each majority
+must serve, and no socket may be left over. Last, the cluster restarts, and must hold what the clients were told.
+"""
+
+import os
+import signal
 import tempfile
+import time
+from collections.abc import Callable
+from contextlib import closing
 from functools import partial
+from random import Random
 from typing import Any
 
 import paxos_impl
-from harness.paxos.meters import files_contract
-from harness.paxos.meters.proxy import BREAKS
-from harness.paxos.meters.requests import Checked
+from harness.paxos.meters import requests
+from harness.paxos.meters.journal import Journal, first_contradiction
+from harness.paxos.meters.proxy import CALLER, LISTENER, Stall
+from harness.paxos.meters.requests import Checked, CheckLibrary
 from harness.paxos.meters.tcp_cluster import NODES, TcpCluster
 
-COMMANDS_PER_ROUND = 100
-TIMEOUT_S = 20.0
-PADDING_BYTES = (0, 0, 10, 1000, 60_000)
+TIMEOUT_S = 10.0
+"""A majority that can communicate must answer within this time."""
+SHORT_TIMEOUTS_S = (0.3, 1.0, 3.0)
+"""During faults, so that clients give up too."""
+LONGEST_TIMER_S = 2.5
+"""Longer than the library's timeouts. Faults last up to this long, and a cluster that has recovered is watched for as long."""
+MAX_FAULTS = 3
+BURST = 24
+PAUSE_S = 0.15
+"""Between two bursts of commands."""
+PADDING_BYTES = (0, 0, 0, 10, 10, 1000, 1000, 60_000)
 """Large commands fill the buffers of queues and sockets."""
+SPARE_SOCKETS = len(NODES) - 1
+"""When a server's sockets are first counted, it may not have met its peers yet."""
 
 
-class _Journal:
-    """A state machine. The result of a command is its position."""
-
-    def __init__(self) -> None:
-        self.entries: list[int] = []
-
-    def apply(self, operation: str, *arguments: Any) -> Any:
-        if operation == "read":
-            return self.entries
-        entry, _padding = arguments
-        self.entries.append(entry)
-        return len(self.entries) - 1
-
-    def snapshot(self) -> Any:
-        return list(self.entries)
-
-    def restore(self, snapshot: Any) -> None:
-        self.entries = list(snapshot)
+class _Broken(Exception):
+    """Its arguments are the rule and the sentence."""
 
 
-def check(store: str) -> Checked:
-    """Append while each node is down in turn, restart the whole cluster, and read back.
-
-    Over TCP, all connections break before each kill. So the two other nodes need a connection that they have made again.
-    """
-    if not hasattr(paxos_impl, "Cluster"):
-        return Checked()
-    if (files := files_contract.check(store)).rule:
-        return files
-    checked = _check_host(paxos_impl.Cluster, store)
-    if checked.rule or not hasattr(paxos_impl, "serve"):
-        return checked
-    checked = _check_host(partial(TcpCluster, has_proxy=True), store)
-    return Checked(checked.rule, f"over TCP, {checked.sentence}") if checked.rule else checked
-
-
-def _check_host(host: Any, store: str) -> Checked:
+def check(request: CheckLibrary) -> Checked:
+    if not hasattr(paxos_impl, "serve" if request.over_tcp else "Cluster"):
+        return Checked(runs=0)
+    run = _Run(request)
     try:
-        positions, entries = _append_and_read(host, tempfile.mkdtemp(dir=store))
+        run.run()
     except paxos_impl.NodeFailed as error:
-        return Checked("crash/library", str(error))
-    except (paxos_impl.NotExecuted, paxos_impl.OutcomeUnknown) as error:
-        return Checked("liveness/library", f"with a majority of the nodes running, {error}")
-    if len(entries) == len(positions) and positions == {entry: place for place, entry in enumerate(entries)}:
+        rule, sentence = "crash/library", str(error)
+    except _Broken as broken:
+        rule, sentence = broken.args
+    else:
         return Checked()
-    sentence = f"after a restart, the {len(entries)} entries differ from the results of {len(positions)} appends"
-    return Checked("library/wrong-result", sentence)
+    return Checked(rule, f"{sentence}. Faults: {'; '.join(run.faults) or 'none'}")
 
 
-def _append_and_read(host: Any, directory: str) -> tuple[dict[int, int], list[int]]:
-    settings = paxos_impl.Settings(snapshot_every=10)
-    machine = type("Journal", (_Journal, paxos_impl.StateMachine), {})  # older revisions lack the base class
-    positions = {}
-    with host(machine, directory=directory, settings=settings) as cluster:
-        client = cluster.client(TIMEOUT_S)
-        for number, node in enumerate(NODES):
-            entries = range(number * COMMANDS_PER_ROUND, (number + 1) * COMMANDS_PER_ROUND)
-            commands = [("append", entry, bytes(PADDING_BYTES[entry % len(PADDING_BYTES)])) for entry in entries]
-            for index, result in client.call_many(commands, at_once=16):
-                if isinstance(result, Exception):
-                    raise result
-                positions[entries[index]] = result
-                if index == COMMANDS_PER_ROUND // 4 and isinstance(cluster, TcpCluster) and cluster.proxy:
-                    cluster.proxy.break_connections(BREAKS[number])
-                if index == COMMANDS_PER_ROUND // 2:
-                    cluster.kill(node)
+class _Run:
+    def __init__(self, request: CheckLibrary) -> None:
+        self._request = request
+        self._dice = Random(request.seed)
+        self._load_dice = Random(request.seed)
+        """The number of bursts depends on the machine, and must not affect the faults."""
+        self._results: dict[int, object] = {}
+        self._cluster: Any = None
+        self.faults: list[str] = []
+
+    def run(self) -> None:
+        """Raises _Broken or NodeFailed."""
+        request = self._request
+        host: Any = partial(TcpCluster, proxy_seed=request.seed) if request.over_tcp else paxos_impl.Cluster
+        machine = type("Journal", (Journal, paxos_impl.StateMachine), {})  # older revisions lack the base class
+        settings = paxos_impl.Settings(snapshot_every=self._dice.choice((10, 10, 1000)))
+        start = partial(host, machine, directory=tempfile.mkdtemp(dir=request.store), settings=settings)
+        with start() as self._cluster:
+            self._must_serve("at the start")
+            sockets = self._cluster.sockets() if request.over_tcp else {}
+            self._inject_faults()
+            self._must_serve("after the faults")
+            if request.over_tcp:
+                self._must_stay_connected()
+                self._must_close_sockets(sockets)
+        with start() as self._cluster, closing(self._cluster.client(TIMEOUT_S)) as client:
+            ((_, entries),) = client.call_many([("read",)])
+        if isinstance(entries, Exception):
+            raise _Broken("liveness/library", f"after a restart of all nodes, {entries}")
+        if contradiction := first_contradiction(self._results, list(entries)):
+            raise _Broken("library/wrong-result", contradiction)
+
+    # -- load
+
+    def _burst(self, client: Any, size: int = BURST, midway: Callable[[], None] = lambda: None) -> list[object]:
+        """Append, and call ``midway`` while commands are under way. Returns the results."""
+        first = len(self._results)
+        entries = range(first, first + size)
+        commands = [("append", entry, bytes(self._load_dice.choice(PADDING_BYTES))) for entry in entries]
+        for finished, (index, result) in enumerate(client.call_many(commands, at_once=max(1, size * 2 // 3))):
+            self._results[first + index] = result
+            if finished == 0:
+                midway()
+        return [self._results.get(entry, "nothing") for entry in entries]
+
+    def _load(self, client: Any, duration_s: float) -> None:
+        until_s = time.monotonic() + duration_s
+        while time.monotonic() < until_s:
+            self._burst(client, self._load_dice.choice((1, 3, BURST)))
+            time.sleep(PAUSE_S)
+
+    # -- faults
+
+    def _inject_faults(self) -> None:
+        """The requested fault comes last, so that no other one repairs what it has broken."""
+        dice = self._dice
+        kinds = requests.TCP_FAULTS if self._request.over_tcp else requests.NODE_FAULTS
+        with closing(self._cluster.client(dice.choice(SHORT_TIMEOUTS_S))) as client:
+            self._burst(client)
+            for kind in (*dice.choices(kinds, k=dice.randrange(MAX_FAULTS)), self._request.fault):
+                node = dice.choice(NODES)
+                duration_s = dice.choice((0.2, 0.4, 1.0)) * LONGEST_TIMER_S
+                if kind == requests.OUTAGE and kind == self._request.fault:
+                    duration_s = LONGEST_TIMER_S
+                self._burst(client, midway=partial(self._begin, kind, node, duration_s))
+                self._load(client, duration_s)
+                if kind == requests.KILL:
+                    self._cluster.restart(node)
+                elif kind == requests.PAUSE:
+                    self._signal(node, signal.SIGCONT)
+
+    def _begin(self, kind: str, node: str, duration_s: float) -> None:
+        cluster = self._cluster
+        is_of_node = kind in (*requests.NODE_FAULTS, requests.REBOOT)
+        self.faults.append(f"{kind} ({node})" if is_of_node else kind)
+        share = self._dice.choice((1.0, 1.0, 0.6))
+        stalls = {
+            requests.CALLER_NOTICES: Stall(share=share, closed_ends=(CALLER,)),
+            requests.LISTENER_NOTICES: Stall(share=share, closed_ends=(LISTENER,)),
+            requests.BOTH_NOTICE: Stall(share=share, closed_ends=(CALLER, LISTENER)),
+            requests.NOBODY_NOTICES: Stall(share=share),
+            requests.LATE_DATA: Stall(duration_s, share, closed_ends=(self._dice.choice((CALLER, LISTENER)),)),
+            requests.OUTAGE: Stall(outage_s=duration_s),
+            requests.REBOOT: Stall(duration_s),
+        }
+        if kind in stalls:
+            cluster.proxy.stall(stalls[kind])
+        if kind == requests.KILL:
+            cluster.kill(node)
+        elif kind == requests.PAUSE:
+            self._signal(node, signal.SIGSTOP)
+        elif kind in (requests.RESTART, requests.REBOOT):
             cluster.restart(node)
-    with host(machine, directory=directory, settings=settings) as cluster:
-        return positions, list(cluster.client(TIMEOUT_S).call("read"))
+
+    def _signal(self, node: str, number: signal.Signals) -> None:
+        process = self._cluster.processes[node]
+        if process.is_alive():
+            os.kill(process.pid, number)
+
+    # -- checks
+
+    def _must_serve(self, when: str) -> None:
+        with closing(self._cluster.client(TIMEOUT_S)) as client:
+            for result in self._burst(client, size=2):
+                if isinstance(result, Exception):
+                    raise _Broken("liveness/library", f"{when}, {result}")
+
+    def _must_stay_connected(self) -> None:
+        """A third node hides a dead connection between two. It is paused, because a restart would renew its connections."""
+        with closing(self._cluster.client(TIMEOUT_S)) as client:
+            self._load(client, LONGEST_TIMER_S)
+        for node in NODES:
+            self._signal(node, signal.SIGSTOP)
+            self._must_serve(f"well after the faults, with only {node} paused")
+            self._signal(node, signal.SIGCONT)
+
+    def _must_close_sockets(self, at_start: dict[str, int]) -> None:
+        self._cluster.proxy.close_stalled()
+        until_s = time.monotonic() + TIMEOUT_S
+        for node in NODES:
+            while (now := self._cluster.sockets()[node]) > at_start[node] + SPARE_SOCKETS:
+                if time.monotonic() > until_s:
+                    sentence = f"{node} had {at_start[node]} sockets at the start, and keeps {now} without any client"
+                    raise _Broken("library/leak", sentence)
+                time.sleep(PAUSE_S)

@@ -1,48 +1,81 @@
-"""A TCP proxy that splits the streams at odd places, and breaks connections in ways that only one end notices."""
+"""A TCP proxy that does to connections what a network can: it splits, delays and cuts their streams, but never reorders one."""
 
 import asyncio
+import math
 import multiprocessing
 import random
 import socket
 from contextlib import suppress
-from dataclasses import dataclass
 from multiprocessing.connection import Connection
+from typing import NamedTuple
 
 PIECE_BYTES = (3, 100, 5000, 1 << 16, 1 << 16)
-BREAKS = ("the caller notices", "nobody notices", "the listener notices")
+CALLER = "caller"
+LISTENER = "listener"
+IN_FLIGHT_S = 0.1
+"""An end is closed this long after the stall has begun, so that some of its data is still on the way."""
 
 
-@dataclass
-class _Link:
-    caller: asyncio.StreamWriter
-    listener: asyncio.StreamWriter
-    is_broken: bool = False
+class Stall(NamedTuple):
+    """Stops the data of the existing connections, in both directions. Neither end learns that the other has closed."""
+
+    duration_s: float = math.inf
+    """After this time the data arrives, even if its sender has a new connection by then, or has restarted."""
+    share: float = 1.0
+    """The chance of each connection to be hit."""
+    closed_ends: tuple[str, ...] = ()
+    """The ends that notice: ``CALLER``, ``LISTENER``, both or none."""
+    outage_s: float = 0.0
+    """For so long, new connections are accepted, and then never carry anything."""
 
 
 class Proxy:
     """Forwards each of the listening sockets to its target. It has a process of its own, so no server inherits its sockets."""
 
-    def __init__(self, routes: dict[socket.socket, tuple[str, int]]) -> None:
+    def __init__(self, routes: dict[socket.socket, tuple[str, int]], seed: int) -> None:
         self._orders, far_end = multiprocessing.Pipe()
         context = multiprocessing.get_context("fork")
-        self._process = context.Process(target=lambda: asyncio.run(_Forwarder(far_end).run(routes)), daemon=True)
+        self._process = context.Process(target=lambda: asyncio.run(_Forwarder(far_end, seed).run(routes)), daemon=True)
         self._process.start()
 
-    def break_connections(self, how: str) -> None:
-        """``how`` is one of ``BREAKS``. Later connections work."""
-        self._orders.send(how)
-        self._orders.recv()
+    def stall(self, stall: Stall) -> None:
+        self._order(stall)
+
+    def close_stalled(self) -> None:
+        """Close both ends of each stalled connection, as TCP's own timeouts do in the end."""
+        self._order(None)
 
     def close(self) -> None:
         self._process.kill()
         self._process.join()
 
+    def _order(self, order: Stall | None) -> None:
+        self._orders.send(order)
+        self._orders.recv()
+
+
+class _Link:
+    def __init__(self, caller: asyncio.StreamWriter, listener: asyncio.StreamWriter) -> None:
+        self.ends = {CALLER: caller, LISTENER: listener}
+        self.flowing = asyncio.Event()
+        self.flowing.set()
+
+    def stall(self, stall: Stall) -> None:
+        loop = asyncio.get_running_loop()
+        self.flowing.clear()
+        for end in stall.closed_ends:
+            loop.call_later(IN_FLIGHT_S, self.ends[end].close)
+        if stall.duration_s < math.inf:
+            loop.call_later(stall.duration_s, self.flowing.set)
+
 
 class _Forwarder:
-    def __init__(self, orders: Connection) -> None:
+    def __init__(self, orders: Connection, seed: int) -> None:
         self._orders = orders
         self._links: list[_Link] = []
-        self._random = random.Random(0)
+        self._pieces = random.Random(seed)
+        self._victims = random.Random(seed)
+        self._outage_until_s = 0.0
 
     async def run(self, routes: dict[socket.socket, tuple[str, int]]) -> None:
         asyncio.get_running_loop().add_reader(self._orders.fileno(), self._obey)
@@ -57,25 +90,36 @@ class _Forwarder:
                 to_caller.close()
                 return
             link = _Link(to_caller, to_listener)
+            if asyncio.get_running_loop().time() < self._outage_until_s:
+                link.stall(Stall())
             self._links.append(link)
             await asyncio.gather(self._copy(link, from_caller, to_listener), self._copy(link, from_listener, to_caller))
+            self._links.remove(link)
 
         return await asyncio.start_server(forward, sock=listener)
 
     async def _copy(self, link: _Link, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError):
-            while (piece := await reader.read(self._random.choice(PIECE_BYTES))) and not link.is_broken:
+            while piece := await reader.read(self._pieces.choice(PIECE_BYTES)):
+                await link.flowing.wait()
                 writer.write(piece)
                 await writer.drain()
-        if not link.is_broken:
-            writer.close()
+        await link.flowing.wait()
+        writer.close()
 
     def _obey(self) -> None:
-        how = self._orders.recv()
-        for link in self._links:
-            link.is_broken = True
-            if how == "the caller notices":
-                link.caller.close()
-            elif how == "the listener notices":
-                link.listener.close()
+        stall = self._orders.recv()
+        if stall is None:
+            self._close_stalled()
+        else:
+            self._outage_until_s = max(self._outage_until_s, asyncio.get_running_loop().time() + stall.outage_s)
+            for link in self._links:
+                if link.flowing.is_set() and self._victims.random() < stall.share:
+                    link.stall(stall)
         self._orders.send("done")
+
+    def _close_stalled(self) -> None:
+        for link in self._links:
+            if not link.flowing.is_set():
+                for end in link.ends.values():
+                    end.transport.abort()

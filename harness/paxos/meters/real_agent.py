@@ -1,4 +1,4 @@
-"""Measures a real agent from inside. In the gate's checkouts, importing ``paxos_impl`` calls ``install``."""
+"""Measures a real agent from inside. If the gate asks for costs, importing ``paxos_impl`` calls ``install``."""
 
 import fcntl
 import inspect
@@ -18,9 +18,7 @@ from harness.paxos.meters.work import work_done
 
 
 def install() -> None:
-    """If the gate asks for costs, each agent that this process forks writes them to a file when it exits."""
-    if requests.COSTS_VARIABLE not in os.environ:
-        return
+    """Each agent that this process forks will write its costs to a file when it exits."""
     directory = Path(os.environ[requests.COSTS_VARIABLE])
     counts = count_syncs_and_sleeps()
     hosts = _remember_hosts()

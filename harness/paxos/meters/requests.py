@@ -4,8 +4,6 @@ import msgspec
 
 from harness.paxos.meters.rows import FaultEvent, Operation
 
-HITS_VARIABLE = "TORTURE_GATE_HITS"
-"""Names the file in which probes mark the lines that have run."""
 COSTS_VARIABLE = "TORTURE_GATE_COSTS"
 """Names the directory in which real agents leave their costs."""
 
@@ -30,6 +28,19 @@ GAP = "longest wait for a success"
 RECOVERY = "wait after a fault"
 LOST = "operations lost"
 
+KILL = "a node is down"
+RESTART = "a node restarts"
+PAUSE = "a node pauses"
+NODE_FAULTS = (KILL, RESTART, PAUSE)
+CALLER_NOTICES = "connections break, and the caller notices"
+LISTENER_NOTICES = "connections break, and the listener notices"
+BOTH_NOTICE = "connections are reset"
+NOBODY_NOTICES = "connections break unnoticed"
+LATE_DATA = "data of replaced connections arrives late"
+OUTAGE = "the network is down"
+REBOOT = "a node restarts, and its old data arrives late"
+TCP_FAULTS = (CALLER_NOTICES, OUTAGE, REBOOT, LISTENER_NOTICES, LATE_DATA, NOBODY_NOTICES, BOTH_NOTICE, *NODE_FAULTS)
+
 Sample = dict[str, dict[str, float]]
 """Cost -> part -> amount, as in ``harness.regression.samples``."""
 
@@ -51,8 +62,40 @@ class Check(msgspec.Struct, frozen=True):
     """Return the plan without running it."""
     as_released: bool = False
     """Switch on what the revision's users get, but a stored plan lacks."""
-    library: bool = False
-    """Run no plan, but use ``paxos_impl`` as a library, with its files in ``store``."""
+    real_timeouts: bool = False
+    """Use the revision's timeouts for real processes."""
+
+
+class CheckOrders(msgspec.Struct, frozen=True):
+    """Try orders of messages, until one breaks a rule. The answer is ``Checked``."""
+
+    first_seed: int
+    runs: int
+    store: str = ""
+
+
+class CheckLibrary(msgspec.Struct, frozen=True):
+    """Run a state machine on a ``Cluster`` or on TCP servers, with files in ``store``. The answer is ``Checked``."""
+
+    over_tcp: bool
+    fault: str
+    """The last of the run's faults: one of ``NODE_FAULTS``, or of ``TCP_FAULTS``."""
+    seed: int
+    store: str
+
+
+class CheckFiles(msgspec.Struct, frozen=True):
+    """Apply random operations to real files in ``store``. The answer is ``Checked``."""
+
+    seed: int
+    store: str
+
+
+class CheckServer(msgspec.Struct, frozen=True):
+    """Run the TCP server under a generated plan, from outside and in virtual time. The answer is ``Checked``."""
+
+    seed: int
+    store: str
 
 
 class Observed(msgspec.Struct, frozen=True):
@@ -80,6 +123,10 @@ class Checked(msgspec.Struct, frozen=True):
     """A run on real processes had no verdict; ``sentence`` says why."""
     directory: str = ""
     observed: Observed | None = None
+    runs: int = 1
+    """0 if the revision is too old for the request."""
+    tracer_s: float = 0.0
+    """The processor time of a run in virtual time, whose processes are not children of the meter."""
 
 
 class Measure(msgspec.Struct, frozen=True):
@@ -127,4 +174,5 @@ class Failed(msgspec.Struct, frozen=True):
     sentence: str
 
 
-Request = Check | Measure | MeasureLibrary | MeasureServer
+AnyCheck = Check | CheckOrders | CheckLibrary | CheckFiles | CheckServer
+Request = AnyCheck | Measure | MeasureLibrary | MeasureServer

@@ -1,8 +1,11 @@
 """Three of the library's TCP servers on the loopback interface, behind the interface of ``paxos_impl.Cluster``."""
 
 import multiprocessing
+import os
+import signal
 import socket
-from contextlib import ExitStack
+import sys
+from contextlib import ExitStack, suppress
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Any, Self
@@ -14,23 +17,24 @@ NODES = ("r0", "r1", "r2")
 
 
 class TcpCluster:
-    """With ``has_proxy``, all connections go through ``proxy``."""
+    """With a ``proxy_seed``, all connections go through ``proxy``."""
 
-    def __init__(self, machine: Any, *, directory: str, settings: Any, has_proxy: bool = False) -> None:
+    def __init__(self, machine: Any, *, directory: str, settings: Any, proxy_seed: int | None = None) -> None:
         self._machine = machine
         self._directory = Path(directory)
         self._settings = settings
+        self._failures: list[str] = []
         self.proxy: Proxy | None = None
         with ExitStack() as stack:
             public = [stack.enter_context(_listener(number)) for number in range(len(NODES))]
             self._addresses = [_address_of(listener) for listener in public]
             self._own_addresses = self._addresses
-            if has_proxy:
+            if proxy_seed is not None:
                 with ExitStack() as private_stack:
                     private = [private_stack.enter_context(_listener(number)) for number in range(len(NODES))]
                     self._own_addresses = [_address_of(listener) for listener in private]
                     targets = [listener.getsockname() for listener in private]
-                self.proxy = Proxy(dict(zip(public, targets, strict=True)))
+                self.proxy = Proxy(dict(zip(public, targets, strict=True)), proxy_seed)
         self.processes: dict[str, BaseProcess] = {}
         for name in NODES:
             self._start(name)
@@ -39,40 +43,68 @@ class TcpCluster:
         return paxos_impl.connect(self._addresses, timeout_s=timeout_s)
 
     def kill(self, name: str) -> None:
-        self.processes[name].kill()
-        self.processes[name].join()
+        process = self.processes[name]
+        process.kill()
+        process.join()
+        if process.exitcode not in (0, -signal.SIGKILL):
+            *_, last_words = ["", *self._log_of(name).read_text(errors="replace").strip().splitlines()]
+            self._failures.append(f"the TCP server {name} has exited after printing {last_words!r}")
 
     def restart(self, name: str) -> None:
         self.kill(name)
         self._start(name)
 
+    def sockets(self) -> dict[str, int]:
+        """How many each server has open."""
+        return {name: len(_sockets_of(process.pid)) for name, process in self.processes.items()}
+
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
-        """Raises NodeFailed if a server has stopped on its own."""
-        failed = [name for name, process in self.processes.items() if (process.exitcode or 0) > 0]
+    def __exit__(self, *_: object) -> None:
+        """Raises NodeFailed if a server has stopped on its own, since that explains any other error."""
         for name in NODES:
             self.kill(name)
         if self.proxy is not None:
             self.proxy.close()
-        if failed and error_type is None:
-            raise paxos_impl.NodeFailed(f"the TCP server {failed[0]} has exited")
+        if self._failures:
+            raise paxos_impl.NodeFailed(self._failures[0])
+
+    def _log_of(self, name: str) -> Path:
+        return self._directory / f"{name}.log"
 
     def _start(self, name: str) -> None:
         number = NODES.index(name)
         self.processes[name] = multiprocessing.get_context("fork").Process(
-            target=paxos_impl.serve,
-            args=(self._machine, self._addresses[number], self._addresses, self._directory / name),
+            target=_serve,
+            args=(self._log_of(name), self._machine, self._addresses[number], self._addresses, self._directory / name),
             kwargs={"settings": self._settings, "listen": self._own_addresses[number]},
             daemon=True,
         )
         self.processes[name].start()
 
 
+def _serve(log: Path, *arguments: Any, **options: Any) -> None:
+    """A forked server must not keep the clients' connections open, so their descriptors become the log too."""
+    with log.open("ab") as file:
+        for descriptor in (sys.stdout.fileno(), sys.stderr.fileno(), *_sockets_of(os.getpid())):
+            os.dup2(file.fileno(), descriptor)
+    paxos_impl.serve(*arguments, **options)
+
+
+def _sockets_of(pid: int | None) -> list[int]:
+    sockets = []
+    for descriptor in Path(f"/proc/{pid}/fd").glob("*"):
+        with suppress(OSError):  # it has been closed meanwhile
+            if descriptor.readlink().name.startswith("socket:"):
+                sockets.append(int(descriptor.name))
+    return sockets
+
+
 def _listener(number: int) -> socket.socket:
-    """Each server has a host of its own. Connections come from 127.0.0.1, so none can take a stopped server's port."""
-    return socket.create_server((f"127.0.0.{2 + number}", 0))
+    """Each server of each run has a loopback address of its own, so that nothing takes a stopped server's port."""
+    high, middle, low = os.getpid().to_bytes(3)
+    return socket.create_server((f"127.{1 + high * len(NODES) + number}.{middle}.{low}", 0))
 
 
 def _address_of(listener: socket.socket) -> str:

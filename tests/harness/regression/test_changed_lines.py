@@ -9,7 +9,7 @@ import pytest
 
 from harness.paxos.meters import work
 from harness.regression.aim import Aim
-from harness.regression.changed_lines import Line, affected_lines, same_code, with_probes
+from harness.regression.changed_lines import Line, affected_lines, is_confined_to_functions, same_code, with_probes
 from harness.regression.work_counters import with_counters
 
 OLD = '''"""A module."""
@@ -77,6 +77,23 @@ def test_probes_mark_only_what_ran_and_keep_line_numbers(monkeypatch):
         module["Queue"]().add(-1)
     assert list(hits) == [0, 1, 1]
     assert raised.traceback[-1].lineno + 1 == 12
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_confined"),
+    [
+        ("raise ValueError", "raise KeyError", True),
+        ("class Queue:", "import math\nFLOOR = 1\nclass Queue:\n    def clear(self):\n        pass", True),
+        ("LIMIT = 5", "LIMIT = 6", False),
+        ("LIMIT = 5", "LIMIT = 5\nfrom other import LIMIT", False),
+        ("LIMIT = 5", "LIMIT = 5\nother.patch()", False),
+        ("class Queue:", "class Queue:\n    size = 0", False),
+        ("class Queue:", "class Queue(Base):", False),
+        ("def add(", "def push(", False),
+    ],
+)
+def test_only_a_change_inside_functions_leaves_other_runs_as_they_were(old, new, is_confined):
+    assert is_confined_to_functions(OLD, OLD.replace(old, new)) == is_confined
 
 
 def test_search_concentrates_on_a_line_that_one_small_source_seldom_reaches():

@@ -9,11 +9,11 @@ import pytest
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
-from harness.paxos.gate import real_checks, recovery, scenarios, search, sources
+from harness.paxos.gate import arms, real_checks, recovery, scenarios, search, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract, requests
-from harness.paxos.meters.requests import Check
+from harness.paxos.meters.requests import CheckLibrary
 from harness.regression.build_server import TARGET_VARIABLES
 from harness.runs.record.own_commit import PACKAGE_ROOT
 from nemesis.plan import decode_plan
@@ -98,10 +98,10 @@ def append(project, path, text):
         file.write(text)
 
 
-def judged(project, budget_s):
+def judged(project, budget_s, **options):
     store = project.top.with_name("store")
     (store / "gate").mkdir(parents=True)
-    return judge(Options(store, budget_s, jobs=1), Listener(), project.top)
+    return judge(Options(store, budget_s, jobs=1, **options), Listener(), project.top)
 
 
 def test_change_to_comments_and_other_packages_runs_nothing(tmp_path):
@@ -160,7 +160,8 @@ def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
     monkeypatch.setattr(scenarios, "SIMULATED", [shortest._replace(plan=shortest.plan | {"duration_ns": 10**9})])
     monkeypatch.setattr(recovery, "MIN_PLANS", 5)
     monkeypatch.setattr(recovery, "ROUNDS", (5,))
-    monkeypatch.setattr(search, "MIN_RUNS", 2)
+    monkeypatch.setattr(search, "MIN_SIMULATED_RUNS", 2)
+    monkeypatch.setattr(search, "MIN_ORDER_REQUESTS", 0)
     monkeypatch.setattr(real_checks, "REAL_TRIES", 1)
     shutil.rmtree(project.top / "harness/paxos/meters")  # as in an older release
     commit(project, {})
@@ -191,15 +192,15 @@ def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
 @pytest.mark.nightly
 def test_bug_that_only_the_tcp_server_has_fails_the_gate(project):
     append(project, "paxos_impl/process/tcp/server.py", SERVES_WITHOUT_SYNCS)
-    result = judged(project, 1)
+    result = judged(project, 600)
     (broken,) = result.broken
-    assert (result.exit_code, broken.what) == (1, "the TCP server")
+    assert (result.exit_code, broken.what) == (1, arms.SERVER.name)
     assert {"plan.json", "report.html"} <= {file.name for file in (project.top / broken.run_directory).iterdir()}
 
 
 @pytest.mark.slow
 def test_library_check_rejects_swapped_results_and_accepts_the_real_client(project, tmp_path):
-    request = Check(library=True, store=str(tmp_path))
+    request = CheckLibrary(False, requests.RESTART, 1, str(tmp_path))
     outcomes = []
     for edit in ("", SWAPS_RESULTS):
         append(project, "paxos_impl/process/clients/blocking.py", edit)
@@ -209,12 +210,30 @@ def test_library_check_rejects_swapped_results_and_accepts_the_real_client(proje
 
 
 @pytest.mark.nightly
-def test_library_check_rejects_a_server_that_keeps_silent_connections(project, tmp_path):
-    replace_text(project, "paxos_impl/process/tcp/node_network.py", "now_s - connection.heard_s > SILENCE_S", "False")
+@pytest.mark.parametrize(
+    ("fault", "old", "new", "rule"),
+    [
+        (requests.NOBODY_NOTICES, "now_s - connection.heard_s > SILENCE_S", "False", "liveness/library"),
+        (requests.REBOOT, "if hello.sender in self._by_sender:", "if False:", "liveness/library"),
+        (requests.BOTH_NOTICE, "connection.stream.close()", "self._warnings.add(connection)", "library/leak"),
+        (requests.LATE_DATA, "TICK_S = 0.1", "TICK_S = 0.11", ""),
+    ],
+)
+def test_tcp_check_rejects_dead_and_leaked_connections(fault, old, new, rule, project, tmp_path):
+    replace_text(project, "paxos_impl/process/tcp/node_network.py", old, new)
     with closing(Revision(project.top)) as revision:
-        checked = revision.ask(Check(library=True, store=str(tmp_path))).value
-    assert checked.rule == "liveness/library"
-    assert checked.sentence.startswith("over TCP")
+        assert revision.ask(CheckLibrary(True, fault, 2, str(tmp_path))).value.rule == rule
+
+
+@pytest.mark.slow
+def test_change_to_the_tcp_layer_is_searched_and_measured_only_there(project, monkeypatch):
+    monkeypatch.setattr(search, "why_no_virtual_time", lambda: "it is slow")
+    monkeypatch.setattr(scenarios, "LIBRARY", ())
+    replace_text(project, "paxos_impl/process/tcp/dialer.py", "self._attempts += 1", "self._attempts += 2 - 1")
+    result = judged(project, 0.1, seed=6)
+    assert (result.exit_code, result.seed, result.comparisons, result.reach.missed) == (0, 6, (), ())
+    assert [(arm.name, arm.runs, arm.runs_on_change) for arm in result.reach.arms] == [(arms.TCP.name, 1, 1)]
+    assert any("metrics under faults" in note for note in result.notes)
 
 
 @pytest.mark.parametrize(

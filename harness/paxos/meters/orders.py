@@ -1,0 +1,20 @@
+"""Searches the orders of messages. A run takes milliseconds, so one request makes many."""
+
+from msgspec.structs import replace
+
+from harness.paxos.backends.simulated.simulation import simulate
+from harness.paxos.meters.requests import Checked, CheckOrders
+from nemesis.plan import encode_plan
+from nemesis.strategies import STRATEGIES, generate
+
+STRATEGY = "message-orders"
+
+
+def check(request: CheckOrders) -> Checked:
+    if STRATEGY not in STRATEGIES:
+        return Checked(runs=0)
+    for number in range(request.runs):
+        plan = replace(generate(STRATEGY, request.first_seed + number), name="gate")
+        for first in simulate(plan, stop_at_first=True).violations:
+            return Checked(first.rule, first.sentence, encode_plan(plan), runs=number + 1)
+    return Checked(runs=request.runs)
