@@ -81,7 +81,7 @@ def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
         outcome = outcome_of_campaign(part.title, result)
         is_interrupted = result.interrupted
     if is_interrupted and outcome.exit_code != FAILED:
-        return _interrupted(part, outcome), True
+        outcome = _interrupted(part, outcome)
     outcome.warnings += progress.warnings
     return outcome, is_interrupted
 

@@ -59,6 +59,10 @@ class PartProgress(Terminal):
     def note(self, text: str) -> None:
         self.warning(text)
 
+    def warning(self, text: str) -> None:
+        super().warning(text)
+        self.step(f"warning: {text}")  # the result has room for only one, but a log has room for all
+
     def step(self, text: str) -> None:
         if not can_redraw(sys.stderr):
             super().step(text)

@@ -78,7 +78,7 @@ def result_screen(
     }
     for name, lines in (
         ("cause", _paragraph("cause", leading.cause, columns, CAUSE_ROWS)),
-        ("warnings", _warnings(outcomes, columns)),
+        ("warnings", _warnings(leading, outcomes, columns)),
         ("reports", _reports("others" if at_fault else "reports", others)),
         ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS)),
         ("faults", _faults(outcomes, columns)),
@@ -206,8 +206,11 @@ def _filled(heading: str, items: Sequence[str], columns: int) -> list[str]:
     return rows
 
 
-def _warnings(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
-    warnings = [f"{outcome.title}: {warning}" for outcome in outcomes for warning in outcome.warnings]
+def _warnings(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> list[Line]:
+    """A part that could not start has no report, so its reason counts as a warning unless the verdict gives it."""
+    unstarted = [outcome for outcome in outcomes if outcome.exit_code == EXIT_USAGE]
+    warnings = [f"{outcome.title}: {outcome.sentence}" for outcome in unstarted if outcome.sentence != leading.sentence]
+    warnings += [f"{outcome.title}: {warning}" for outcome in outcomes for warning in outcome.warnings]
     if not warnings:
         return []
     number = f"(1 of {len(warnings)}) " if warnings[1:] else ""
