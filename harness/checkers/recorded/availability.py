@@ -35,6 +35,7 @@ NOT_SIMULATED = "it finds no violations"
 NOTABLE_FACTOR = 1.5
 """The summary names reads or writes if their outages exceed those of all operations by this factor."""
 CAUSES_NAMED = 3
+MIN_NAMED_NS = 10_000_000
 MAX_ERROR_CHARACTERS = 80
 
 
@@ -140,8 +141,8 @@ def _summary(level: ServiceLevel) -> str:
 
 
 def _main_causes(level: ServiceLevel) -> str:
-    """The longest causes of the avoidable outage. The unknown part is never left out."""
-    causes = ranked(level.totals_ns(level.overall))
+    """The longest causes of the avoidable outage. The unknown part is always named, unless it rounds to 0."""
+    causes = [cause for cause in ranked(level.totals_ns(level.overall)) if cause[1] >= MIN_NAMED_NS]
     named = [cause for cause in causes if cause[0] != LABELS["unknown"]][:CAUSES_NAMED]
     unknown = [cause for cause in causes if cause[0] == LABELS["unknown"]]
     parts = [f"{label} {_seconds(time_ns)}" for label, time_ns in (*named, *unknown)]

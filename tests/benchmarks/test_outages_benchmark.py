@@ -1,0 +1,17 @@
+"""The benchmark of outages refuses to compare revisions under different conditions."""
+
+import click
+import pytest
+from msgspec.structs import replace
+
+from benchmarks.outages.__main__ import require_same_conditions
+from benchmarks.outages.record import plan_of
+
+
+def test_revisions_may_differ_in_limits_but_not_in_faults_or_timeouts():
+    plan = plan_of(0)
+    require_same_conditions(plan, replace(plan, limits=replace(plan.limits, window=1)))
+    hasty = replace(plan.timing, election_timeout_ns=plan.timing.election_timeout_ns // 2)
+    for changed in (replace(plan, faults=plan.faults[1:]), replace(plan, timing=hasty)):
+        with pytest.raises(click.ClickException):
+            require_same_conditions(plan, changed)
