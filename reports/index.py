@@ -6,11 +6,15 @@ from pathlib import Path
 
 import msgspec
 
+from harness.errors import UserError
 from harness.runs.record.campaign_database import is_campaign
+from harness.runs.record.profile import is_profile, read_profiles, verdict_of
 from harness.runs.record.results import RANK, Verdict
+from reports import profile_text
 from reports.campaign import read_campaign
 from reports.palette import VERDICT_WORDS
 from reports.templating import render, write_page
+from reports.wording import joined
 
 MAX_RUNS = 2_000
 """Only the newest runs are listed. The page says how many there are."""
@@ -95,12 +99,29 @@ def _entry(test: str, run: Path) -> Entry:
     try:
         if is_campaign(run):
             brief = _campaign(test, run)
+        elif is_profile(run):
+            brief = profile_summary(run)
         else:
             brief = msgspec.json.decode((run / "results.json").read_bytes(), type=RunSummary)
-    except (OSError, msgspec.MsgspecError):
+    except (OSError, UserError, msgspec.MsgspecError):
         brief = None
     page = "report.html" if (run / "report.html").is_file() else ""
     return Entry(test, run.name, str(brief.verdict) if brief else "NONE", brief, f"{test}/{run.name}/{page}")
+
+
+def profile_summary(directory: Path) -> RunSummary:
+    """Raises UserError if the profile cannot be read."""
+    profiles = read_profiles(directory)
+    runs = [run for profile in profiles for run in profile.runs]
+    return RunSummary(
+        name=directory.parent.name,
+        verdict=verdict_of(profiles),
+        sentence=f"Profile of {joined([profile.name for profile in profiles])}. {profile_text.sentence(profiles)}",
+        seed=min((run.seed for run in runs), default=0),
+        world=profiles[0].setup.backend,
+        deployment=f"{len(runs):,} runs",
+        duration_ns=profiles[0].setup.hold_ns,
+    )
 
 
 def _campaign(test: str, run: Path) -> RunSummary:

@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.files import write_atomically
-from harness.runs.record.profile import CellRun, Profile
-from harness.runs.record.results import worst
+from harness.runs.record.profile import CellRun, Profile, verdict_of
 from reports import profile_text
 from reports.profile_plot import profile_png
 from reports.templating import render, write_page
@@ -30,7 +29,7 @@ def write_profile_page(directory: Path, profiles: Sequence[Profile]) -> None:
 
     context = {
         "profiles": profiles,
-        "verdict": str(worst([profile.verdict for profile in profiles])),
+        "verdict": str(verdict_of(profiles)),
         "text": profile_text,
         "figures": [profile_text.figures_by_cell(profile) for profile in profiles],
         "picture": base64.b64encode(picture).decode(),

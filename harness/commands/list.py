@@ -110,6 +110,7 @@ def _print_table(rows: list[dict[str, Any]]) -> None:
 
 def _runs(store: Path) -> list[dict[str, Any]]:
     from harness.runs.record.campaign_database import is_campaign
+    from harness.runs.record.profile import is_profile
 
     rows = []
     for run in sorted(store.glob("*/*/"), key=lambda path: path.name, reverse=True):
@@ -119,7 +120,19 @@ def _runs(store: Path) -> list[dict[str, Any]]:
             rows.append(_run_row(run))
         elif is_campaign(run):
             rows.append(_campaign_row(run))
+        elif is_profile(run):
+            rows.append(_profile_row(run))
     return rows
+
+
+def _profile_row(directory: Path) -> dict[str, Any]:
+    from reports.index import profile_summary
+
+    try:
+        summary = profile_summary(directory)
+    except Exception as error:
+        return {"run": str(directory), "verdict": None, "sentence": str(error)}
+    return {"run": str(directory), "verdict": str(summary.verdict), "sentence": summary.sentence}
 
 
 def _run_row(run: Path) -> dict[str, Any]:

@@ -9,8 +9,8 @@ import msgspec
 from harness.commands.output import emit_result, print_headline
 from harness.commands.wrapping import wrapped
 from harness.profiling.session import Page
-from harness.runs.record.profile import VERSION, Profile
-from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, worst
+from harness.runs.record.profile import VERSION, Profile, verdict_of
+from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
 from reports import profile_text
 from reports.profile_text import Figures
 from reports.wording import shown
@@ -24,7 +24,7 @@ MAX_PROBLEMS = 5
 def print_page(page: Page, warnings: Sequence[str], *, as_json: bool) -> int:
     """Returns the exit code."""
     profiles = page.profiles
-    verdict = worst([profile.verdict for profile in profiles])
+    verdict = verdict_of(profiles)
     exit_code = EXIT_INTERRUPTED if page.interrupted and verdict is not Verdict.FAIL else EXIT_CODES[verdict]
     if as_json:
         return emit_result(

@@ -86,3 +86,8 @@ def test_role_target_matches_replicas_when_roles_are_co_located() -> None:
 def test_an_unknown_target_is_refused() -> None:
     with pytest.raises(ValueError, match="somebody"):
         names("somebody", Cluster())
+
+
+def test_follower_is_any_one_node_but_the_leader() -> None:
+    chosen = {tuple(names("follower", Cluster(nodes=3), seed, leader=1)) for seed in range(20)}
+    assert chosen == {("r0",), ("r2",)}

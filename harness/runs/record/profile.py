@@ -1,5 +1,6 @@
 """The contents of profile.json: the service that one or more systems gave under lasting faults."""
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -101,12 +102,13 @@ class Profile(msgspec.Struct, frozen=True):
     directory: str
     date: str
 
-    @property
-    def verdict(self) -> Verdict:
-        verdicts = [VERDICTS[run.outcome] for run in self.runs]
-        if len(self.runs) < self.planned_runs:
-            verdicts.append(Verdict.INCONCLUSIVE)
-        return worst(verdicts)
+
+def verdict_of(profiles: Sequence[Profile]) -> Verdict:
+    """Poor service is a result, not a failure."""
+    verdicts = [VERDICTS[run.outcome] for profile in profiles for run in profile.runs]
+    if any(len(profile.runs) < profile.planned_runs for profile in profiles):
+        verdicts.append(Verdict.INCONCLUSIVE)
+    return worst(verdicts)
 
 
 class _Versioned(msgspec.Struct, frozen=True):
@@ -115,6 +117,10 @@ class _Versioned(msgspec.Struct, frozen=True):
 
 class _File(_Versioned, frozen=True):
     profiles: tuple[Profile, ...]
+
+
+def is_profile(directory: Path) -> bool:
+    return (directory / FILE_NAME).is_file()
 
 
 def write_profiles(directory: Path, profiles: tuple[Profile, ...]) -> None:

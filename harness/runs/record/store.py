@@ -18,6 +18,7 @@ from harness.files import write_atomically
 from harness.masking import concealed_arguments
 from harness.runs.record.campaign_database import is_campaign
 from harness.runs.record.own_commit import own_commit
+from harness.runs.record.profile import is_profile
 from harness.runs.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
 from nemesis.plan import Plan, encode_plan, load_plan
 
@@ -115,6 +116,8 @@ def find_run(path: Path) -> Path:
         raise UserError(f"no such run directory: {path}; `torture list` shows the stored runs")
     if is_campaign(path):
         raise UserError(f"{path} is a campaign; name one of the failures it keeps, {path}/failure-…, if there are any")
+    if is_profile(path):
+        raise UserError(f"{path} is a profile; `torture profile {path}` shows it, and its folders hold plans and runs")
     if not (path / "plan.json").is_file():
         raise UserError(f"{path} is not a run directory: it has no plan.json; `torture list` shows the stored runs")
     return path

@@ -1,0 +1,215 @@
+"""`torture profile`, from its options to its files."""
+
+import io
+import json
+from contextlib import redirect_stderr, redirect_stdout
+from pathlib import Path
+from statistics import median_high
+from typing import NamedTuple
+
+import pytest
+
+import harness
+from harness import cli
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.profiling.profiler import Profiler
+from harness.runs.record.results import read_results
+from harness.runs.record.rows import RecordedRun
+
+needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
+SHORT = "--jobs 1 --hold 2s --timeout 500ms"
+MEMORY_STORE = '''
+import socket
+import sys
+
+from harness.systems.system import System
+
+SERVER = """
+import socket, sys, time
+server = socket.socket(type=socket.SOCK_DGRAM)
+server.bind((sys.argv[1], 7000))
+values = {}
+while True:
+    request, client = server.recvfrom(999)
+    key, *value = request.split()
+    values.update((key, one) for one in value)
+    time.sleep(0.03)
+    server.sendto(values.get(key, b""), client)
+"""
+
+
+class MemoryStore(System):
+    """Serves 33 operations a second from the memory of its first node. It has no leader, and never syncs."""
+
+    excluded_faults = ("kill", "power")
+
+    def command(self, node, cluster):
+        return [sys.executable, "-S", "-c", SERVER, node.address]
+
+    def ready(self, node, cluster):
+        return Client(node.address).read("any") is None
+
+    def connect(self, node, cluster) -> "Client":
+        return Client(cluster.nodes[0].address)
+
+
+class Client:
+    def __init__(self, address):
+        self.socket = socket.socket(type=socket.SOCK_DGRAM)
+        self.socket.settimeout(1)
+        self.socket.connect((address, 7000))
+
+    def read(self, key):
+        self.socket.send(key.encode())
+        return self.socket.recv(999).decode() or None
+
+    def write(self, key, value):
+        self.read(f"{key} {value}")
+'''
+
+
+class Done(NamedTuple):
+    exit_code: int
+    out: str
+    err: str
+
+
+def torture(words, store):
+    with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err, pytest.raises(SystemExit) as end:
+        cli.main([*words.split(), "--store", str(store)])
+    return Done(end.value.code, out.getvalue(), err.getvalue())
+
+
+def stored(store):
+    """The directory of the store's only profile, and the profile."""
+    (directory,) = (store / "profile").iterdir()
+    (profile,) = json.loads((directory / "profile.json").read_text())["profiles"]
+    return directory, profile
+
+
+@pytest.fixture(scope="module")
+def paused(tmp_path_factory):
+    store = tmp_path_factory.mktemp("store")
+    done = torture(f"profile --faults pause {SHORT}", store)
+    assert done.exit_code == 0, done.out + done.err
+    return stored(store)
+
+
+@pytest.mark.slow
+def test_paused_leader_is_replaced_and_paused_follower_goes_unnoticed(paused):
+    _, profile = paused
+    healthy, leader, follower = profile["runs"]
+    assert [run["elections"] for run in (healthy, leader, follower)] == [0, 1, 0]
+    assert leader["service"]["outage_ns"] > 200_000_000 > follower["service"]["outage_ns"]
+    assert leader["service"]["normal_after_ns"] > follower["service"]["normal_after_ns"] == 0
+
+
+@pytest.mark.slow
+def test_plan_of_a_cell_replays_to_the_same_figures(paused, tmp_path):
+    directory, profile = paused
+    run = profile["runs"][1]
+    replayed = harness.run(plan=directory / run["plan"], backend="simulator", store=tmp_path)
+    history = RecordedRun(replayed.directory).history()
+    due_ns = {(row.process, row.seq): row.intended_ns for row in history if 3e9 <= row.intended_ns < 4e9}
+    successes = (row for row in history if row.type == "ok" and (row.process, row.seq) in due_ns)
+    latencies_ns = [row.time_ns - due_ns[row.process, row.seq] for row in successes]
+    service = run["service"]
+    assert (service["due"], service["served"]) == (len(due_ns), len(latencies_ns))
+    assert service["median_ns"] == median_high(latencies_ns)
+
+
+@pytest.mark.slow
+def test_stored_profiles_share_a_page_that_names_their_differences(paused, tmp_path):
+    directory, profile = paused
+    other = profile | {"name": "<b>other</b>", "setup": profile["setup"] | {"nodes": 5}, "runs": profile["runs"][:2]}
+    (tmp_path / "other.json").write_text(json.dumps({"version": 1, "profiles": [other | {"planned_runs": 2}]}))
+    done = torture(f"profile {directory} {tmp_path / 'other.json'} --name before", tmp_path)
+    assert done.exit_code == 0
+    assert "nodes: 3 for before, 5 for <b>other</b>" in done.out
+    assert "not run" in done.out
+    (page,) = tmp_path.glob("profile/*/report.html")
+    assert "&lt;b&gt;other" in page.read_text()
+    assert page.with_name("profile.png").stat().st_size > 5000
+    assert "Profile of before and" in (tmp_path / "index.html").read_text()
+
+
+@pytest.mark.slow
+def test_failed_run_is_kept_and_gets_no_figures(tmp_path):
+    done = torture(f"profile --mutant P01 --faults isolate --on leader {SHORT}", tmp_path)
+    directory, profile = stored(tmp_path)
+    run = profile["runs"][-1]
+    assert (done.exit_code, run["outcome"], run["service"]) == (1, "failed", None)
+    assert "FAILED" in done.out
+    assert read_results(directory / run["kept"]).verdict == "FAIL"
+
+
+@pytest.mark.slow
+def test_interrupt_keeps_what_was_measured(tmp_path, monkeypatch):
+    record = Profiler._record
+
+    def record_and_interrupt(self, slot, observed):
+        record(self, slot, observed)
+        if slot.cell.fault == "kill":
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(Profiler, "_record", record_and_interrupt)
+    done = torture(f"profile --faults kill --rate 10 {SHORT}", tmp_path)
+    directory, profile = stored(tmp_path)
+    assert (done.exit_code, len(profile["runs"]), profile["planned_runs"]) == (130, 2, 3)
+    assert "INCONCLUSIVE" in done.out
+    assert not (directory / ".running").exists()
+
+
+@pytest.mark.slow
+@needs_virtual_time
+def test_slow_system_without_leader_or_syncs(tmp_path):
+    system = tmp_path / "memory_store.py"
+    system.write_text(MEMORY_STORE)
+    options = "--nodes 2 --faults kill,slow_sync --on leader,follower --strengths slow_sync=1s"
+    done = torture(f"profile --system {system} {options} {SHORT}", tmp_path)
+    _, profile = stored(tmp_path)
+    healthy, slow_sync = profile["runs"]
+    assert (profile["setup"]["rate"], healthy["elections"]) == (20, None)
+    assert (slow_sync["cell"]["on"], slow_sync["outcome"], slow_sync["service"]) == ("node", "no effect", None)
+    assert done.exit_code == 3
+    assert "leader is not known" in done.out
+    assert "did not try kill" in done.out
+
+
+@pytest.mark.slow
+def test_load_that_the_healthy_system_cannot_serve_is_refused(tmp_path):
+    done = torture("profile --faults kill --rate 400 --clients 1 --jobs 1 --hold 1s --timeout 100ms", tmp_path)
+    assert done.exit_code == 2
+    assert "lower --rate" in done.err
+    assert not list(tmp_path.glob("profile/*"))
+
+
+@pytest.mark.parametrize(
+    ("options", "advice"),
+    [
+        ("--faults slowsync", "did you mean 'slow_sync'"),
+        ("--on leaders", "did you mean 'leader'"),
+        ("--faults kill --on all", "only on leader or follower"),
+        ("--strengths delay=50", "write 120ms"),
+        ("--strengths drop=50", "at most 1"),
+        ("--strengths drop=nan", "at most 1"),
+        ("--strengths kill=1s", "has no strength"),
+        ("--faults kill --strengths delay=1s", "--faults does not"),
+        ("--hold 10ms", "at least 1s"),
+        ("--name a --name b", "at most once"),
+        ("--system multi-paxos --system paxos_server --set nothing=1", "none of the systems"),
+        ("no-such-profile", "not a stored profile"),
+    ],
+)
+def test_mistake_is_explained(options, advice, tmp_path):
+    done = torture(f"profile {options}", tmp_path)
+    assert done.exit_code == 2
+    assert advice in done.err
+
+
+@pytest.mark.parametrize(("text", "advice"), [('{"version": 2}', "upgrade"), ('{"version": 1', "damaged")])
+def test_unreadable_profile_is_refused(text, advice, tmp_path):
+    Path(tmp_path, "profile.json").write_text(text)
+    done = torture(f"profile {tmp_path}", tmp_path)
+    assert done.exit_code == 2
+    assert advice in done.err
