@@ -13,11 +13,11 @@ from reports.wording import count, joined, share, span
 
 COLUMNS = {
     "served": "the share of the due operations that succeeded, in the second half of the hold time",
-    "prompt": "the share of them that succeeded within twice the healthy median",
+    "prompt": "the share of them that succeeded within twice the healthy median (at least the healthy 99th percentile)",
     "median": "the median latency of the served ones, from the scheduled start",
     "vs healthy": "that latency divided by the one without faults",
     "outage": "the longest time without a success",
-    "normal after": "from when on 95 % of the operations were prompt",
+    "normal after": "the time after which 95 % of the operations were prompt",
     "elections": "how many leaders were elected",
 }
 UNKNOWN = "-"

@@ -12,7 +12,7 @@ from tests.journeys.tutorial import Tutorial
 
 ONE_BUG = ("search.md", "explain.md", "shrink.md", "retest.md", "known-findings.md", "ci.md")
 """Each continues in the directory of the one before."""
-FOLLOWED = {*ONE_BUG, "installing.md", "test-a-server.md", "pytest.md", "gate.md", "bisect.md"}
+FOLLOWED = {*ONE_BUG, "installing.md", "test-a-server.md", "pytest.md", "gate.md", "bisect.md", "profile.md"}
 TESTED_ELSEWHERE = {"library.md", "operate-a-cluster.md", "check-a-history.md"}
 """``test_library_guide.py``, ``test_admin.py`` and ``test_examples.py`` run the blocks of these pages."""
 
@@ -62,3 +62,8 @@ def test_bisection_names_the_commit_that_removed_the_sync(user):
     user.run("make && torture run --system tiny.py --backend virtual --plan plan.json --seed 0", exit_code=1)
     user.run("torture shrink store/tiny/2* --confirm 0 --no-explain --out bug && cp bug/shrunk.json .")
     follow("bisect.md", user)
+
+
+@pytest.mark.nightly
+def test_profile_of_a_paused_node(user):
+    follow("profile.md", user)
