@@ -25,8 +25,8 @@ from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, wi
 from harness.runs.system_plan import LOAD_GENERATION, PlanOptions, plan_for, system_used
 from harness.systems.find import DEFAULT_SYSTEM
 from harness.systems.pickling import stored
-from harness.systems.resolve import named_system, system_of
-from harness.systems.system import System, offers
+from harness.systems.resolve import named_system
+from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
 SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"
@@ -81,15 +81,11 @@ def steady_plan(system: SystemLike, given: dict[str, Any]) -> Plan:
 
 
 def steady_black_box_plan(named: str | SystemUsed, given: dict[str, Any]) -> Plan:
-    """A register gets only writes, unless the options say otherwise: reads can hide an outage."""
     refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos; remove it, or remove --system")
     options = _plan_options(named, given)
     with loading("the system file"):
         plan = complete_plan(b"{}", "the plan", options)
-        is_register = not named_system(plan).workload and {"read", "write"} <= set(offers(system_of(plan)))
     load = replace(plan.workload, generation=LOAD_GENERATION)
-    if is_register:
-        load = replace(load, mix={"write": 1.0})
     virtual = replace(plan.virtual, lazy_leader=True, lazy_threads=True, typical_speeds=True)
     return replace(plan, workload=load, virtual=virtual)
 

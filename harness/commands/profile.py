@@ -78,7 +78,7 @@ EXAMPLES = {
 @click.option("--hold", "hold_ns", type=Duration(), default="10s", help="How long each fault is measured.")
 @click.option("--seeds", type=click.IntRange(1, 1000), default=1, help="Runs of each cell; their median is shown.")
 @click.option("--seed", type=click.IntRange(0), default=1, help="The first seed.")
-@click.option("--workload", metavar="NAME|FILE.py", help="What the clients do.  [default: writes, if there are any]")
+@click.option("--workload", metavar="NAME|FILE.py", help="What the clients do.  [default: a register gets only writes]")
 @click.option("--mix", metavar="F=SHARE,…", help="Share of each operation, such as read=0.9,write=0.1.")
 @click.option("--clients", type=click.IntRange(1, 10_000), help="Number of clients.  [default: 8]")
 @click.option(

@@ -35,6 +35,8 @@ class Observed(NamedTuple):
     operations: tuple[Due, ...] = ()
     elections_ns: tuple[int, ...] = ()
     """Includes the elections before the fault, so it is empty only if the leader is not known."""
+    workload: str = ""
+    """The workload that a black-box system got, as NAME@OPTIONS."""
 
 
 def run_cell(job: Job) -> Observed:
@@ -54,7 +56,8 @@ def run_cell(job: Job) -> Observed:
     zero_ns = results.started_ns + min(begins_ns, default=WARM_UP_NS)
     healed_ns = results.started_ns + min(ends_ns, default=job.plan.duration_ns)
     elections_ns = tuple(time_ns - zero_ns for time_ns in _elections_ns(case))
-    return Observed(outcome, why, _due_operations(case, zero_ns, healed_ns), elections_ns)
+    workload = next((row.evidence["name"] for row in case.notes("workload")), "")
+    return Observed(outcome, why, _due_operations(case, zero_ns, healed_ns), elections_ns, workload)
 
 
 def outcome_of(results: Results) -> tuple[Outcome, str]:

@@ -103,11 +103,10 @@ class Profiler:
         return tuple(self._profile(subject) for subject in self._subjects if subject.runs)
 
     def _measure_healthy(self, pool: Pool[_Slot], rates: Sequence[float]) -> None:
-        slots = [_Slot(subject, HEALTHY, seed) for subject in self._subjects for seed in self._seeds]
         for rate in rates:
             for subject in self._subjects:
                 subject.steady = replace(subject.steady, workload=replace(subject.steady.workload, rate=rate))
-            healthy = list(self._run(pool, slots, "measuring without faults"))
+            healthy = self._run_healthy(pool)
             overloads = (self._why_overloaded(slot.subject, observed) for slot, observed in healthy)
             overload = next(filter(None, overloads), "")
             has_failed = any(observed.outcome == "failed" for _, observed in healthy)
@@ -122,6 +121,24 @@ class Profiler:
             self._calibrate(subject, [observed for slot, observed in healthy if slot.subject is subject])
         for slot, observed in healthy:
             self._record(slot, observed)
+
+    def _run_healthy(self, pool: Pool[_Slot]) -> list[tuple[_Slot, Observed]]:
+        """Reads can hide an outage, so a register gets only writes, unless the user or the system has chosen its load.
+
+        Only a run shows which workload a system's clients support.
+        """
+        slots = [_Slot(subject, HEALTHY, seed) for subject in self._subjects for seed in self._seeds]
+        healthy = list(self._run(pool, slots, "measuring without faults"))
+        if any(observed.outcome == "failed" for _, observed in healthy):
+            return healthy
+        registers = [
+            slot.subject
+            for slot, observed in healthy
+            if observed.workload == "register" and not named_system(slot.subject.steady).workload
+        ]
+        for subject in registers:
+            subject.steady = replace(subject.steady, workload=replace(subject.steady.workload, mix={"write": 1.0}))
+        return list(self._run(pool, slots, "measuring writes without faults")) if registers else healthy
 
     def _why_overloaded(self, subject: Subject, healthy: Observed) -> str:
         if healthy.outcome in ("failed", "error"):

@@ -49,7 +49,7 @@ class MemoryStore(System):
     def ready(self, node, cluster):
         return Client(node.address).read("any") is None
 
-    def connect(self, node, cluster) -> "Client":
+    def connect(self, node, cluster):
         return Client(cluster.nodes[0].address)
 
 
@@ -169,7 +169,7 @@ def test_slow_system_without_leader_or_syncs(tmp_path):
     done = torture(f"profile --system {system} {options} {SHORT}", tmp_path)
     _, profile = stored(tmp_path)
     healthy, slow_sync = profile["runs"]
-    assert (profile["setup"]["rate"], healthy["elections"]) == (20, None)
+    assert (profile["setup"]["rate"], profile["setup"]["workload"], healthy["elections"]) == (20, "write=1", None)
     assert (slow_sync["cell"]["on"], slow_sync["outcome"], slow_sync["service"]) == ("node", "no effect", None)
     assert done.exit_code == 3
     assert "leader is not known" in done.out
