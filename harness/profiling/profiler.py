@@ -33,6 +33,7 @@ RATES = (40.0, 20.0, 10.0, 5.0)
 HEALTHY_SHARE = 0.99
 BUSY_SHARE = 0.75
 """If the clients of a healthy system are busy for longer than this, operations queue for them."""
+REGISTERS = ("register", "plain-register")
 NO_LEADER = "its leader is not known, so a random node takes the place of the leader and the follower"
 
 
@@ -134,7 +135,7 @@ class Profiler:
         registers = [
             slot.subject
             for slot, observed in healthy
-            if observed.workload == "register" and not named_system(slot.subject.steady).workload
+            if observed.workload in REGISTERS and not named_system(slot.subject.steady).workload
         ]
         for subject in registers:
             subject.steady = replace(subject.steady, workload=replace(subject.steady.workload, mix={"write": 1.0}))
