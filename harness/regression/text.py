@@ -72,6 +72,8 @@ def arm_rows(result: GateResult) -> list[tuple[str, ...]]:
 
 
 def _comparison_lines(comparison: Comparison) -> Iterator[str]:
+    if not notable(comparison):
+        yield f"  {title(comparison)}"
     for scenario, findings in groupby(notable(comparison), key=lambda finding: finding.scenario):
         yield f"  {title(comparison)}: {scenario}" if scenario else f"  {title(comparison)}"
         for finding in findings:
@@ -116,7 +118,7 @@ def notes_of(comparison: Comparison) -> list[str]:
         return list(comparison.notes)
     scenarios = count(len({finding.scenario for finding in comparison.findings}), "scenario")
     grown = sum(finding.decision in ("worse", "unknown") for finding in others)
-    note = f"the page has {count(len(others), 'more cost')}, from {scenarios}"
+    note = f"the page has {count(len(others), 'more cost' if summarised else 'cost')}, from {scenarios}"
     return [*comparison.notes, f"{note}; {grown} of them grew" if grown else note]
 
 

@@ -142,5 +142,5 @@ TCP = Arm(
     3.5,
     is_real_time=True,
 )
-SERVER = Arm("TCP servers in virtual time", 0.5, {"generated faults": 1.0}, _server, _is_in_library, 15.0)
+SERVER = Arm("TCP servers in virtual time", 0.5, {"generated faults": 1.0}, _server, _is_in_library, 25.0)
 ARMS = (ORDERS, SIMULATOR, PROCESSES, CLUSTER, TCP, SERVER)
