@@ -126,6 +126,11 @@ class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How long a client waits for a reply before it retries at another node."""
     operation_timeout_ns: int = defaults.OPERATION_TIMEOUT_NS
     """How long a client waits before it gives up and records the operation as ``info``."""
+    adaptive: bool = False
+    """The built-in Paxos adapts its elections to slow links and disks, and replaces a slow leader.
+
+    It is on in a handwritten plan, which has no ``version``. Without it, the protocol behaves as before 0.5.
+    """
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

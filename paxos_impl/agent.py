@@ -22,6 +22,8 @@ from paxos_impl.marker import Marker
 from paxos_impl.members import Members
 from paxos_impl.messages import AnyMessage, Ballot, Command, Value
 from paxos_impl.sessions import Outcome
+from paxos_impl.slow_work import SlowWork
+from paxos_impl.sync_times import SyncTimes
 
 
 class ProtocolViolation(Exception):
@@ -74,6 +76,8 @@ class Config(msgspec.Struct, frozen=True):
 
     If so, an empty disk means data loss, not a new node.
     """
+    adaptive: bool = False
+    """Timeouts grow with slow links and disks, and a slow leader is replaced (``election.py``, ``takeover.py``)."""
 
     @property
     def pages_at_once(self) -> int:
@@ -116,7 +120,12 @@ class Context:
         self.local = LocalRoles()
         self.planted: Mapping[Any, Any] = {}
         """Component class -> the subclass with a planted bug to use in its place (``parts.py``)."""
+        self.ask_for_detours: Callable[[list[int]], None] = lambda peers: None
+        """Set by ``Node`` if there can be detours (``detours.py``)."""
         self.now_ns = 0
+        self.syncs = SyncTimes(config.election_timeout_ns)
+        self.slow_work = SlowWork(config.election_timeout_ns)
+        """Whoever can read a clock while commands are executed reports the slow ones here."""
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
         self.discarded: list[object] = []

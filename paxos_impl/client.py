@@ -8,6 +8,8 @@ Rules
   since no server proposes such a command. "Not leader" proves it only if every attempt got that answer, and links
   cannot duplicate requests. In all other cases without an answer the operation ends in ``info``: it may have happened,
   or may happen later.
+* **Searching** (``ClientConfig.adaptive``): once an attempt has failed, the client waits only briefly for each server,
+  so that a dead one does not hide a new leader. A server that has not answered is asked again only after the usual time.
 
 A session is opened by a separate command before the first operation, which costs one slot for each client. After a
 session has expired the next operation opens another one.
@@ -44,6 +46,8 @@ _OPEN_SEQ = 0
 """The seq of the command that opens a session. Operations are numbered from 1."""
 _QUICK_REDIRECTS = 2
 """How many refusals are followed without a pause. After more, servers may be redirecting to each other."""
+_SEARCHES_PER_RETRY = 4
+"""While it searches for the leader, a client asks this many servers in the time of one retry."""
 
 OutcomeType = Literal["ok", "fail", "info"]
 
@@ -59,6 +63,7 @@ class ClientConfig(msgspec.Struct, frozen=True):
     pause_ns: int = 5_000_000
     """How long to wait before asking the next server, after a refusal that does not name a leader."""
     links_may_duplicate: bool = False
+    adaptive: bool = False
 
 
 class Finished(msgspec.Struct, frozen=True):
@@ -100,6 +105,11 @@ class ClientSession:
         self._refused = 0
         self._redirected = False
         """A refusal has named the next server, which has not been asked yet."""
+        self._is_searching = False
+        self._silent_until_ns: dict[int, int] = {}
+        """While searching: each server that has not answered its attempt, and when it may be asked again."""
+        self._named = NO_NODE
+        """While searching: the leader that the latest refusal named."""
 
     @property
     def busy(self) -> bool:
@@ -157,6 +167,9 @@ class ClientSession:
         """Keep asking the agent that has answered, unless it is a separate learner, which takes no requests."""
         if source in self.config.servers:
             self.server = source
+        elif self._is_searching and self._named != NO_NODE:
+            self.server = self._named
+        self._is_searching = False
 
     def _on_refusal(self, now_ns: int, source: int, reply: Reply, operation: Command) -> None:
         """Choose the next server, and when to ask it."""
@@ -165,7 +178,13 @@ class ClientSession:
         if operation.f != LOCAL_READ:
             self.server = reply.leader if names_leader else self.next_in_turn(source)
         self._redirected = True
-        if self._unanswered > self._refused:
+        if self.config.adaptive and operation.f != LOCAL_READ:
+            self._is_searching = True
+            self._named = reply.leader if names_leader else NO_NODE
+            self._silent_until_ns.pop(source, None)
+            if names_leader and self._is_awaited(reply.leader, now_ns):
+                return  # that attempt may still succeed
+        elif self._unanswered > self._refused:
             return  # another attempt may still succeed, so the retry keeps its time
         if names_leader and self._refused <= _QUICK_REDIRECTS:
             self.deadline_ns = now_ns
@@ -201,10 +220,28 @@ class ClientSession:
             if self.is_definite_failure():
                 return self._finish("fail", None, NO_NODE, "no leader took it")
             return self._finish("info", None, NO_NODE, "timeout")
+        searches = self.config.adaptive and self._operation.f != LOCAL_READ
+        if searches and not self._is_searching:
+            self._is_searching = True
+            self._named = NO_NODE
         if self.must_try_next_server():
             self.server = self.next_in_turn(self.server)
+        if searches and not self._skip_awaited_servers(now_ns):
+            self.deadline_ns = min(self._give_up_ns, *self._silent_until_ns.values())
+            return None
         self._attempt(now_ns)
         return None
+
+    def _is_awaited(self, server: int, now_ns: int) -> bool:
+        return self._silent_until_ns.get(server, now_ns) > now_ns
+
+    def _skip_awaited_servers(self, now_ns: int) -> bool:
+        """Choose a server that owes no answer to a recent attempt. Returns False if there is none."""
+        for _ in range(len(self.config.servers) + 1):
+            if not self._is_awaited(self.server, now_ns):
+                return True
+            self.server = self.next_in_turn(self.server)
+        return False
 
     def outcome_of_expiry(self) -> OutcomeType:
         """An earlier attempt may have been executed before the session expired, so the outcome is unknown."""
@@ -244,6 +281,8 @@ class ClientSession:
 
     def _first_attempt(self, now_ns: int) -> None:
         self._unanswered = self._refused = 0
+        if self._silent_until_ns:
+            self._silent_until_ns = {}
         self._attempt(now_ns)
 
     def _attempt(self, now_ns: int) -> None:
@@ -264,7 +303,11 @@ class ClientSession:
         self._unanswered += 1
         self._redirected = False
         self.outbox.append((self.server, Request(command)))
-        self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
+        wait_ns = self.config.retry_ns
+        if self._is_searching:
+            self._silent_until_ns[self.server] = now_ns + wait_ns
+            wait_ns //= _SEARCHES_PER_RETRY
+        self.deadline_ns = min(self._give_up_ns, now_ns + wait_ns)
 
     def bind(self, operation: Command) -> Command:
         """Bind the operation to the latest known epoch once.

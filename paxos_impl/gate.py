@@ -10,6 +10,7 @@ Accepted to itself, which waits like any other message. (Paxos Made Simple, sect
 """
 
 from collections import deque
+from collections.abc import Callable
 
 from paxos_impl.log import Log
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Accept, AnyMessage
@@ -25,6 +26,8 @@ class Gate:
         self.loopback: deque[AnyMessage] = deque()
         self.held: deque[tuple[int, int, AnyMessage]] = deque()
         """(log offset that must be durable first, target, message), in order of offset."""
+        self.on_send: Callable[[int, AnyMessage], None] | None = None
+        """Sends copies of a message, while there are detours (``detours.py``)."""
 
     def send(self, target: int, message: AnyMessage) -> None:
         log = self.log
@@ -34,6 +37,8 @@ class Gate:
             self.loopback.append(message)
         else:
             self.outbox.append((target, message))
+        if self.on_send is not None:
+            self.on_send(target, message)
 
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         """A message may be sent once the log is durable up to ``offset``, where its records end.

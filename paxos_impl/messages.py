@@ -178,6 +178,62 @@ class HeartbeatReply(Message, frozen=True, tag=6):
     durable: int
 
 
+# -- adaptive elections (``Config.adaptive``) -------------------------------------------------------------------------
+
+
+class Probe(Message, frozen=True, tag=40):
+    """Asks an acceptor for a ``ProbeReply``, to measure the round trip."""
+
+    number: int
+
+
+class ProbeReply(Message, frozen=True, tag=41):
+    """A separate acceptor adds how long its latest sync took, because a separate proposer rarely syncs."""
+
+    number: int
+    sync_ns: int = 0
+
+
+class Pace(Message, frozen=True, tag=42):
+    """The leader takes ``pace_ns`` to get a value chosen. ``beat`` and ``commit`` are those of its latest Heartbeat."""
+
+    ballot: Ballot
+    beat: int
+    commit: int
+    pace_ns: int
+    takeovers: int
+    """How many takeovers in quick succession have led to this leader."""
+
+
+class PaceReply(Message, frozen=True, tag=43):
+    """The sender's pace was never better than ``best_ns``, so it needs no reports of a similar one."""
+
+    best_ns: int
+
+
+class Resign(Message, frozen=True, tag=44):
+    """The leader of ``ballot`` has stepped down, so nobody needs to wait for an election timeout."""
+
+    ballot: Ballot
+
+
+class Detour(Message, frozen=True, tag=45):
+    """No quorum answers the sender directly, so it asks for copies through other nodes."""
+
+
+class Relayed(Message, frozen=True, tag=46):
+    """A copy of a message from ``source`` to ``target``, on its way through a third node."""
+
+    source: int
+    incarnation: int
+    target: int
+    message: "AnyMessage"
+
+
+ADAPTIVE_MESSAGES = frozenset({Probe, ProbeReply, Pace, PaceReply, Resign, Detour, Relayed})
+"""Nodes of releases before 0.5 cannot decode these."""
+
+
 # -- Synod --------------------------------------------------------------------------------------------------------
 
 
@@ -378,6 +434,13 @@ AnyMessage = (
     | ChangeMembers
     | MembersReply
     | StateChecksum
+    | Probe
+    | ProbeReply
+    | Pace
+    | PaceReply
+    | Resign
+    | Detour
+    | Relayed
 )
 
 

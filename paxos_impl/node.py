@@ -18,6 +18,7 @@ Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent canno
 from collections.abc import Callable, Iterable
 
 from paxos_impl.agent import Config, Trace
+from paxos_impl.detours import Detours
 from paxos_impl.files import Files
 from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
 from paxos_impl.messages import AnyMessage
@@ -42,6 +43,8 @@ class Node:
         self.id = config.node
         self.context = parts.make_context(config, files, draw, trace, incarnation)
         self.agent = parts.make_agent(self.context)
+        if config.adaptive:
+            self.context.ask_for_detours = Detours(self.context, self.agent).ask
         self.gate = self.context.gate
         self.log = self.context.log
         self.timers = self.context.timers
@@ -151,7 +154,9 @@ class Node:
     def wants_sync(self) -> bool:
         return self.log.wants_sync
 
-    def begin_sync(self) -> None:
+    def begin_sync(self, now_ns: int | None = None) -> None:
+        """Pass the time if the events since the last one that this node was given can have taken long."""
+        self.context.syncs.began_ns = self.context.now_ns if now_ns is None else now_ns
         try:
             self.log.begin_sync()
         except OSError as error:
@@ -162,6 +167,7 @@ class Node:
         if now_ns < self.context.now_ns:
             self._clock_set_back(now_ns)
         self.context.now_ns = now_ns
+        self.context.syncs.end(now_ns)
         try:
             slot = self.log.end_sync()
         except OSError as error:
@@ -201,6 +207,7 @@ class Node:
         by_ns = self.context.now_ns - now_ns
         for name in self.timers:
             self.timers[name] -= by_ns
+        self.context.syncs.on_clock_set_back(by_ns)
         self.agent.on_clock_set_back(by_ns)
 
 

@@ -36,7 +36,9 @@ from paxos_impl.proposing.phases import Phases
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.reads import Reads
 from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.round_trips import RoundTrips
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.proposing.takeover import Takeover
 from paxos_impl.replica import Replica
 from paxos_impl.sessions import StateMachine
 from paxos_impl.tally import Tally
@@ -80,6 +82,8 @@ class Parts:
     server: type[CatchUpServer] = CatchUpServer
     fetcher: type[SnapshotFetcher] = SnapshotFetcher
     catch_up: type[CatchUpClient] = CatchUpClient
+    round_trips: type[RoundTrips] = RoundTrips
+    takeover: type[Takeover] = Takeover
 
     def make_learner(self, context: Context) -> Learner:
         machine = self.state_machine(self.store(), context.config.max_sessions)

@@ -17,6 +17,7 @@ from paxos_impl.epochs import WHICH_EPOCH
 from paxos_impl.log import AnyRecord, Checkpoint
 from paxos_impl.messages import (
     BUSY,
+    NO_BALLOT,
     NO_OP,
     Accepted,
     Applied,
@@ -27,9 +28,13 @@ from paxos_impl.messages import (
     HeartbeatReply,
     Join,
     Nack,
+    Pace,
+    PaceReply,
     PreVoteReply,
+    ProbeReply,
     Promise,
     Request,
+    Resign,
     Truncated,
     is_client,
 )
@@ -46,7 +51,9 @@ from paxos_impl.proposing.phases import Phases
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.reads import IN_LOG, Reads
 from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.round_trips import RoundTrips
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.proposing.takeover import Takeover
 
 PATIENCE_TIMEOUTS = 2
 """How many election timeouts a leader waits, without progress, for values that a peer compacted.
@@ -64,8 +71,10 @@ class Proposer(Agent):
         self.slots = slots = self.make(Slots)
         self.collector = collector = self.make(PromiseCollector, leadership, slots, make_book)
         self.quorums = quorums = self.make(Quorums, slots, collector)
-        self.election = self.make(Election, leadership, quorums, self.begin_phase_1, self.on_stepped_down)
-        self.followers = followers = self.make(Followers, leadership, quorums)
+        self.round_trips = round_trips = self.make(RoundTrips, quorums)
+        self.election = self.make(Election, leadership, quorums, round_trips, self.begin_phase_1, self.on_stepped_down)
+        self.takeover = self.make(Takeover, leadership, round_trips, self.election.take_over)
+        self.followers = followers = self.make(Followers, leadership, quorums, round_trips)
         self.learners = learners = self.make(LearnerWatch, slots)
         self.requests = requests = self.make(Requests, leadership)
         self.decrees = decrees = self.make(OwnDecrees, leadership, slots, requests, learners.is_any_summing)
@@ -83,30 +92,51 @@ class Proposer(Agent):
             HeartbeatReply: self.on_heartbeat_reply,
             Truncated: self.on_truncated,
         }
+        self.heartbeat_due_ns = 0
+        self.latest_heartbeat = (NO_BALLOT, 0)
+        """The ballot and number of the latest one received. With adaptive timeouts, earlier ones are no sign of life."""
+        if self.config.adaptive:
+            self.handlers |= {
+                ProbeReply: round_trips.on_probe_reply,
+                Pace: self.takeover.on_pace,
+                PaceReply: self.takeover.on_pace_reply,
+                Resign: self.election.on_resign,
+            }
         if self.config.by_decree:
             self.handlers |= {Join: self.changes.on_join, ChangeMembers: self.changes.on_change_members}
         if not self.config.collapsed:
             self.handlers |= {CatchUp: self.on_catch_up, Applied: learners.on_applied}
         self.on_timer("heartbeat", self.on_heartbeat_due)
         self.on_timer("retransmit", self.on_retransmit_due)
+        self.on_timer("overdue", self.on_votes_overdue)
 
     def recover(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
         self.leadership.recover(checkpoint, records)
 
     def start(self) -> None:
-        self.election.await_leader()
+        self.election.start()
 
     def on_clock_set_back(self, by_ns: int) -> None:
         self.leases.give_up_leases()  # the send times of the heartbeats are no longer meaningful
         for part in (self.slots, self.collector, self.followers, self.learners, self.changes):
             part.on_clock_set_back(by_ns)
+        for timed in (self.round_trips, self.election, self.takeover):
+            timed.on_clock_set_back(by_ns)
+        self.heartbeat_due_ns -= by_ns
 
     # -- becoming leader, and stepping down ---------------------------------------------------------------------------
 
     def begin_phase_1(self) -> None:
         self.phases.prepare()
-        self.set_timer("retransmit", self.config.retransmit_ns)
+        self.set_timer("retransmit", self.prepare_interval_ns())
         self.election.await_leader()
+
+    def prepare_interval_ns(self) -> int:
+        """Every client waits during phase 1, so an adaptive candidate repeats it as often as heartbeats, if links allow."""
+        config = self.config
+        if not config.adaptive:
+            return config.retransmit_ns
+        return min(config.retransmit_ns, max(config.heartbeat_ns, self.round_trips.overdue_after_ns()))
 
     def on_promise(self, source: int, message: Promise) -> None:
         if not self.phases.counts_promise(message):
@@ -134,6 +164,7 @@ class Proposer(Agent):
         self.leases.give_up_leases()
         self.decrees.on_leading()
         self.learners.on_leading()
+        self.takeover.on_leading()
 
     def on_nack(self, source: int, message: Nack) -> None:
         self.leadership.note_round(message.promised)
@@ -154,6 +185,7 @@ class Proposer(Agent):
 
     def on_request(self, source: int, message: Request) -> None:
         command = message.command
+        self.takeover.requests += 1
         if command.f == WHICH_EPOCH and self.config.epochs and is_client(command.client):
             self.decrees.answer_epoch_query(command)
         elif self.requests.screen(source, command):
@@ -194,6 +226,14 @@ class Proposer(Agent):
         self.phases.fill_window()
         if self.config.by_decree and not self.slots.inherited and not self.requests.queue:
             self.fill_to_new_members()
+        if self.config.adaptive and self.slots.proposals and "overdue" not in self.context.timers:
+            self.set_timer("overdue", self.round_trips.overdue_after_ns())
+
+    def on_votes_overdue(self) -> None:
+        if self.slots.proposals:
+            overdue_ns = self.round_trips.overdue_after_ns()
+            self.phases.retransmit_early(overdue_ns)
+            self.set_timer("overdue", overdue_ns)
 
     def on_accepted(self, source: int, message: Accepted) -> None:
         if self.phases.counts_accepted(message):
@@ -204,12 +244,13 @@ class Proposer(Agent):
 
     def on_retransmit_due(self) -> None:
         if self.leadership.state == PREPARING:
+            if self.config.adaptive:
+                self.round_trips.check_links()
             self.collector.retransmit(self.quorums.electors())
+            self.set_timer("retransmit", self.prepare_interval_ns())
         elif self.leadership.state == LEADING:
             self.phases.retransmit()
-        else:
-            return
-        self.set_timer("retransmit", self.config.retransmit_ns)
+            self.set_timer("retransmit", self.config.retransmit_ns)
 
     # -- heartbeats ---------------------------------------------------------------------------------------------------
 
@@ -217,11 +258,20 @@ class Proposer(Agent):
         if self.leadership.state != LEADING:
             return
         if self.is_catch_up_stalled():
-            self.election.step_down("values that another node has cut do not come")
+            self.election.abdicate("values that another node has cut do not come")
         elif not self.followers.hears_quorum():
-            self.election.step_down("no quorum heard for an election timeout")
+            self.election.abdicate("no quorum heard for an election timeout")
+        elif self.config.adaptive:
+            self.send_timed_heartbeat()
         else:
             self.send_heartbeat()
+
+    def send_timed_heartbeat(self) -> None:
+        due_ns = self.heartbeat_due_ns
+        self.send_heartbeat()
+        self.round_trips.begin(self.followers.beat, due_ns)
+        self.round_trips.check_links()
+        self.takeover.report(self.followers.beat, self.slots.commit)
 
     def send_heartbeat(self) -> None:
         self.begin_beat()
@@ -234,6 +284,7 @@ class Proposer(Agent):
             self.send(agent, message)
         if "heartbeat" not in self.context.timers:  # unless this is an extra heartbeat for a read
             self.set_timer("heartbeat", self.config.heartbeat_ns)
+            self.heartbeat_due_ns = self.context.timers["heartbeat"]
 
     def begin_beat(self) -> None:
         """Number the next heartbeat, and note when it is sent."""
@@ -244,13 +295,16 @@ class Proposer(Agent):
             self.changes.note_heartbeat_sent()
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
-        self.election.follow(message.ballot)
+        if not self.config.adaptive or (message.ballot, message.beat) > self.latest_heartbeat:
+            self.latest_heartbeat = (message.ballot, message.beat)
+            self.election.follow(message.ballot)
         self.collector.drop_earlier_pages()
         self.learners.note_stable(message.stable)
 
     def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
         if self.followers.is_sign_of_life(source, message):
             self.followers.hear(source)
+            self.round_trips.note_answer(source, message.beat)
         if self.config.reads != IN_LOG or self.config.by_decree:
             self.confirm_reads(source, message)
         if self.config.by_decree:
@@ -362,7 +416,7 @@ class Proposer(Agent):
         4.2.2).
         """
         self.send_heartbeat()
-        self.election.step_down(f"it is no member from slot {slot} on")
+        self.election.abdicate(f"it is no member from slot {slot} on")
 
     def fill_to_new_members(self) -> None:
         """Propose no-ops up to the first slot of the new membership.

@@ -16,7 +16,7 @@ class Settings:
     """Give every node of a cluster the same settings."""
 
     election_timeout_s: float = defaults.REAL_ELECTION_TIMEOUT_NS / 1e9
-    """A leader that is silent for one to two times this long is replaced. Its ``apply`` and ``snapshot`` must be faster."""
+    """A leader that is silent for this long is replaced. Slow links, disks and commands lengthen the wait."""
     heartbeat_s: float = defaults.REAL_HEARTBEAT_NS / 1e9
     """The time between a leader's heartbeats. A lost message is sent again after twice this time."""
     snapshot_every: int = 5000
@@ -72,6 +72,7 @@ def make_configs(nodes: int, separate_roles: bool, settings: Settings) -> list[C
             by_decree=not separate_roles,
             reads=IN_LOG if separate_roles else BY_INDEX,
             founded=True,
+            adaptive=True,
         )
         for agent, role in enumerate(roles)
     ]

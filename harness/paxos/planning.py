@@ -65,6 +65,7 @@ def real_time_tasks(given: Given) -> TaskMaker:
         settle_ns=given.get("settle_ns"),
         workload=load if strategy in WITH_OWN_LOAD else base.workload,
         reads=given.get("reads"),
+        real_time=True,
     )
 
     def task(seed: int | None) -> Task:

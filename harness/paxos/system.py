@@ -73,6 +73,7 @@ def make_config(plan: Plan, agent: int, *, founded: bool = False) -> Config:
         founded=founded,
         reads=plan.cluster.reads,
         clock_drift=CLOCK_DRIFT,
+        adaptive=timing.adaptive,
     )
 
 
@@ -90,6 +91,7 @@ def make_client_config(plan: Plan) -> ClientConfig:
         retry_ns=plan.timing.client_retry_ns,
         timeout_ns=plan.timing.operation_timeout_ns,
         links_may_duplicate=plan.client_links_faulty,
+        adaptive=plan.timing.adaptive,
     )
 
 

@@ -120,7 +120,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     """Lay the ``written`` plan over the defaults of its system. It is not validated yet, so it may have any shape."""
     stored = written.get("system")
     if stored is None and not asked.system:
-        return written  # the built-in Paxos, whose defaults are those of `Plan`
+        return _completed_for_paxos(written)
     _refuse_contradictions(written, asked, where)
     try:
         used = _system(stored, asked, folder)
@@ -144,6 +144,14 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             are_tables = isinstance(base.get(name), dict) and isinstance(value, dict)
             base[name] = base[name] | value if are_tables else value
     return base
+
+
+def _completed_for_paxos(written: PlanJson) -> PlanJson:
+    """The defaults are those of ``Plan``, which are what a stored plan ran with. A handwritten one gets today's protocol."""
+    timing = written.get("timing", {})
+    if "version" in written or not isinstance(timing, dict):
+        return written
+    return written | {"timing": {"adaptive": True} | timing}
 
 
 def _has_stall(faults: object) -> bool:

@@ -65,6 +65,8 @@ class Frame(msgspec.Struct, frozen=True):
     client_links_faulty: bool | None = None
     reads: Reads | None = None
     """Applies only if the roles are co-located."""
+    real_time: bool = False
+    """The plan is for real processes."""
 
     def with_load(self, plan: Plan, **changes: Any) -> Plan:
         """Change the plan's workload, unless the caller has fixed it.

@@ -92,7 +92,7 @@ class EventLoop:
             if gate.outbox:
                 send(network, node.take_outbox())
             if node.wants_sync:
-                node.begin_sync()
+                node.begin_sync(read_clock())
                 monitor.on_synced()
                 now_ns = read_clock()
                 node.end_sync(now_ns)

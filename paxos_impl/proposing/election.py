@@ -13,6 +13,13 @@ Rules
 * A node that may have forgotten which ballots it used (``marker.py``) does not campaign.
 * A node whose state is damaged or in doubt (``checksums.py``) steps down,
   and does not campaign until its state is verified.
+
+With ``Config.adaptive``
+* Each wait grows by an **allowance** for slow links and disks (``round_trips.py``).
+* Little of the timeout is random, because votes cannot split: of several candidates, the highest ballot wins.
+* A pre-vote disrupts nobody, so a node asks at once when it starts or the leader **resigns**, and then repeats it at the
+  rate of heartbeats.
+* A node that has promised a candidate's ballot gives that candidate a whole wait to become leader.
 """
 
 from collections.abc import Callable
@@ -20,9 +27,10 @@ from dataclasses import dataclass
 
 from paxos_impl.agent import Component
 from paxos_impl.leases import BY_LEASE
-from paxos_impl.messages import NO_BALLOT, UNKNOWN_SLOT, Ballot, Nack, PreVote, PreVoteReply
+from paxos_impl.messages import NO_BALLOT, NO_NODE, UNKNOWN_SLOT, Ballot, Nack, PreVote, PreVoteReply, Resign
 from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARING, Leadership
 from paxos_impl.proposing.quorums import Quorums
+from paxos_impl.proposing.round_trips import RoundTrips
 
 MAX_BACKOFF = 4
 """The largest backoff factor.
@@ -39,6 +47,7 @@ class Election(Component):
 
     leadership: Leadership
     quorums: Quorums
+    round_trips: RoundTrips
     begin_phase_1: Callable[[], None]
     on_stepped_down: Callable[[], None]
 
@@ -50,19 +59,40 @@ class Election(Component):
         self.failures = 0
         self.wait_ns = 0
         """The current random election timeout. It restarts whenever the leader is heard."""
+        self.waiting_since_ns: int | None = None
+        """When the current wait began; None if it gets no allowance."""
+        self.polling_since_ns = 0
+        self.resigned = NO_BALLOT
+        """The ballot of the latest leader that has resigned. Its late messages are no sign of life."""
         self.on_timer("election", self.on_election_timeout)
 
     # -- following ----------------------------------------------------------------------------------------------------
+
+    def start(self) -> None:
+        self.await_leader()
+        if self.config.adaptive:
+            self.campaign_soon()
 
     def await_leader(self) -> None:
         self.wait_ns = self.election_wait_ns()
         self.restart_timer()
 
     def restart_timer(self) -> None:
-        self.set_timer("election", self.wait_ns)
+        self.waiting_since_ns = now_ns = self.context.now_ns
+        self.context.timers["election"] = now_ns + self.wait_ns
+
+    def campaign_soon(self) -> None:
+        self.waiting_since_ns = None
+        self.set_timer("election", self.jitter_ns())
+
+    def jitter_ns(self) -> int:
+        """A short random time, so that usually only one node begins phase 1."""
+        return int(self.context.draw() * self.config.heartbeat_ns / 2)
 
     def election_wait_ns(self) -> int:
         """The timeout is random, and longer after each failed election."""
+        if self.config.adaptive:
+            return (self.config.election_timeout_ns + self.jitter_ns()) * self.backoff_factor()
         return self.randomised_ns(self.config.election_timeout_ns) * self.backoff_factor()
 
     def backoff_factor(self) -> int:
@@ -78,9 +108,11 @@ class Election(Component):
         Called for every Heartbeat, and with co-located roles for every Accept.
         """
         leadership = self.leadership
+        if ballot == self.resigned:
+            return
         if ballot == leadership.leader_ballot:
             if leadership.state == FOLLOWING:
-                self.set_timer("election", self.wait_ns)
+                self.restart_timer()
             elif leadership.state == POLLING:
                 self.step_down("the leader lives")
             return
@@ -98,13 +130,30 @@ class Election(Component):
             self.failures = 0
             self.await_leader()
 
+    def on_resign(self, source: int, message: Resign) -> None:
+        leadership = self.leadership
+        if message.ballot == leadership.leader_ballot != self.resigned:
+            self.resigned = message.ballot
+            leadership.leader = NO_NODE
+            if leadership.state == FOLLOWING:
+                self.campaign_soon()
+
+    def give_way(self, ballot: Ballot) -> None:
+        """The acceptor in this process has been asked to promise another node's higher ballot."""
+        leadership = self.leadership
+        leadership.note_round(ballot)
+        if leadership.state in (FOLLOWING, POLLING) or self.must_yield(ballot):
+            self.step_down(f"ballot {ballot} is being prepared")
+
     # -- campaigning --------------------------------------------------------------------------------------------------
 
     def on_election_timeout(self) -> None:
         state = self.leadership.state
         if state == LEADING:
             return
-        if state == PREPARING:
+        if self.config.adaptive and (left_ns := self.allowance_left_ns()) > 0:
+            self.wait_longer(left_ns)
+        elif state == PREPARING:
             self.on_phase_1_timeout()
         elif self._must_abstain():
             self.await_leader()
@@ -113,6 +162,27 @@ class Election(Component):
             self.await_leader()
         else:
             self.ask_for_pre_votes()
+
+    def allowance_left_ns(self) -> int:
+        since_ns = self.waiting_since_ns
+        if since_ns is None:
+            return 0
+        allowance_ns = self.round_trips.allowance_ns(since_ns)
+        if self.leadership.state == PREPARING and self.config.reads == BY_LEASE:
+            allowance_ns += self.config.election_timeout_ns  # after a takeover, the old leader's leases must end first
+        return since_ns + self.wait_ns + allowance_ns - self.context.now_ns
+
+    def wait_longer(self, left_ns: int) -> None:
+        """Keep measuring during a long allowance, because the cluster may have become fast again."""
+        if left_ns > self.config.heartbeat_ns:
+            self.round_trips.probe()
+        self.set_timer("election", min(left_ns, self.config.heartbeat_ns))
+
+    def take_over(self) -> None:
+        """Replace a slow leader (``takeover.py``)."""
+        if not self._must_abstain() and self.quorums.may_campaign():
+            self.trace("takeover", self.leadership.leader_ballot)
+            self.begin_phase_1()
 
     def _must_abstain(self) -> bool:
         """Whether this node cannot trust its state or its disk."""
@@ -133,12 +203,34 @@ class Election(Component):
 
         It may be partitioned (Ongaro's thesis, section 9.6).
         """
+        if not self._continues_poll():
+            self._begin_poll()
+        if self.config.adaptive:
+            self.round_trips.check_links()
+            if self.leadership.leader_ballot == self.resigned == self.leadership.ballot != NO_BALLOT:
+                self._announce_resignation()  # the last one may have been lost
+        for acceptor in self.quorums.electors():
+            if acceptor not in self.pre_votes:
+                self.send(acceptor, PreVote(self.polled, self.position()))
+        if self.config.adaptive:
+            self.waiting_since_ns = None
+            self.set_timer("election", self.config.heartbeat_ns)
+        else:
+            self.await_leader()
+
+    def _continues_poll(self) -> bool:
+        """Grants stay valid for an election timeout, so a lossy network need not deliver all of them at once."""
+        is_recent = self.context.now_ns - self.polling_since_ns < self.config.election_timeout_ns
+        is_same = self.leadership.state == POLLING and self.polled == self.leadership.next_ballot()
+        return self.config.adaptive and is_recent and is_same
+
+    def _begin_poll(self) -> None:
         self.leadership.state = POLLING
         self.pre_votes = set()
         self.polled = self.leadership.next_ballot()
-        for acceptor in self.quorums.electors():
-            self.send(acceptor, PreVote(self.polled, self.position()))
-        self.await_leader()
+        self.polling_since_ns = self.context.now_ns
+        if self.config.adaptive:
+            self.round_trips.probe()  # phase 1 needs the allowance
 
     def position(self) -> int:
         """The last slot learned here, which lets acceptors refuse a lagging candidate.
@@ -193,6 +285,19 @@ class Election(Component):
         """There is a higher ballot, so this one cannot succeed any more."""
         return self.leadership.precedes(self.leadership.ballot, promised)
 
+    def abdicate(self, reason: str) -> None:
+        """Stop leading although no other node is known to campaign. With adaptive elections, tell the others."""
+        self.step_down(reason)
+        if self.config.adaptive:
+            self.resigned = self.leadership.ballot
+            self._announce_resignation()
+            self.campaign_soon()
+
+    def _announce_resignation(self) -> None:
+        message = Resign(self.resigned)
+        for agent in range(len(self.config.names)):
+            self.send(agent, message)
+
     def step_down_if_unsound(self) -> None:
         if self.leadership.state != FOLLOWING and not self.leadership.may_lead():
             self.step_down("its state is damaged, or may be")
@@ -203,9 +308,15 @@ class Election(Component):
         was, leadership.state = leadership.state, FOLLOWING
         if was in (PREPARING, LEADING):
             self.trace("step_down", leadership.ballot, 0, None, reason)
-            self.failures = min(self.failures + 1, _MAX_FAILURES)
+            if was == PREPARING or not self.config.adaptive:
+                self.failures = min(self.failures + 1, _MAX_FAILURES)
             self.clear_timer("heartbeat")
             self.clear_timer("retransmit")
             self.on_stepped_down()
         leadership.leader = leadership.other_leader()
         self.await_leader()
+
+    def on_clock_set_back(self, by_ns: int) -> None:
+        self.polling_since_ns -= by_ns
+        if self.waiting_since_ns is not None:
+            self.waiting_since_ns -= by_ns

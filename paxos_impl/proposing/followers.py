@@ -12,13 +12,15 @@ from paxos_impl.agent import Component, Context
 from paxos_impl.messages import NO_BEAT, Accepted, HeartbeatReply
 from paxos_impl.proposing.leadership import LEADING, Leadership
 from paxos_impl.proposing.quorums import Quorums
+from paxos_impl.proposing.round_trips import RoundTrips
 
 
 class Followers(Component):
-    def __init__(self, context: Context, leadership: Leadership, quorums: Quorums) -> None:
+    def __init__(self, context: Context, leadership: Leadership, quorums: Quorums, round_trips: RoundTrips) -> None:
         super().__init__(context)
         self.leadership = leadership
         self.quorums = quorums
+        self.round_trips = round_trips
         self.beat = 0
         """The number of the latest heartbeat, by which a reply identifies it."""
         self.heard_ns: dict[int, int] = {}
@@ -44,10 +46,15 @@ class Followers(Component):
 
     def hears_quorum(self) -> bool:
         """Check-quorum: a leader that can send but not hear must step down."""
-        since_ns = self.context.now_ns - self.config.election_timeout_ns
         voters = self.quorums.voters()
-        heard = [node for node, heard_ns in self.heard_ns.items() if heard_ns >= since_ns and node in voters]
+        heard = [node for node, heard_ns in self.heard_ns.items() if node in voters and self.is_recent(heard_ns)]
         return self.quorums.is_quorum(heard, self.quorums.voters_needed())
+
+    def is_recent(self, heard_ns: int) -> bool:
+        overdue_ns = self.context.now_ns - heard_ns - self.config.election_timeout_ns
+        if overdue_ns <= 0:
+            return True
+        return self.config.adaptive and overdue_ns <= self.round_trips.allowance_ns(heard_ns)
 
     def note_answer(self, source: int, beat: int) -> None:
         self.beat_answered[source] = max(beat, self.beat_answered.get(source, 0))

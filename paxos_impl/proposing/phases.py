@@ -10,7 +10,8 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
 * Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
 * A slot is **chosen** when a quorum of acceptors, counted by sender, has accepted it in this ballot.
 * **Retransmission** repeats the same value in the same slot and ballot.
-  If values are large, only the first few slots are resent.
+  If values are large, only the first few slots are resent. With ``Config.adaptive``, small ones are resent as soon as
+  their votes are overdue by the measured round trip.
 """
 
 from collections.abc import Callable, Iterable
@@ -34,6 +35,8 @@ FLIGHT_BYTES = 1 << 18
 """No new slot is started while the values in flight have this many bytes."""
 REPEATED_BYTES = 1 << 16
 """The approximate number of bytes that are resent per retransmission interval."""
+EARLY_BYTES = 1 << 10
+"""Only the first slots in flight are resent early, up to this size. A full window suggests load rather than loss."""
 
 
 @dataclass(eq=False, repr=False)
@@ -189,12 +192,26 @@ class Phases(Component):
         for slot, proposal in self.slots.proposals.items():
             if proposal.sent_ns <= before_ns and room > 0:
                 room -= proposal.size_bytes
-                proposal.sent_ns = self.context.now_ns
-                value = self.value_to_retransmit(slot, proposal)
-                message = Accept(self.leadership.ballot, slot, value, self.slots.commit)
-                for acceptor in self.quorums.acceptors_of(proposal):
-                    if acceptor not in proposal.accepted_by:
-                        self.send(acceptor, message)
+                self.resend(slot, proposal)
+
+    def retransmit_early(self, overdue_ns: int) -> None:
+        """Repeat small proposals that are ``overdue_ns`` old, because all later slots wait for a lost one."""
+        before_ns = self.context.now_ns - overdue_ns
+        room = EARLY_BYTES
+        for slot, proposal in self.slots.proposals.items():
+            room -= proposal.size_bytes
+            if room < 0:
+                return
+            if proposal.sent_ns <= before_ns:
+                self.resend(slot, proposal)
+
+    def resend(self, slot: int, proposal: Proposal) -> None:
+        proposal.sent_ns = self.context.now_ns
+        value = self.value_to_retransmit(slot, proposal)
+        message = Accept(self.leadership.ballot, slot, value, self.slots.commit)
+        for acceptor in self.quorums.acceptors_of(proposal):
+            if acceptor not in proposal.accepted_by:
+                self.send(acceptor, message)
 
     def value_to_retransmit(self, slot: int, proposal: Proposal) -> Value:
         """A ballot has one value in a slot, however often it is sent (PTP section 2.1, B1)."""

@@ -55,6 +55,7 @@ from paxos_impl.proposing.phases import Phases
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.reads import Reads
 from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.round_trips import RoundTrips
 from paxos_impl.proposing.slots import Proposal, Slots
 from paxos_impl.sessions import StateMachine
 from paxos_impl.tally import Tally
@@ -167,7 +168,7 @@ def test_votes_for_each_proposal_are_counted_against_that_proposals_membership()
 def test_election_begins_phase_1_after_a_quorum_of_pre_votes():
     context, begun = make_context(), []
     leadership, _, _, quorums = voting_parts(context)
-    election = Election(context, leadership, quorums, lambda: begun.append(True), None)
+    election = Election(context, leadership, quorums, RoundTrips(context, quorums), lambda: begun.append(True), None)
     election.on_election_timeout()
     for source, granted in ((1, True), (1, True), (2, False)):
         election.on_pre_vote_reply(source, PreVoteReply((1, 0), granted, (0, 0)))
@@ -179,7 +180,7 @@ def test_election_begins_phase_1_after_a_quorum_of_pre_votes():
 def test_leader_loses_quorum_contact_after_an_election_timeout_without_replies():
     context = make_context()
     leadership, _, _, quorums = voting_parts(context)
-    followers = Followers(context, leadership, quorums)
+    followers = Followers(context, leadership, quorums, RoundTrips(context, quorums))
     followers.begin([0, 1])
     context.now_ns = context.config.election_timeout_ns
     assert followers.hears_quorum()
@@ -218,7 +219,7 @@ def test_due_checksum_decree_precedes_the_batch(slot, busy, first):
 def test_lease_period_starts_at_the_heartbeat():
     context = make_context(reads="lease")
     leadership, _, _, quorums = voting_parts(context)
-    leases = Leases(context, Followers(context, leadership, quorums))
+    leases = Leases(context, Followers(context, leadership, quorums, RoundTrips(context, quorums)))
     leases.note_heartbeat_sent(1)
     context.now_ns = leases.lease_ns() - 1
     leases.note_lease(0, 1)
@@ -231,7 +232,10 @@ def test_lease_period_starts_at_the_heartbeat():
 def test_read_waits_for_answers_to_a_later_heartbeat():
     context = make_context(reads="index")
     leadership, slots, _, quorums = voting_parts(context, LEADING)
-    followers, requests = Followers(context, leadership, quorums), Requests(context, leadership)
+    followers, requests = (
+        Followers(context, leadership, quorums, RoundTrips(context, quorums)),
+        Requests(context, leadership),
+    )
     reads = Reads(context, leadership, slots, followers, Leases(context, followers), requests, lambda: None)
     followers.beat = 1
     reads.add(Command(CLIENT, 1, 1, "read", "k"))
@@ -246,7 +250,14 @@ def test_change_is_proposed_only_with_a_live_quorum():
     context = make_context(by_decree=True)
     leadership, slots, _, quorums = voting_parts(context, LEADING)
     requests = Requests(context, leadership)
-    changes = Changes(context, leadership, slots, quorums, Followers(context, leadership, quorums), requests)
+    changes = Changes(
+        context,
+        leadership,
+        slots,
+        quorums,
+        Followers(context, leadership, quorums, RoundTrips(context, quorums)),
+        requests,
+    )
     assert changes.change_members(ChangeMembers(CLIENT, 1, remove=7))[0] == MALFORMED
     changes.note_heartbeat_sent()
     changes.change_members(ChangeMembers(CLIENT, 1, remove=2, of=0))

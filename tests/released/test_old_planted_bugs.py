@@ -24,9 +24,11 @@ def run(name, seed):
     return Simulation(plan_for("portfolio", seed, mutants), parts=plant(mutants), stop_at_first=True).run()
 
 
-@pytest.mark.parametrize(("id_", "seed"), [("P38", 0), ("P14", 0), ("E17", 5), ("L29", 0), ("N02", 1), ("R07", 0)])
-def test_planted_bug_in_the_old_api_gives_the_same_run_as_in_the_new_api(id_, seed):
-    old, new = run(f"{OLD_BUGS}:{id_}", seed), run(id_, seed)
+@pytest.mark.parametrize("id_", ["P38", "P14", "E17", "L29", "N02", "R07"])
+def test_planted_bug_in_the_old_api_gives_the_same_run_as_in_the_new_api(id_):
+    runs = (run(id_, seed) for seed in range(40))
+    new = next(one for one in runs if one.violations)
+    old = run(f"{OLD_BUGS}:{id_}", new.plan.seed)
     assert old.violations
     assert old.digest == new.digest
 

@@ -3,6 +3,8 @@
 Rules
 * election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that attempt (Ongaro's thesis
   9.6). Otherwise a node that returns from a partition deposes a healthy leader.
+* election/needless-takeover: with adaptive elections, a follower may skip the pre-vote to replace a leader, but only if
+  that leader has been telling it for an election timeout that it is slow.
 * election/granted-too-soon: no pre-vote is granted within an election timeout of hearing from the leader (also 9.6).
 * election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. If that replica
   won, all clients would have to wait until it caught up.
@@ -70,6 +72,9 @@ class Elections(BaseOracle):
         """Agent -> when it last stepped down as leader."""
         self.acted_ns: dict[int, int] = {}
         """Agent -> when it last campaigned, led or stepped down."""
+        self.slow_since_ns: dict[tuple[int, Ballot], int] = {}
+        """(follower, ballot) -> when it first received that leader's pace."""
+        self.took_over_ns: dict[int, int] = {}
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
@@ -146,6 +151,25 @@ class Elections(BaseOracle):
             )
             self.sink.blame("election/lagging", agent, what, time_ns, other=candidate, ballot=ballot)
 
+    def on_heard_pace(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``extra``: whether the agent's clock can be trusted."""
+        self.slow_since_ns.setdefault((agent, ballot), time_ns)
+        if not extra:
+            self.slow_since_ns[agent, ballot] = time_ns - self.timeout_ns
+
+    def on_takeover(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        """``ballot``: that of the leader."""
+        self.took_over_ns[agent] = time_ns
+        slow_for_ns = time_ns - self.slow_since_ns.get((agent, ballot), time_ns)
+        are_messages_seen = bool(self.last_asked)
+        if are_messages_seen and slow_for_ns < self.timeout_ns:
+            what = f"replaces the leader of {show(ballot)}, which has reported being slow for only {slow_for_ns / 1e9:.3f} s"
+            self.sink.blame("election/needless-takeover", agent, what, time_ns, ballot=ballot)
+
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
         covers_earlier_slots = slot < self.first_slot.get(agent, 0)
@@ -154,7 +178,7 @@ class Elections(BaseOracle):
         leader_repeats = self.led_until_ns.get(agent) == time_ns
         members_have_changed = self.electorate.last_change > 0
         needs_no_pre_vote = leader_repeats and (members_have_changed or covers_earlier_slots)
-        if not needs_no_pre_vote:
+        if not needs_no_pre_vote and self.took_over_ns.get(agent) != time_ns:
             self._check_pre_votes(agent, time_ns, ballot, slot)
 
     def _check_pre_votes(self, agent: int, time_ns: int, ballot: Ballot, slot: int) -> None:

@@ -175,6 +175,7 @@ EVENT_KINDS: dict[str, str] = {
     "sync_ended": "simulated: that sync succeeded",
     "power_lost": "simulated: the agent's power was cut",
     "disk_damaged": "simulated: a fault removed or changed durable data on the agent's disk",
+    "takeover": "a follower found the leader of ballot much slower than itself, and begins phase 1 without a pre-vote",
     "prepare": "a proposer began phase 1 at ballot for slots >= slot",
     "leader": "a proposer ended phase 1 at ballot; slot = first free slot; extra = acceptors whose promises it counted",
     "propose": "a leader proposed value in slot at ballot (first send)",

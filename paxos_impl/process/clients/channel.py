@@ -42,7 +42,9 @@ class Channel:
         self.is_broken = False
         self.paused_ns = 0
         """Time that does not count towards timeouts, because the caller's code ran instead of ``step``."""
-        self._config = ClientConfig(network.servers, retry_ns=RETRY_NS, timeout_ns=timeout_ns, pause_ns=PAUSE_NS)
+        self._config = ClientConfig(
+            network.servers, retry_ns=RETRY_NS, timeout_ns=timeout_ns, pause_ns=PAUSE_NS, adaptive=True
+        )
         self._idle: list[CallSession] = []
         self._outbox: list[tuple[int, AnyMessage]] = []
         """All sessions write to this list."""

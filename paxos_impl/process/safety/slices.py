@@ -32,6 +32,7 @@ class SlicingApplier(CallApplier):
         for command in remaining:
             if may_pause and monotonic_ns() > pause_at_ns:
                 self.is_changing = False
+                self._note_if_slow()
                 return False
             outcome = execute(slot, len(outcomes), command)
             outcomes.append(outcome)
@@ -44,7 +45,15 @@ class SlicingApplier(CallApplier):
             self.note_outcomes(outcomes)
             self.unfinished = []
         self.is_changing = False
+        if may_pause:  # not during recovery, which is one long event
+            self._note_if_slow()
         return True
+
+    def _note_if_slow(self) -> None:
+        """A single command cannot be sliced, so the election timeouts must allow for it."""
+        overrun_ns = monotonic_ns() - self._pause_at_ns
+        if overrun_ns > self._slice_ns:
+            self.context.slow_work.note(self._slice_ns + overrun_ns, self.context.now_ns)
 
     def begin_slice(self) -> None:
         self._event_ns = self.context.now_ns

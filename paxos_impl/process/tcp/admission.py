@@ -85,6 +85,7 @@ class Admission:
             has_moved=identity.addresses not in ([], self.addresses),
             class_names=self._class_names,
             sighting=self._sighting_of(receiver),
+            adaptive=True,
         )
 
     def problem_with(self, hello: Hello) -> str | None:

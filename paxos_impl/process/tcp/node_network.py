@@ -17,7 +17,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage
+from paxos_impl.messages import ADAPTIVE_MESSAGES, FIRST_CLIENT_ADDRESS, NO_NODE, AnyMessage
 from paxos_impl.process.mailbox import UNREADABLE
 from paxos_impl.process.network import Delivery
 from paxos_impl.process.tcp import wire
@@ -30,7 +30,9 @@ CONNECTIONS_MAX = 512
 TICK_S = 0.1
 """How often connections are made, pinged and checked."""
 SILENCE_S = 2.0
-"""How long a peer may be silent, and how long a handshake may take."""
+"""How long a peer may be silent, how long connecting may take, and how long the handshake after that."""
+SILENCE_TIMEOUTS = 6.5
+"""With a long election timeout, those limits are this many timeouts: a round trip over links that take three each."""
 PEER_UNSENT_BYTES_MAX = 32 << 20
 CLIENT_UNSENT_BYTES_MAX = 4 << 20
 """Messages beyond these limits are dropped. The protocol sends them again."""
@@ -47,6 +49,8 @@ class _Connection:
         "dialed",
         "heard_s",
         "incarnation",
+        "is_connecting",
+        "is_old_peer",
         "is_waiting_for_room",
         "remote",
         "sender",
@@ -63,8 +67,11 @@ class _Connection:
         """Who is at the other end; ``NO_NODE`` until the handshake is over."""
         self.incarnation = 0
         self.heard_s = now_s
+        self.is_connecting = dialed != NO_NODE
         self.is_waiting_for_room = False
         self.takes_positions = False
+        self.is_old_peer = False
+        """A node of a release that would close the connection on one of the ``ADAPTIVE_MESSAGES``."""
 
     @property
     def is_peer(self) -> bool:
@@ -82,7 +89,9 @@ class NodeNetwork:
         warn: Callable[[str], None],
         ssl: ssl.SSLContext | None = None,
         peer_ssl: ssl.SSLContext | None = None,
+        election_timeout_s: float = 0.0,
     ) -> None:
+        self._least_silence_s = SILENCE_TIMEOUTS * election_timeout_s
         self._listener = listener
         self._admission = admission
         self._warn = warn
@@ -124,6 +133,8 @@ class NodeNetwork:
             limit = PEER_UNSENT_BYTES_MAX if target < FIRST_CLIENT_ADDRESS else CLIENT_UNSENT_BYTES_MAX
             if len(connection.stream.unsent) > limit:
                 continue
+            if connection.is_old_peer:
+                messages = [message for message in messages if type(message) not in ADAPTIVE_MESSAGES]
             if messages != encoded_messages:  # a leader sends the same Accept to every peer
                 encoded_messages = messages
                 data = wire.frame(messages)
@@ -160,6 +171,9 @@ class NodeNetwork:
                 continue
             try:
                 if event & select.EPOLLOUT:
+                    if connection.is_connecting:
+                        connection.is_connecting = False
+                        connection.heard_s = now_s
                     connection.stream.flush()
                 if event != select.EPOLLOUT:
                     self._read(connection, now_s, from_peers, from_clients)
@@ -220,7 +234,10 @@ class NodeNetwork:
         connection.sender = hello.sender
         connection.incarnation = hello.incarnation
         connection.takes_positions = hello.position != wire.NO_POSITION
+        connection.is_old_peer = connection.is_peer and not hello.adaptive
         connection.stream.frame_bytes_max = wire.FRAME_BYTES_MAX if connection.is_peer else wire.REQUEST_BYTES_MAX
+        if not is_accepted:
+            connection.stream.send(wire.frame([]))  # the other side has heard nothing for a round trip
 
     # -- opening and closing connections ------------------------------------------------------------------------------
 
@@ -255,7 +272,7 @@ class NodeNetwork:
         for connection in list(self._by_fd.values()):
             if connection.sender >= FIRST_CLIENT_ADDRESS:
                 continue
-            if now_s - connection.heard_s > SILENCE_S:
+            if now_s - connection.heard_s > max(SILENCE_S, self._least_silence_s):
                 self._close(connection)
             elif is_ping_due and connection.sender != NO_NODE and not connection.stream.unsent:
                 self._send(connection, wire.frame([self._admission.position()] if connection.takes_positions else []))

@@ -104,7 +104,8 @@ def serve(
             admission = Admission(node, everyone, identity, path, cast("Program", parts.store).code.names)
             wiring = Wiring(admission)
             monitor = _ServerMonitor(name, where, wiring.on_ready)
-            with closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl)) as network:
+            timeout_s = config.election_timeout_ns / 1e9
+            with closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl, timeout_s)) as network:
                 wired = operated(parts, partial(wiring.connect, network))
                 run_node(config, incarnation, path, network, monitor, random.Random().random, wired)
             if not isinstance(monitor.error, ClockBehind):

@@ -69,6 +69,8 @@ class Hello(msgspec.Struct, frozen=True, omit_defaults=True, tag="paxos-hello"):
     """The state machine's name, and its former ones."""
     sighting: Sighting | None = None
     """The sender's sighting of the receiver."""
+    adaptive: bool = False
+    """The sender can decode ``ADAPTIVE_MESSAGES``."""
 
 
 class Refusal(msgspec.Struct, frozen=True, tag="paxos-refusal"):

@@ -361,6 +361,8 @@ class SimulatedCluster:
             latency_ns += process.processor.sync(now_ns)
         if latency_ns > self.seen_messages.long_sync_ns:
             process.hold(now_ns + latency_ns)
+        if self.seen_messages.adaptive is not None:
+            self.seen_messages.adaptive.sync_begun(process)
         self._on_sync_begun(process.id, process.incarnation, now_ns, NO_BALLOT, 0, None, None)
         self.loop.at(now_ns + latency_ns, self._end_sync, process, process.incarnation)
 
@@ -390,6 +392,8 @@ class SimulatedCluster:
             node.fail_sync(error)
         else:
             self._on_sync_ended(process.id, process.incarnation, self.loop.now_ns, NO_BALLOT, 0, None, None)
+        if self.seen_messages.adaptive is not None:
+            self.seen_messages.adaptive.sync_ended(process)
         if "synced" in self.watched:
             self.trigger(process, "synced", 0)
         node.end_sync(clock_ns)
@@ -416,7 +420,16 @@ class SimulatedCluster:
         process.blocked = True
         if processor.free_ns - self.loop.now_ns > self.seen_messages.long_sync_ns:
             process.hold(processor.free_ns)
+            self._note_slow_work(process, processor.free_ns - self.loop.now_ns)
         self.loop.at(processor.free_ns, self._end_work, process, process.incarnation, processor.free_ns)
+
+    def _note_slow_work(self, process: SimulatedProcess, length_ns: int) -> None:
+        """The library times its commands itself. Simulated work takes no real time, so the node must be told."""
+        if self.plan.timing.adaptive and process.node is not None:
+            context = process.node.context
+            context.slow_work.note(length_ns, context.now_ns)
+            if self.seen_messages.adaptive is not None:
+                self.seen_messages.adaptive.worked_slowly(process)
 
     def _end_work(self, process: SimulatedProcess, incarnation: int, expected_free_ns: int) -> None:
         """The processor was expected to be free by now. Unblock the agent, or arrange for that to happen later."""

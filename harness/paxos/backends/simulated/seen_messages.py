@@ -16,10 +16,11 @@ oracles' methods ``on_told_X`` and ``on_heard_X``. It is plain data, because it 
 from collections.abc import Callable, Mapping, Sequence, Set
 from typing import Any
 
+from harness.paxos.backends.simulated.adaptive_timing import AdaptiveTiming
 from harness.paxos.backends.simulated.loop import EventLoop
 from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.pages import PAGED, excess
-from harness.paxos.backends.simulated.process import SimulatedProcess
+from harness.paxos.backends.simulated.process import LONG_AGO_NS, SimulatedProcess
 from harness.paxos.oracles.heartbeats import DEAF_TIMEOUTS
 from harness.paxos.oracles.oracle import Handler, ignore
 from nemesis.plan import Plan
@@ -38,12 +39,17 @@ from paxos_impl.messages import (
     Learn,
     LocalValue,
     MembersReply,
+    Pace,
     Prepare,
     PreVote,
     PreVoteReply,
+    Probe,
+    ProbeReply,
     Promise,
+    Relayed,
     Reply,
     Request,
+    Resign,
     SnapshotPage,
     StateChecksum,
     Truncated,
@@ -153,8 +159,18 @@ class SeenMessages:
                 ChangeMembers: self._received_change_members,
                 StateChecksum: self._received_checksum,
             }
-            if "heard_snapshot" in handlers:
+            self._hears_snapshots = "heard_snapshot" in handlers
+            if self._hears_snapshots or plan.timing.adaptive:
                 self._on_receive[HeartbeatReply] = self._received_heartbeat_reply
+        self.adaptive = AdaptiveTiming(plan, loop) if judges and plan.timing.adaptive else None
+        if self.adaptive is not None:
+            self.on_send[Probe] = self.adaptive.sent_probe
+            self._on_receive |= {
+                ProbeReply: self.adaptive.received_probe_reply,
+                Resign: self.adaptive.received_resignation,
+                Pace: self._received_pace,
+                Relayed: self._received_relayed,
+            }
 
     def _report(
         self,
@@ -209,13 +225,22 @@ class SeenMessages:
         if message is process.last_sent:
             return  # the same heartbeat, to another agent
         process.last_sent = message
+        if self.adaptive is not None:
+            self.adaptive.sent_heartbeat(process, message)
         senders = self._recent_senders(process) if self._is_on_time(process) else None
         self._report("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, senders])
         self._report_accepts_if_wanted()
 
     def _recent_senders(self, process: SimulatedProcess) -> list[int]:
         since_ns = self.loop.now_ns - self.recent_ns
-        return [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
+        senders = [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
+        if self._excused_until_ns(process) >= since_ns:  # it need not have heard a quorum
+            senders += [other.id for other in self.processes if other.id not in self._learners]
+        return senders
+
+    def _excused_until_ns(self, process: SimulatedProcess) -> int:
+        """Until when an agent with adaptive timeouts may wait longer."""
+        return LONG_AGO_NS if self.adaptive is None else self.adaptive.excused_until_ns[process.id]
 
     def _report_accepts_if_wanted(self) -> None:
         """Start reporting Accepts once a check needs them.
@@ -229,8 +254,8 @@ class SeenMessages:
         self._report("told_prepare", process, message.ballot, message.slot)
 
     def _sent_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
-        heard_ns = max(process.led_ns, process.held_until_ns) if self._is_on_time(process) else None
-        self._report("told_pre_vote", process, message.ballot, extra=heard_ns)
+        heard_ns = max(process.led_ns, process.held_until_ns, self._excused_until_ns(process))
+        self._report("told_pre_vote", process, message.ballot, extra=heard_ns if self._is_on_time(process) else None)
 
     def _sent_pre_vote_reply(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
         if message.granted:
@@ -297,7 +322,8 @@ class SeenMessages:
         process.led_ns = self.loop.now_ns
         if source != process.commit_source:
             self._note_commit_source(process, sender, message)
-        if sender == self.processes[source].sender:  # ``_is_current_incarnation``, without the call
+        is_current = sender == self.processes[source].sender  # ``_is_current_incarnation``, without the call
+        if (self.adaptive is None or self.adaptive.is_sign_of_life(process, message)) and is_current:
             process.led_by = (message.ballot, process.led_ns)
 
     def _note_commit_source(
@@ -308,6 +334,13 @@ class SeenMessages:
         if source != process.commit_source:
             process.commit_source = source
             process.commit_source_changes += 1
+
+    def _received_pace(self, process: SimulatedProcess, sender: Sender, message: Pace) -> None:
+        self._report("heard_pace", process, message.ballot, extra=process.clock_is_true)
+
+    def _received_relayed(self, process: SimulatedProcess, sender: Sender, message: Relayed) -> None:
+        if message.target == process.id:
+            self.arrived(process, (message.source, message.incarnation), message.message)
 
     def _received_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
         self._report("request", process, extra=(message.command.client, message.command.seq))
@@ -324,7 +357,9 @@ class SeenMessages:
 
     def _received_heartbeat_reply(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
         source, _ = sender
-        if source in self._learners and self._is_current_incarnation(sender):
+        if self.adaptive is not None:
+            self.adaptive.received_heartbeat_reply(process, message)
+        if self._hears_snapshots and source in self._learners and self._is_current_incarnation(sender):
             self._report("heard_snapshot", process, slot=message.durable, extra=source)
 
     def _received_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:

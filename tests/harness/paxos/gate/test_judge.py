@@ -213,7 +213,7 @@ def test_library_check_rejects_swapped_results_and_accepts_the_real_client(proje
 @pytest.mark.parametrize(
     ("fault", "old", "new", "rule"),
     [
-        (requests.NOBODY_NOTICES, "now_s - connection.heard_s > SILENCE_S", "False", "liveness/library"),
+        (requests.NOBODY_NOTICES, "> max(SILENCE_S, self._least_silence_s)", "< 0", "liveness/library"),
         (requests.REBOOT, "if hello.sender in self._by_sender:", "if False:", "liveness/library"),
         (requests.BOTH_NOTICE, "connection.stream.close()", "self._warnings.add(connection)", "library/leak"),
         (requests.LATE_DATA, "TICK_S = 0.1", "TICK_S = 0.11", ""),

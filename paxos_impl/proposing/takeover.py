@@ -1,0 +1,165 @@
+"""Takeover: a follower replaces a leader that is alive, but much slower than it would be. Needs ``Config.adaptive``.
+
+The leader reports its *pace* (``round_trips.py``) with its heartbeats, and a follower compares it with its own. There is
+no fixed threshold and no comparison with the past: in a cluster that is slow everywhere, nobody is faster.
+
+Rules
+* A follower takes over when it has been **more than twice as fast** as the leader for an election timeout, or for
+  three if the leader's pace is below a heartbeat interval. A single pause of the leader is forgotten sooner.
+* It begins phase 1 at once: its probes have done the work of the pre-vote.
+* The share of its time that the leader spends on requests is **excused**, because the next leader would have them too.
+* **A takeover that does not help is not repeated.** The new leader reports nothing until it is twice as slow as the old
+  one was. That ends when it has been much faster for a while, which shows that the old one was at fault.
+  That while doubles with each takeover in a row, because overload builds up slowly.
+* A healthy cluster sends none of these messages, because each follower tells the leader the best pace that it ever had.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from paxos_impl.agent import Component
+from paxos_impl.messages import NO_BALLOT, Ballot, Pace, PaceReply
+from paxos_impl.proposing.leadership import FOLLOWING, Leadership
+from paxos_impl.proposing.round_trips import RoundTrips
+
+MILD_TIMEOUTS = 3
+PROOF_FACTOR = 4
+PROOF_TIMEOUTS = 3
+"""A takeover has helped if the new leader stays ``PROOF_FACTOR`` times faster for this many election timeouts."""
+SETTLED_TIMEOUTS = 200
+"""After this long without a takeover, the earlier ones are forgotten, unless this leader is no better."""
+GAIN_PER_HEARTBEAT = 10
+"""A gain below the heartbeat interval divided by this is noise, however large the ratio."""
+REQUEST_NS = 100_000
+"""The time that a leader may spend on each request without counting as slow."""
+
+
+@dataclass(eq=False, repr=False)
+class Takeover(Component):
+    """Calls ``take_over`` when this node should replace the leader."""
+
+    leadership: Leadership
+    round_trips: RoundTrips
+    take_over: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        # As a leader.
+        self.requests = 0
+        """The requests received since the last report."""
+        self.reported_ns = 0
+        self.best_of: dict[int, int] = {}
+        """Follower -> the best pace that it has ever had."""
+        self.tolerated_ns = 0
+        """The pace of the leader that this one replaced, until the takeover is known to have helped."""
+        self.takeovers = 0
+        self.leading_since_ns = 0
+        self.fast_since_ns = 0
+        # As a follower.
+        self.best_ns: int | None = None
+        self.latest_report: tuple[Ballot, int] = (NO_BALLOT, 0)
+        """The ballot and the heartbeat of the latest report."""
+        self.faster_since_ns = 0
+        self.faster_ns: int | None = None
+        """When this node was last found to be faster; None if the latest comparison said otherwise."""
+        self.replaced: dict[Ballot, Pace] = {}
+        """The ballot of this node's latest takeover -> the last report of the leader that it replaced."""
+
+    def is_much_slower(self, pace_ns: int, than_ns: int) -> bool:
+        return pace_ns > 2 * than_ns + self.config.heartbeat_ns // GAIN_PER_HEARTBEAT
+
+    # -- the leader ---------------------------------------------------------------------------------------------------
+
+    def on_leading(self) -> None:
+        replaced = self.replaced.get(self.leadership.ballot)
+        self.tolerated_ns = 0 if replaced is None else replaced.pace_ns
+        self.takeovers = 0 if replaced is None else replaced.takeovers + 1
+        self.best_of = {}
+        self.requests = 0
+        self.reported_ns = self.leading_since_ns = self.fast_since_ns = self.context.now_ns
+
+    def report(self, beat: int, commit: int) -> None:
+        """Send this leader's pace to the followers that might be much faster."""
+        pace_ns = self.unexcused_ns(self.round_trips.pace_ns() or 0)
+        if self.takeovers:
+            self._check_gain(pace_ns)
+        message = Pace(self.leadership.ballot, beat, commit, pace_ns, self.takeovers)
+        for proposer in self.config.proposers:
+            rival_ns = max(self.best_of.get(proposer, 0), self.tolerated_ns)
+            if proposer != self.node and self.is_much_slower(pace_ns, rival_ns):
+                self.send(proposer, message)
+
+    def unexcused_ns(self, pace_ns: int) -> int:
+        """Scale the pace by the share of the time since the last report that requests do not account for."""
+        elapsed_ns = max(1, self.context.now_ns - self.reported_ns)
+        idle_ns = max(0, elapsed_ns - self.requests * REQUEST_NS)
+        self.requests = 0
+        self.reported_ns = self.context.now_ns
+        return pace_ns * idle_ns // elapsed_ns
+
+    def _check_gain(self, pace_ns: int) -> None:
+        now_ns = self.context.now_ns
+        timeout_ns = self.config.election_timeout_ns
+        if PROOF_FACTOR * pace_ns > self.tolerated_ns:
+            self.fast_since_ns = now_ns
+        elif now_ns - self.fast_since_ns >= (PROOF_TIMEOUTS * timeout_ns) << (self.takeovers - 1):
+            self.tolerated_ns = 0
+        is_settled = now_ns - self.leading_since_ns >= SETTLED_TIMEOUTS * timeout_ns
+        if is_settled and not 0 < self.tolerated_ns < 2 * pace_ns:
+            self.takeovers = self.tolerated_ns = 0
+
+    def on_pace_reply(self, source: int, message: PaceReply) -> None:
+        self.best_of[source] = message.best_ns
+
+    # -- a follower ---------------------------------------------------------------------------------------------------
+
+    def on_pace(self, source: int, message: Pace) -> None:
+        if not self._is_news(message):
+            return
+        self.latest_report = (message.ballot, message.beat)
+        own_ns = self.round_trips.pace_ns()
+        if own_ns is not None and self.round_trips.samples:
+            self.best_ns = own_ns if self.best_ns is None else min(self.best_ns, own_ns)
+            if self.is_much_slower(message.pace_ns, own_ns):
+                self._on_faster(message)
+                return
+        self.faster_ns = None
+        if self.best_ns is None or self.is_much_slower(message.pace_ns, self.best_ns):
+            self.round_trips.probe(unless_within_ns=self.config.election_timeout_ns // 2)
+        else:
+            self.send(source, PaceReply(self.best_ns))
+
+    def _is_news(self, message: Pace) -> bool:
+        """Whether the report is the latest one of the leader that this node follows."""
+        follows = self.leadership.state == FOLLOWING and message.ballot == self.leadership.leader_ballot
+        return follows and (message.ballot, message.beat) > self.latest_report
+
+    def _on_faster(self, message: Pace) -> None:
+        now_ns = self.context.now_ns
+        timeout_ns = self.config.election_timeout_ns
+        if self.faster_ns is None or now_ns - self.faster_ns > timeout_ns:
+            self.faster_since_ns = now_ns
+        self.faster_ns = now_ns
+        is_mild = message.pace_ns < self.config.heartbeat_ns
+        needed_ns = MILD_TIMEOUTS * timeout_ns if is_mild else timeout_ns
+        if now_ns - self.faster_since_ns >= needed_ns and self.is_caught_up(message.commit):
+            self.faster_ns = None
+            self.replaced = {self.leadership.next_ballot(): message}
+            self.take_over()
+        else:
+            self.round_trips.probe()
+
+    def is_caught_up(self, commit: int) -> bool:
+        """A lagging replica would keep all clients waiting while it catches up."""
+        learned = self.local.learned()
+        return learned is None or commit - learned <= self.config.window
+
+    def on_other_candidate(self) -> None:
+        """Another node is replacing the leader already."""
+        self.faster_ns = None
+
+    def on_clock_set_back(self, by_ns: int) -> None:
+        self.faster_ns = None
+        self.reported_ns -= by_ns
+        self.leading_since_ns -= by_ns
+        self.fast_since_ns -= by_ns
