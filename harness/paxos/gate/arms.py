@@ -43,7 +43,6 @@ SCENARIOS = {source_of(scenario): scenario for scenario in SIMULATED}
 """The cost scenarios are checked too: they are longer than generated plans, and have larger states."""
 SCENARIO_WEIGHT = 0.02
 ORDERS_AT_ONCE = 40
-FILE_OPERATIONS = "random file operations"
 
 _TCP = ("paxos_impl/process/tcp/", "paxos_impl/__main__.py")
 _LIBRARY_API = ("paxos_impl/process/clients/", "paxos_impl/process/cluster.py", "paxos_impl/settings.py")
@@ -93,9 +92,11 @@ def _on_processes(choice: Choice, store: str) -> Check:
     return Check(plan=msgspec.json.encode(plan), store=store, as_released=True)
 
 
-def _as_library(choice: Choice, store: str, *, over_tcp: bool) -> AnyCheck:
-    if choice.source == FILE_OPERATIONS:
-        return requests.CheckFiles(_seed_of(choice), store)
+def _on_files(choice: Choice, store: str) -> requests.CheckFiles:
+    return requests.CheckFiles(_seed_of(choice), store)
+
+
+def _as_library(choice: Choice, store: str, *, over_tcp: bool) -> requests.CheckLibrary:
     return requests.CheckLibrary(over_tcp, choice.source, _seed_of(choice), store)
 
 
@@ -127,12 +128,13 @@ PROCESSES = Arm(
 CLUSTER = Arm(
     "library's Cluster",
     0.3,
-    dict.fromkeys((FILE_OPERATIONS, *requests.NODE_FAULTS), 1.0),
+    dict.fromkeys(requests.NODE_FAULTS, 1.0),
     partial(_as_library, over_tcp=False),
     lambda path: _is_in_library(path) and not path.startswith(_TCP),
     1.2,
     is_real_time=True,
 )
+FILES = Arm("real files", 0.1, {"random operations": 1.0}, _on_files, CLUSTER.can_run, 1.0)
 TCP = Arm(
     "TCP servers",
     0.8,
@@ -143,4 +145,4 @@ TCP = Arm(
     is_real_time=True,
 )
 SERVER = Arm("TCP servers in virtual time", 0.5, {"generated faults": 1.0}, _server, _is_in_library, 25.0)
-ARMS = (ORDERS, SIMULATOR, PROCESSES, CLUSTER, TCP, SERVER)
+ARMS = (ORDERS, SIMULATOR, PROCESSES, CLUSTER, FILES, TCP, SERVER)

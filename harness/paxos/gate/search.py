@@ -241,7 +241,8 @@ class Search:
 def _why_unavailable(arm: Arm) -> str | None:
     if arm is arms.SERVER:
         return why_no_virtual_time()
-    return "that needs Linux" if arm.is_real_time and sys.platform != "linux" else None
+    needs_linux = arm.is_real_time or arm is arms.FILES
+    return "that needs Linux" if needs_linux and sys.platform != "linux" else None
 
 
 def _describe(run: _Run) -> str:
