@@ -78,12 +78,18 @@ class Measurement(msgspec.Struct, frozen=True):
 
 def generate_plans() -> list[Plan]:
     """Generate the plans of the built-in Paxos. The result changes only if the strategies do."""
-    return [generate(strategy, FIRST_SEED + number) for strategy, count in FAMILIES for number in range(count)]
+    plans = (generate(strategy, FIRST_SEED + number) for strategy, count in FAMILIES for number in range(count))
+    return list(map(_as_released, plans))
+
+
+def _as_released(plan: Plan) -> Plan:
+    """The gate measures the code as its users get it."""
+    return replace(plan, timing=replace(plan.timing, adaptive=True))
 
 
 def write_plans(plans: Sequence[Plan], path: Path) -> None:
     """One plan per line, omitting defaults."""
-    default = msgspec.to_builtins(Plan())
+    default = msgspec.to_builtins(_as_released(Plan()))
     lines = [msgspec.json.encode(without_defaults(msgspec.to_builtins(plan), default)) for plan in plans]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(b"\n".join(lines) + b"\n")
@@ -105,6 +111,8 @@ def read_plans(path: Path, asked: PlanOptions | None = None) -> list[Plan]:
 def _read_plan(line: bytes, where: str, asked: PlanOptions | None) -> Plan:
     """A plan of an earlier release must hit the same nodes as when its baseline was measured."""
     plan = complete_plan(line, where, asked)
+    if asked is None and b'"adaptive"' not in line:
+        plan = _as_released(plan)
     return plan if b'"leader_from_logs"' in line else replace(plan, leader_from_logs=False)
 
 

@@ -74,3 +74,11 @@ def test_switch_that_a_revision_lacks_is_dropped(monkeypatch):
     monkeypatch.setattr(plans, "SWITCHES", ("of_a_later_release",))
     encoded = json.dumps({"timing": {"of_a_later_release": True, "heartbeat_ns": 7_000_000}}).encode()
     assert plans.plan_from(encoded, as_released=True).timing.heartbeat_ns == 7_000_000
+
+
+@pytest.mark.parametrize(
+    ("encoded", "as_released", "adaptive"),
+    [(b"{}", True, True), (b"{}", False, False), (b'{"timing": {"adaptive": false}}', True, False)],
+)
+def test_only_measured_plans_get_the_switches_that_users_get(encoded, as_released, adaptive):
+    assert plans.plan_from(encoded, as_released=as_released).timing.adaptive == adaptive

@@ -225,6 +225,20 @@ def test_tcp_check_rejects_dead_and_leaked_connections(fault, old, new, rule, pr
         assert revision.ask(CheckLibrary(True, fault, 2, str(tmp_path))).value.rule == rule
 
 
+@pytest.mark.nightly
+def test_only_scenarios_that_enter_a_changed_function_are_measured(project, monkeypatch):
+    some = [one for one in scenarios.SIMULATED if one.name in ("separate roles", "lease reads")]
+    monkeypatch.setattr(scenarios, "SIMULATED", some)
+    monkeypatch.setattr(search.Search, "run", lambda *_, **__: None)
+    monkeypatch.setattr(scenarios, "REAL", ())
+    old = "        return self.followers.is_quorum_of(slot, granted)"
+    replace_text(project, "paxos_impl/proposing/leases.py", old, f"        bytes(1_000_000)\n{old}")
+    result = judged(project, 600)
+    assert result.exit_code == 4
+    assert {finding.scenario for finding in result.comparisons[-1].findings} == {"lease reads"}
+    assert any(note.startswith("1 of 2 cost scenarios") for note in result.notes)
+
+
 @pytest.mark.slow
 def test_change_to_the_tcp_layer_is_searched_and_measured_only_there(project, monkeypatch):
     monkeypatch.setattr(search, "why_no_virtual_time", lambda: "it is slow")
