@@ -10,8 +10,8 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
 * Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
 * A slot is **chosen** when a quorum of acceptors, counted by sender, has accepted it in this ballot.
 * **Retransmission** repeats the same value in the same slot and ballot.
-  If values are large, only the first few slots are resent. With ``Config.adaptive``, small ones are resent as soon as
-  their votes are overdue by the measured round trip.
+  If values are large, only the first few slots are resent. With ``Config.adaptive``, the first one is resent as soon as
+  its votes are overdue by the measured round trip.
 """
 
 from collections.abc import Callable, Iterable
@@ -36,7 +36,7 @@ FLIGHT_BYTES = 1 << 18
 REPEATED_BYTES = 1 << 16
 """The approximate number of bytes that are resent per retransmission interval."""
 EARLY_BYTES = 1 << 10
-"""Only the first slots in flight are resent early, up to this size. A full window suggests load rather than loss."""
+"""A larger value is not resent early: it suggests load rather than loss."""
 
 
 @dataclass(eq=False, repr=False)
@@ -195,15 +195,10 @@ class Phases(Component):
                 self.resend(slot, proposal)
 
     def retransmit_early(self, overdue_ns: int) -> None:
-        """Repeat small proposals that are ``overdue_ns`` old, because all later slots wait for a lost one."""
-        before_ns = self.context.now_ns - overdue_ns
-        room = EARLY_BYTES
-        for slot, proposal in self.slots.proposals.items():
-            room -= proposal.size_bytes
-            if room < 0:
-                return
-            if proposal.sent_ns <= before_ns:
-                self.resend(slot, proposal)
+        """Repeat the first open slot if it is that old, because all later ones wait for it. More could congest a link."""
+        slot, proposal = next(iter(self.slots.proposals.items()))
+        if proposal.size_bytes <= EARLY_BYTES and proposal.sent_ns <= self.context.now_ns - overdue_ns:
+            self.resend(slot, proposal)
 
     def resend(self, slot: int, proposal: Proposal) -> None:
         proposal.sent_ns = self.context.now_ns

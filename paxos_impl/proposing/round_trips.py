@@ -44,6 +44,8 @@ class RoundTrips(Component):
         self.probed_ns: int | None = None
         self.needs_detours = False
         """No quorum has answered a probe since a round was overdue."""
+        self.asked_ns = 0
+        """When this node last asked for detours."""
         self.quorum_sync_ns = 0
         """How long the syncs of separate acceptors take, according to the latest complete round of probes."""
         self.latest_ns = 0
@@ -118,7 +120,8 @@ class RoundTrips(Component):
             self.needs_detours = True
         if self.quorum_sync_ns > self.config.heartbeat_ns:
             self.probe(unless_within_ns=self.config.election_timeout_ns)  # to notice when the disks are fast again
-        if self.needs_detours:
+        if self.needs_detours and not 0 <= self.context.now_ns - self.asked_ns < self.config.election_timeout_ns // 4:
+            self.asked_ns = self.context.now_ns
             self.probe()
             self.context.ask_for_detours([node for node in self.quorums.electors() if node != self.node])
 
