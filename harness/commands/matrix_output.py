@@ -164,7 +164,7 @@ def command_for(kill: Trial) -> str:
     """The command that reproduces this kill and stores the run."""
     mutants = find(kill.mutant)
     deployments = common_deployments(mutants)
-    strategy = strategy_for(kill.strategy, mutants, kill.seed)
+    strategy = strategy_for(kill.plan_strategy, mutants, kill.seed)
     options = [f"--strategy {strategy}"] if strategy != "portfolio" else []
     if len(deployments) == 1:
         options.append(f"--deployment {deployments[0]}")

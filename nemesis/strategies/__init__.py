@@ -5,14 +5,14 @@ plug-in. Its module is imported on first use. Equal seeds and frames (fixed sett
 and Python version.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from importlib import import_module
 from pathlib import Path
 
 import msgspec
 
 from harness.plugins.registry import PLUGINS
-from nemesis.draws import stream
+from nemesis.draws import Draw, stream, weighted
 from nemesis.plan import Plan, Timing, validate
 from nemesis.strategies.frame import Frame, servable_load, sufficient_limits
 from nemesis.strategies.names import descriptive, released
@@ -28,6 +28,7 @@ class Strategy(msgspec.Struct, frozen=True):
     module: str
     weight: float
     """Its weight in the portfolio. With 0 it runs only when requested by name."""
+    former_weight: float = 0.0
 
 
 def _module_of(name: str, package: str) -> str:
@@ -56,7 +57,8 @@ _FOR_ANY_SYSTEM = {
 def _all_strategies() -> Iterator[Strategy]:
     for plugin in PLUGINS:
         for name, entry in plugin.strategies.items():
-            yield Strategy(released(name), entry.about, _module_of(name, plugin.strategy_package), entry.weight)
+            module = _module_of(name, plugin.strategy_package)
+            yield Strategy(released(name), entry.about, module, entry.weight, entry.former_weight)
     for name, about in _FOR_ANY_SYSTEM.items():
         yield Strategy(released(name), about, _module_of(name, __name__), weight=0.0)
 
@@ -68,6 +70,18 @@ WITH_OWN_LOAD = frozenset({"sizes", "heavy", "malformed", "epochs", "multi_ops"}
 
 class UnknownStrategy(ValueError):
     """No strategy has that name. The message lists the known names."""
+
+
+def choose_by_weight(draw: Draw, left_out: Collection[str] = ()) -> str:
+    """Choose a strategy of the portfolio.
+
+    One that has left the portfolio is drawn as before and then replaced, so that all other seeds keep their plans.
+    """
+    offered = [strategy for strategy in STRATEGIES.values() if strategy.name not in left_out]
+    name = weighted(draw, {strategy.name: strategy.weight or strategy.former_weight for strategy in offered})
+    if STRATEGIES[name].weight:
+        return name
+    return weighted(draw, {strategy.name: strategy.weight for strategy in offered})
 
 
 def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:

@@ -24,6 +24,7 @@ from harness.workloads.catalogue import WORKLOADS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
+from nemesis.steps import Step
 from nemesis.triggers import WATCHABLE
 
 _MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
@@ -96,6 +97,8 @@ def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:
             continue
         if field.name == "costs":
             parts.append((field.name, Costs))
+        if field.name == "steps":
+            parts.append((field.name, Step))
         yield f"`{prefix}{field.name}`", _value(default), about.get(field.name, "")
     for name, part in parts:
         yield from _fields(part, f"{name}.")

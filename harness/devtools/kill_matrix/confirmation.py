@@ -23,6 +23,7 @@ from harness.failures.reproducing.replay import Try
 from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
 from harness.paxos.mutation.trial import Trial, first_violation, is_equivalent, plan_for
 from harness.paxos.runners import free, lockstep, simulated
+from harness.paxos.strategies.message_orders import NAME as MESSAGE_ORDERS
 from harness.runs.record import state_file
 from nemesis.plan import SECOND, Plan, Plant
 from paxos_impl.mutants.registry import find, plant
@@ -58,7 +59,7 @@ Runner = Callable[[Plan], Try]
 
 def killing_plan(trial: Trial) -> Plan:
     mutants = find(trial.mutant)
-    plan = plan_for(trial.strategy, trial.seed, mutants)
+    plan = plan_for(trial.plan_strategy, trial.seed, mutants)
     return replace(plan, mutant=Plant(trial.mutant, trial.source_hash))
 
 
@@ -133,10 +134,13 @@ def _try_in_real_time(shrunk: Plan, original: Plan, rule: str, tries: int, run: 
 
 
 def first_kills(trials: Sequence[Trial]) -> list[Trial]:
-    """For each bug, the first trial that detected it. Equivalent (harmless) mutants are skipped."""
+    """For each bug, the first trial that detected it. Equivalent (harmless) mutants are skipped.
+
+    So are kills by a plan with steps, which real processes cannot run.
+    """
     first: dict[str, Trial] = {}
     for trial in trials:
-        if trial.mutant and trial.killed and not is_equivalent(find(trial.mutant)):
+        if trial.mutant and trial.killed and trial.drawn != MESSAGE_ORDERS and not is_equivalent(find(trial.mutant)):
             first.setdefault(trial.mutant, trial)
     return list(first.values())
 

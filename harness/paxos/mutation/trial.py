@@ -4,12 +4,14 @@
   unmodified code has a bug, which is reported with its seed, and the trial continues.
 * A second run of the plan must also break the same rule after the same number of events. Otherwise the planted bug is
   not deterministic, and the trial ends without a kill.
+* Once a bug has survived the portfolio's first plans, each further schedule also has a few plans of the strategy
+  message-orders, which together cost about a quarter of a timed plan.
 * A run that hangs is a kill by the rule ``harness/hang``.
 * After a kill, the plan is run to its end and only the client history is checked,
   to see whether clients would notice the bug.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Executor
 from functools import lru_cache, partial
 from typing import Any
@@ -22,8 +24,9 @@ from harness.campaigns.workers.pool import WorkerDied, call_in_new_worker
 from harness.campaigns.workers.time_limit import Hang, time_limit
 from harness.campaigns.workers.transfer import code_hash
 from harness.errors import HarnessFault
-from harness.paxos.mutation.aim import strategy_for
+from harness.paxos.mutation.aim import PORTFOLIO, strategy_for
 from harness.paxos.mutation.override_calls import MethodCalls, counting, total
+from harness.paxos.strategies.message_orders import NAME as MESSAGE_ORDERS
 from harness.runs.record.results import Violation
 from nemesis.plan import Plan, decode_plan, encode_plan
 from nemesis.strategies import generate
@@ -34,6 +37,8 @@ from paxos_impl.parts import CORRECT, Parts
 HANG_S = 60.0
 SEEDS_PER_TRIAL = 1_000_000
 """The distance between the first seeds of two trials."""
+ORDERS_AFTER = 20
+ORDERS_PER_SCHEDULE = 5
 
 
 class Trial(msgspec.Struct, frozen=True):
@@ -71,6 +76,11 @@ class Trial(msgspec.Struct, frozen=True):
         return self.killed or bool(self.unsteady)
 
     @property
+    def plan_strategy(self) -> str:
+        """The strategy for which ``plan_for`` returns the killing plan, given ``seed``."""
+        return MESSAGE_ORDERS if self.drawn == MESSAGE_ORDERS else self.strategy
+
+    @property
     def label(self) -> str:
         return f"{self.mutant}/{self.strategy} base {self.base}"
 
@@ -99,6 +109,14 @@ def plan_of(strategy: str, seed: int, deployments: tuple[str, ...]) -> Plan:
     return generate(strategy, seed, Frame(deployment=deployment))
 
 
+def _plans_of_schedule(strategy: str, seed: int, mutants: Sequence[Mutant]) -> Iterator[Plan]:
+    yield plan_for(strategy, seed, mutants)
+    only_progress = bool(mutants) and all(mutant.breaks == "P" for mutant in mutants)
+    if strategy == PORTFOLIO and seed % SEEDS_PER_TRIAL >= ORDERS_AFTER and not only_progress:
+        for number in range(ORDERS_PER_SCHEDULE):
+            yield plan_for(MESSAGE_ORDERS, seed * ORDERS_PER_SCHEDULE + number, mutants)
+
+
 def run_trial(task: Task) -> Trial:
     mutants = find(task.mutant) if task.mutant else []
     parts = plant(mutants)
@@ -117,23 +135,38 @@ def run_trial(task: Task) -> Trial:
     first = task.base * SEEDS_PER_TRIAL + task.skip
     with counting(mutants) as counter:
         for seed in range(first, first + task.budget):
-            plan = plan_for(task.strategy, seed, mutants)
-            found, steps = first_violation(plan, parts)
+            trial, failure = _run_schedule(trial, seed, mutants, parts)
             counter.end_schedule()
-            trial = replace(trial, schedules=trial.schedules + 1, events=trial.events + steps)
-            if found is None:
+            if failure is None:
                 continue
-            if mutants and (without_bug := violation_without_bug(encode_plan(plan))):
-                trial = replace(trial, clean_violations=(*trial.clean_violations, (seed, without_bug.rule)))
-                continue
+            plan, found, steps = failure
             trial = replace(trial, calls=counter.result())
             if mutants and (difference := _second_run(plan, parts, found, steps)):
                 return replace(trial, unsteady=difference)
             # Skip ``client_view`` for a run that hangs or raises: its rerun would do the same.
             if mutants and task.with_client_view and not found.rule.startswith("harness/"):
                 trial = replace(trial, client_rule=client_view(plan, parts))
-            return replace(trial, killed=True, rule=found.rule, sentence=found.sentence, seed=seed, drawn=plan.strategy)
+            return replace(
+                trial, killed=True, rule=found.rule, sentence=found.sentence, seed=plan.seed, drawn=plan.strategy
+            )
         return replace(trial, calls=counter.result())
+
+
+def _run_schedule(
+    trial: Trial, seed: int, mutants: Sequence[Mutant], parts: Parts
+) -> tuple[Trial, tuple[Plan, Violation, int] | None]:
+    """Returns the trial with this schedule, and (plan, violation, events) if a plan fails because of the bug."""
+    trial = replace(trial, schedules=trial.schedules + 1)
+    for plan in _plans_of_schedule(trial.strategy, seed, mutants):
+        found, steps = first_violation(plan, parts)
+        trial = replace(trial, events=trial.events + steps)
+        if found is None:
+            continue
+        without_bug = violation_without_bug(encode_plan(plan)) if mutants else None
+        if without_bug is None:
+            return trial, (plan, found, steps)
+        trial = replace(trial, clean_violations=(*trial.clean_violations, (plan.seed, without_bug.rule)))
+    return trial, None
 
 
 @lru_cache(maxsize=1024)

@@ -88,7 +88,8 @@ class BaseOracle:
 
 def handlers_of(oracle: object, **shared: Handler) -> dict[str, Handler]:
     """Each method ``on_KIND`` handles that kind of event. ``shared`` adds kinds whose method has another name."""
-    return {kind: getattr(oracle, name) for kind, name in _handler_names(type(oracle))} | shared
+    oracle_class: type = type(oracle)
+    return {kind: getattr(oracle, name) for kind, name in _handler_names(oracle_class)} | shared
 
 
 @cache

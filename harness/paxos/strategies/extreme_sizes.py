@@ -8,9 +8,9 @@ strategy's.
 
 from msgspec.structs import replace
 
-from nemesis.draws import Draw, choice, stream, weighted
+from nemesis.draws import Draw, choice, stream
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Disk, Limits, Network, Plan, Timing, Workload
-from nemesis.strategies import STRATEGIES
+from nemesis.strategies import choose_by_weight
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.names import released
@@ -32,8 +32,7 @@ _FULL_LIST = 0.05
 def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/margins")
     left_out = (released("extreme-sizes"), released("no-faults"))
-    weights = {name: strategy.weight for name, strategy in STRATEGIES.items() if name not in left_out}
-    name = weighted(draw, weights)
+    name = choose_by_weight(draw, left_out)
     nodes = choice(draw, _NODES)
     timing = _timing(draw)
     full_list = draw() < _FULL_LIST and not (frame.limits or frame.workload)

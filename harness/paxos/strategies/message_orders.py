@@ -17,8 +17,8 @@ from nemesis.plan import SECOND, Cluster, Limits, Plan, Workload
 from nemesis.strategies.frame import Frame, cluster_of
 
 NAME = "message-orders"
-_VOTERS = (3, 3, 3, 3, 3, 3, 3, 3, 4, 5)
-"""Three nodes show most bugs, at half the cost of five."""
+MORE_ADAPTIVE = 0.5
+"""The share of plans that get adaptive elections here, besides those that get them in every strategy."""
 _MIXES = (
     {"write": 1.0},
     {"read": 0.5, "write": 0.5},
@@ -34,7 +34,9 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/{NAME}")
     theme = choose_theme(draw)
     limits = {name: choice(draw, values) for name, values in {**LIMITS, **theme.limits}.items()}
-    workload = Workload(clients=choice(draw, (2, 3, 4)), keys=choice(draw, (1, 2)), mix=dict(choice(draw, _MIXES)))
+    workload = Workload(
+        clients=choice(draw, (2, 2, 3, 4)), keys=choice(draw, (1, 1, 2)), mix=dict(choice(draw, _MIXES))
+    )
     duplicates_requests = draw() < 0.5
     plan = replace(
         frame.base,
@@ -52,12 +54,14 @@ def generate(seed: int, frame: Frame) -> Plan:
     # With these timeouts each ``tick`` causes a heartbeat and a retransmission, and two of them are an election timeout.
     tick_ns = plan.timing.election_timeout_ns // 2
     plan = frame.with_timing(plan, heartbeat_ns=tick_ns, retransmit_ns=tick_ns, operation_timeout_ns=_NO_TIMEOUT_NS)
+    if stream(f"{seed}/{NAME}/adaptive")() < MORE_ADAPTIVE:
+        plan = frame.with_timing(plan, adaptive=True)
     return replace(plan, steps=StepWriter(plan, theme, draw).write(between(draw, *theme.steps)))
 
 
 def _cluster(theme: Theme, draw: Draw, frame: Frame) -> Cluster:
     deployment: Any = frame.deployment or choice(draw, theme.deployment)
-    cluster = cluster_of(deployment, frame.nodes or choice(draw, _VOTERS))
+    cluster = cluster_of(deployment, frame.nodes or choice(draw, theme.voters))
     if deployment == "collapsed":
         reads: Any = choice(draw, theme.reads)
         return replace(cluster, spares=choice(draw, theme.spares), reads=reads)

@@ -22,7 +22,7 @@ VICTIM_LEADS_FIRST = 0.4
 AT_VICTIM = 0.85
 """The share of crashes and disk errors that hit the victim."""
 AVOIDS_WITNESSES = 0.6
-"""The chance that an election leaves out the nodes that have seen an unfinished proposal, if enough others remain."""
+"""The chance that an election leaves out the leader and those who saw its unfinished proposals, if enough others remain."""
 WITH_EVERYBODY = 0.15
 """The share of completed steps in which all voters take part, rather than a bare quorum."""
 WITH_NON_VOTER = 0.7
@@ -44,7 +44,7 @@ class StepWriter:
         self._crashes = choice(draw, theme.crashes)
         self._conditions = choice(draw, theme.victim)
         self._held = choice(draw, (0.0, 0.25, 0.5))
-        self._stragglers = choice(draw, (0.0, 0.3, 0.7))
+        self._stragglers = choice(draw, theme.stragglers)
         self._weights = dict(theme.moves)
         if not self._colocated or len(self._names) < 3:
             self._weights.pop("members", None)
@@ -60,6 +60,8 @@ class StepWriter:
         self._leads = False
         self._witnesses: set[str] = set()
         """The nodes that have seen the leader's unfinished proposals."""
+        self._followers: set[str] = set()
+        """The nodes that have heard of the leader."""
         self._candidates: list[str] = []
         """The nodes whose Prepares are held back, in the order in which they will repeat them."""
 
@@ -67,6 +69,7 @@ class StepWriter:
         draw = self._draw
         moves: dict[str, Callable[[], None]] = {
             "elect": self._elect,
+            "term": self._term,
             "duel": self._duel,
             "request": self._request,
             "retry": self._retry,
@@ -95,14 +98,17 @@ class StepWriter:
     def _elect(self, node: str = "", *, wins: bool = False) -> None:
         """A new candidate campaigns, or one from a duel repeats its Prepare."""
         draw = self._draw
-        avoided = self._witnesses if draw() < AVOIDS_WITNESSES else set()
+        avoided = {self._leader, *self._witnesses} if draw() < AVOIDS_WITNESSES else set()
         rounds = ENOUGH_ROUNDS if draw() < self._completed else choice(draw, self._theme.election_rounds)
         if wins:
             rounds = max(rounds, PHASE_1_ROUNDS)
         if self._candidates:
             node = self._candidates.pop(0)
             self._add(
-                "tick", node, self._peers(node, self._quorum(node), {self._leader, *self._candidates}), rounds=rounds
+                "tick",
+                node,
+                self._peers(node, self._quorum(node), set(self._candidates or [self._leader])),
+                rounds=rounds,
             )
         else:
             node = node or self._choose(self._proposers, 1, avoided)[0]
@@ -112,6 +118,12 @@ class StepWriter:
             self._old_leader, self._leader = self._leader, node
         self._leads = rounds >= PHASE_1_ROUNDS
         self._witnesses = set()
+        self._followers = {node, *self._steps[-1].peers}
+
+    def _term(self) -> None:
+        """A new leader proposes something."""
+        self._elect(wins=True)
+        self._request()
 
     def _duel(self) -> None:
         """Two candidates win their pre-votes before either's Prepare arrives, so their ballots may share a round."""
@@ -124,7 +136,8 @@ class StepWriter:
         self._candidates = (
             sorted(rivals) if self._draw() < 0.8 else rivals
         )  # the lower ballot can win only if it is first
-        self._elect(wins=True)
+        self._term()
+        self._term()
 
     def _depose(self) -> None:
         """The victim leads, but its proposals reach no other node, and those elect a new leader."""
@@ -171,7 +184,8 @@ class StepWriter:
         if not self._leads:
             self._elect(wins=True)
         if self._old_leader != self._leader and draw() < self._theme.at_old_leader:
-            peers = self._peers(self._old_leader, choice(draw, (0, 0, 1)))  # most peers would tell it of its successor
+            unaware = [name for name in self._voters if name not in self._followers and name != self._old_leader]
+            peers = self._peers(self._old_leader, len(unaware) or choice(draw, (0, 0, 1)), self._followers)
             self._add(action, self._old_leader, peers, **details | {"rounds": between(draw, 1, 3), "count": 1})
             return False
         quorum = self._quorum(self._leader)
@@ -180,7 +194,10 @@ class StepWriter:
             self._add(action, LEADER, self._peers(self._leader, size), rounds=ENOUGH_ROUNDS, **details)
             return True
         rounds = choice(draw, self._theme.rounds)
-        peers = self._peers(self._leader, quorum if rounds > 1 else between(draw, 0, quorum))
+        size = quorum if rounds > 2 else between(draw, 0, quorum)
+        if size < quorum:
+            rounds = 2  # nothing can be chosen, so the votes may as well reach the leader and the learners
+        peers = self._peers(self._leader, size)
         if action == "request":
             self._witnesses.update((self._leader, *peers))
         elif action == "tick":
@@ -229,6 +246,8 @@ class StepWriter:
         stragglers = between(self._draw, 1, 3) if self._draw() < self._stragglers else 0
         details |= {"stragglers": stragglers, "unsynced": self._unsynced(), "seed": self._seed()}
         self._steps.append(Step(action, node, tuple(peers), **details))
+        if node == LEADER:
+            self._followers.update(peers)
 
     def _quorum(self, node: str) -> int:
         """How many other voters the node needs."""

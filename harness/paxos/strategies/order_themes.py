@@ -37,6 +37,10 @@ class Theme:
     crashes: tuple[tuple[str, ...], ...] = (("kill", "lost"),)
     answered: tuple[float, ...] = (0.9,)
     """The share of steps whose replies reach the clients."""
+    stragglers: tuple[float, ...] = (0.0, 0.3, 0.7)
+    """The share of steps in which old messages arrive among the new."""
+    voters: tuple[int, ...] = (3, 3, 3, 3, 3, 3, 3, 3, 4, 5)
+    """Three nodes show most bugs, at half the cost of five."""
     deployment: tuple[str, ...] = ("collapsed", "collapsed", "collapsed", "classic")
     spares: tuple[int, ...] = (0,)
     reads: tuple[str, ...] = ("log", "log", "log", "index")
@@ -55,8 +59,8 @@ LIMITS = {
 
 THEMES = {
     "leaders": Theme(
-        weight=3.0,
-        moves={"elect": 2.5, "duel": 0.7, "request": 4.0, "tick": 0.2, "late": 0.5, "repeat": 0.2},
+        weight=2.4,
+        moves={"term": 3.0, "elect": 0.7, "duel": 0.5, "request": 1.5, "tick": 0.2, "late": 0.5, "repeat": 0.2},
         completed=(0.0, 0.0, 0.25),
         rounds=(1, 1, 1, 2),
         election_rounds=(1, 2, 2, 2, 3, 3, 3, 4),
@@ -69,8 +73,23 @@ THEMES = {
             "page_bytes": (64, 4096, 4096, 4096, 4096),
         },
     ),
+    # Only with more than three voters can a leader and a follower vote for a value that is never chosen.
+    "minorities": Theme(
+        weight=1.8,
+        moves={"term": 1.5, "request": 5.0, "tick": 0.2, "late": 0.2, "repeat": 0.6},
+        steps=(12, 20),
+        completed=(0.5, 0.8),
+        rounds=(2,),
+        election_rounds=(2, 4, 4, 4),
+        answered=(0.0, 0.5),
+        at_old_leader=0.25,
+        stragglers=(0.5, 1.0),
+        voters=(4, 5, 5, 5),
+        deployment=("collapsed",) * 5 + ("classic",),
+        limits={"window": (4, 8), "snapshot_every": (0, 0, 0, 3), "keep_slots": (8,), "page_bytes": (4096,)},
+    ),
     "power cuts": Theme(
-        weight=1.2,
+        weight=1.0,
         moves={"elect": 0.7, "request": 3.0, "tick": 0.5, "crash": 3.0, "repeat": 1.0},
         completed=(0.2, 0.5),
         victim=(("slow",), ("slow", "slow", "present"), ("slow", "present", "ordinary")),
@@ -78,20 +97,20 @@ THEMES = {
         crashes=(("scattered",), POWER_CUTS, ("kill", "lost"), ("kill", *POWER_CUTS)),
     ),
     "catch-up": Theme(
-        weight=1.5,
+        weight=1.3,
         moves={"elect": 0.5, "request": 3.0, "visit": 2.5, "late": 0.5, "crash": 0.8},
         victim=(("away",), ("away", "away", "present"), ("away", "slow")),
         limits={"snapshot_every": (1, 2, 3), "keep_slots": (0, 0, 1), "page_bytes": (16, 32, 64, 4096)},
     ),
     "failing disks": Theme(
-        weight=0.7,
+        weight=1.6,
         moves={"elect": 0.5, "request": 4.0, "disk-error": 1.0, "crash": 1.0},
         steps=(7, 12),
         victim=(("present",),),
         crashes=(("corrupt",), ("corrupt", "kill"), ("lost",)),
     ),
     "lost disks": Theme(
-        weight=1.0,
+        weight=1.8,
         moves={"elect": 1.0, "request": 1.5, "tick": 3.0, "late": 1.0, "crash": 1.5},
         steps=(10, 16),
         victim=(("present",), ("present", "present", "slow", "away")),
@@ -113,12 +132,13 @@ THEMES = {
     "clients": Theme(
         weight=0.8,
         moves={"elect": 1.0, "request": 4.0, "retry": 3.0, "give-up": 0.5, "tick": 0.3, "late": 0.5, "repeat": 0.5},
-        completed=(0.3, 0.6),
+        completed=(0.4, 0.8),
+        answered=(0.6, 0.8),
         rounds=(1, 2, 2, 5, 6, 6),
         at_old_leader=0.2,
         victim=(("ordinary",), ("away", "away", "ordinary")),
         reads=("log", "index"),
-        limits={"max_sessions": (1, 2, 2, 4096)},
+        limits={"max_sessions": (1, 2, 4096)},
     ),
 }
 

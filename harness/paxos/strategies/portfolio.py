@@ -25,10 +25,10 @@ from harness.paxos.strategies.reads import read_mode_of, with_old_leaders
 from harness.paxos.strategies.resumed_election import draws_second_try
 from harness.paxos.strategies.script import inject
 from harness.paxos.strategies.sizes import draws_sizes, with_sizes
-from nemesis.draws import Draw, choice, stream, weighted
+from nemesis.draws import Draw, choice, stream
 from nemesis.faults import Fault
 from nemesis.plan import Plan
-from nemesis.strategies import STRATEGIES
+from nemesis.strategies import choose_by_weight
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.moves import nth, timeout_ns, timeouts
@@ -68,8 +68,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def plain(seed: int, frame: Frame) -> Plan:
     """The plan without any optional feature."""
-    weights = {name: strategy.weight for name, strategy in STRATEGIES.items()}
-    plan = generate_by_name(weighted(stream(f"{seed}/portfolio"), weights), seed, frame)
+    plan = generate_by_name(choose_by_weight(stream(f"{seed}/portfolio")), seed, frame)
     if draws_second_try(plan):
         plan = generate_by_name("resumed-election", seed, frame)
     elif draws_long_promise(seed):

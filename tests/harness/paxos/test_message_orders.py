@@ -9,19 +9,21 @@ from msgspec.structs import replace
 
 import harness
 from harness.backends.registry import find_backend
+from harness.commands.matrix_output import command_for
+from harness.devtools.kill_matrix.confirmation import killing_plan
 from harness.errors import UserError
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
-from harness.paxos.mutation.trial import first_violation, plan_for
+from harness.paxos.mutation.trial import Task, first_violation, plan_for, run_trial
 from harness.paxos.planning import plant_of
 from harness.paxos.simulated_run import write_simulated_run
-from harness.runs.record.results import Verdict
+from harness.runs.record.results import Verdict, Violation
 from nemesis.plan import Cluster, Limits, Plan, PlanError, Workload, decode_plan, encode_plan, validate
 from nemesis.step_words import describe_step
 from nemesis.steps import Step
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from paxos_impl.mutants.registry import find, plant
-from paxos_impl.parts import CORRECT
+from paxos_impl.parts import CORRECT, Parts
 
 STRATEGY = "message-orders"
 ALL = ("r0", "r1", "r2", "clients")
@@ -200,3 +202,14 @@ def test_a_mistake_in_the_steps_is_named(fields: dict[str, Any], problem: str) -
 
 def test_a_plan_without_steps_is_stored_as_before() -> None:
     assert "steps" not in json.loads(encode_plan(replace(plan_of(R0_LEADS), steps=())))
+
+
+def test_the_matrix_gives_a_survivor_of_the_first_schedules_plans_with_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    def only_with_steps(plan: Plan, parts: Parts) -> tuple[Violation | None, int]:
+        return (Violation("vote/two-values", "") if plan.steps and parts is not CORRECT else None), 1
+
+    monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", only_with_steps)
+    trial = run_trial(Task("P54", "portfolio", base=0, budget=30, with_client_view=False))
+    assert (trial.killed, trial.schedules) == (True, 21)
+    assert f"--seed {trial.seed} --strategy message-orders" in command_for(trial)
+    assert killing_plan(trial).steps == generate(STRATEGY, trial.seed).steps

@@ -274,6 +274,8 @@ class Schedules:
         monkeypatch.setattr("harness.paxos.mutation.trial.client_view", lambda plan, parts: "linearizability/illegal")
 
     def _run(self, plan: Any, parts: Any) -> tuple[Violation | None, int]:
+        if plan.steps:  # these have seeds of their own
+            return None, 0
         if parts is not CORRECT:
             self.ran.append(plan.seed)
             if plan.seed == self.interrupt_at:

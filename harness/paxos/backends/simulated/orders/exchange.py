@@ -53,7 +53,7 @@ class Exchange:
         chosen: list[Packet] = []
         while (kinds := [packets for packets in kinds if packets]) and len(chosen) < self.step.count:
             packets = kinds[below(self.draw, len(kinds))]
-            chosen.append(packets.pop(self._recent_index(packets)))
+            chosen.append(packets.pop(below(self.draw, len(packets))))
         return chosen
 
     def deliver_requests(self) -> None:
@@ -95,10 +95,6 @@ class Exchange:
         for target, kind in dict.fromkeys((packet.target, type(packet.message)) for packet in packets):
             old = self.cluster.network.old_messages(target).get(kind, [])
             if old and old[0].source != FIRST_CLIENT_ADDRESS:  # not every plan allows a request to arrive twice
-                indexes = {self._recent_index(old) for _ in range(self.step.stragglers)}
+                indexes = {below(self.draw, len(old)) for _ in range(self.step.stragglers)}
                 stragglers += [old[index] for index in sorted(indexes)]
         return stragglers
-
-    def _recent_index(self, packets: list[Packet]) -> int:
-        """A random position, more often near the end."""
-        return len(packets) - 1 - int(self.draw() ** 2 * len(packets))

@@ -15,8 +15,11 @@ from nemesis.steps import CLIENTS, DISK_DAMAGES, LEADER, POWER_CUTS, STEP_NOTE, 
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE
 
 PRE_VOTE_ROUNDS = 2
-TRIES_PER_CANDIDATE = 2
-"""The first pre-vote may only teach a candidate the current round."""
+SILENT_TIMEOUTS = (1, 20)
+"""How many election timeouts pass before each try of a candidate.
+
+The first pre-vote may only teach it the current round, and a node that has met slow links or disks waits longer.
+"""
 
 
 class StepPlayer:
@@ -108,12 +111,13 @@ class StepPlayer:
     def _campaigns(self, candidate: SimulatedProcess, exchange: Exchange) -> bool:
         """Let the candidate time out. Returns whether it has begun phase 1."""
         prepares = self._prepares
-        for _ in range(TRIES_PER_CANDIDATE):
+        for timeouts in SILENT_TIMEOUTS:
+            silence_ns = timeouts * self._timing.election_timeout_ns
             for voter in exchange.processes:
                 if voter is not candidate:  # a voter that has lately heard a leader refuses
-                    self._cluster.advance(voter, self._timing.election_timeout_ns)
+                    self._cluster.advance(voter, silence_ns)
             exchange.run_locally(exchange.processes)
-            self._time_out(candidate, exchange)
+            self._time_out(candidate, silence_ns, exchange)
             for _ in range(PRE_VOTE_ROUNDS):
                 if self._prepares == prepares:
                     exchange.run_undisturbed_round()
@@ -121,14 +125,12 @@ class StepPlayer:
                 return True
         return False
 
-    def _time_out(self, candidate: SimulatedProcess, exchange: Exchange) -> None:
+    def _time_out(self, candidate: SimulatedProcess, silence_ns: int, exchange: Exchange) -> None:
         """Move the candidate's clock past all of its timers. One with a ballot needs that twice: it first steps down."""
         cluster = self._cluster
         for _ in range(2 if candidate.id in self._campaigning else 1):
             exchange.hold_back()
-            cluster.advance(
-                candidate, max(self._timing.election_timeout_ns + 1, cluster.until_last_timer_ns(candidate))
-            )
+            cluster.advance(candidate, max(silence_ns + 1, cluster.until_last_timer_ns(candidate)))
             cluster.run_locally(candidate, syncs=True)
 
     def _tick(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
