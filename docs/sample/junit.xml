@@ -13,6 +13,7 @@
       <property name="no_majority_outage_ns" value="93210137" />
       <property name="avoidable_outage_ns" value="512679507" />
       <property name="longest_outage_ns" value="351591499" />
+      <property name="host_outage_ns" value="0" />
     </properties>
     <testcase name="record" classname="sample.simulated" time="0" />
     <testcase name="crashes" classname="sample.simulated" time="0" />
