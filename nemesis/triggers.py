@@ -52,6 +52,7 @@ WATCHABLE: dict[str, str] = {
     "recovered": "an acceptor has read its log after a restart",
     "recovered_round": "a proposer has read its log after a restart",
     "restored": "a learner has read its own snapshot after a restart",
+    "takeover": "a follower decides to replace a slow leader",
     "prepare": "a proposer begins phase 1",
     "leader": "a proposer has finished phase 1 and is leader now",
     "propose": "a leader proposes a value for a slot",

@@ -7,13 +7,14 @@ events. That includes messages to itself, and answers repeated from memory. One 
 **Exemption.** A leader's Accept may be sent before the leader's own vote is durable. Phase 2a promises nothing about
 the sender's disk: the ballot was durable before the Prepare was sent, and the leader's vote counts only through an
 Accepted to itself, which waits like any other message. (Paxos Made Simple, section 2.3; Paxos Made Live, section 4.1.)
+A Pace need not wait either. It only says that the leader is slow, which is most urgent when its disk is the reason.
 """
 
 from collections import deque
 from collections.abc import Callable
 
 from paxos_impl.log import Log
-from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Accept, AnyMessage
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Accept, AnyMessage, Pace
 
 
 class Gate:
@@ -43,9 +44,9 @@ class Gate:
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         """A message may be sent once the log is durable up to ``offset``, where its records end.
 
-        An Accept need not wait.
+        An Accept or a Pace need not wait.
         """
-        return offset <= self.durable_offset() or type(message) is Accept
+        return offset <= self.durable_offset() or type(message) in (Accept, Pace)
 
     def durable_offset(self) -> int:
         """The log is synced up to here."""

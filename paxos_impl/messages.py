@@ -195,7 +195,7 @@ class ProbeReply(Message, frozen=True, tag=41):
 
 
 class Pace(Message, frozen=True, tag=42):
-    """The leader takes ``pace_ns`` to get a value chosen. ``beat`` and ``commit`` are those of its latest Heartbeat."""
+    """The leader takes ``pace_ns`` to get a value chosen. ``beat`` and ``commit`` are those of its next Heartbeat."""
 
     ballot: Ballot
     beat: int

@@ -267,11 +267,12 @@ class Proposer(Agent):
             self.send_heartbeat()
 
     def send_timed_heartbeat(self) -> None:
-        due_ns = self.heartbeat_due_ns
+        """The report goes first, because a congested link drops the end of a burst."""
+        beat = self.followers.beat + 1
+        self.round_trips.begin(beat, self.heartbeat_due_ns)
+        self.takeover.report(beat, self.slots.commit)
         self.send_heartbeat()
-        self.round_trips.begin(self.followers.beat, due_ns)
         self.round_trips.check_links()
-        self.takeover.report(self.followers.beat, self.slots.commit)
 
     def send_heartbeat(self) -> None:
         self.begin_beat()

@@ -23,6 +23,8 @@ RESENDS_PER_HEARTBEAT = 5
 """However fast the cluster is, a proposal is resent at most this often in a heartbeat interval."""
 WINDOW_TIMEOUTS = 2 / 3
 """The pace is a mean over this many election timeouts. ``takeover.py`` waits for longer, to ignore a single pause."""
+GAP_TIMEOUTS = 1.5
+"""A leader that is silent for longer is replaced by an election, so its reports are at most this far apart."""
 
 
 @dataclass(slots=True)
@@ -104,12 +106,12 @@ class RoundTrips(Component):
         self._drop_old_samples()
 
     def _drop_old_samples(self) -> None:
-        """The latest sample stays for a whole election timeout, because a leader that keeps pausing reports rarely."""
+        """The latest sample stays longer, because a leader that keeps pausing reports rarely."""
         timeout_ns = self.config.election_timeout_ns
         while self.samples:
             ended_ns, _ = self.samples[0]
-            kept_ns = timeout_ns if len(self.samples) == 1 else WINDOW_TIMEOUTS * timeout_ns
-            if self.context.now_ns - ended_ns <= kept_ns:
+            kept_timeouts = GAP_TIMEOUTS if len(self.samples) == 1 else WINDOW_TIMEOUTS
+            if self.context.now_ns - ended_ns <= kept_timeouts * timeout_ns:
                 return
             self.samples.popleft()
 

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from paxos_impl.agent import Component
 from paxos_impl.messages import NO_BALLOT, Ballot, Pace, PaceReply
 from paxos_impl.proposing.leadership import FOLLOWING, Leadership
-from paxos_impl.proposing.round_trips import RoundTrips
+from paxos_impl.proposing.round_trips import GAP_TIMEOUTS, RoundTrips
 
 MILD_TIMEOUTS = 3
 PROOF_FACTOR = 4
@@ -137,7 +137,7 @@ class Takeover(Component):
     def _on_faster(self, message: Pace) -> None:
         now_ns = self.context.now_ns
         timeout_ns = self.config.election_timeout_ns
-        if self.faster_ns is None or now_ns - self.faster_ns > timeout_ns:
+        if self.faster_ns is None or now_ns - self.faster_ns > GAP_TIMEOUTS * timeout_ns:
             self.faster_since_ns = now_ns
         self.faster_ns = now_ns
         is_mild = message.pace_ns < self.config.heartbeat_ns

@@ -66,6 +66,7 @@ SLOW = {
     "slightly slow links": ("delay", {"delay_ns": 4 * MILLISECOND}),
     "syncs": ("slow_sync", {"delay_ns": 60 * MILLISECOND}),
     "losses": ("drop", {"probability": 0.5}),
+    "congestion": ("throttle", {"per_second": 80, "queue_ns": 100 * MILLISECOND}),
     "pauses": ("stutter", {"running": 0.05, "period_ns": 80 * MILLISECOND}),
 }
 
@@ -77,6 +78,12 @@ def test_slow_leader_is_replaced_once(slowness, nodes):
     run = Run(fault(kind, "leader", **params), cluster={"nodes": nodes})
     assert run.is_normal_after(5)
     assert run.events("leader")[-1] < BEGIN_NS + 5 * TIMEOUT_NS
+
+
+@pytest.mark.parametrize("timeouts", [1, 4])
+def test_leader_whose_slow_syncs_hold_back_its_heartbeats_but_not_its_proposals_is_replaced(timeouts):
+    slow = fault("slow_sync", "leader", delay_ns=timeouts * TIMEOUT_NS)
+    assert Run(slow, disk={"sync_blocks": False}, workload={"clients": 16, "rate": 60}).is_normal_after(5)
 
 
 def test_stored_plan_keeps_its_slow_leader():
@@ -95,10 +102,9 @@ def test_slow_leader_is_replaced_in_other_deployments(cluster):
 @pytest.mark.parametrize("slowness", SLOW)
 def test_slow_follower_changes_nothing(slowness):
     kind, params = SLOW[slowness]
-    run = Run(fault(kind, "minority", **params), fault("hog", "leader", 0.01), seed=2)
-    slowed, led = (row.targets for row in run.recording.faults if row.edge == "begin")
-    assert slowed != led
+    run = Run(fault(kind, "follower", **params))
     assert not run.events("prepare")
+    assert run.is_normal_after(0)
 
 
 def test_leader_that_is_slow_from_its_start_is_replaced():

@@ -10,7 +10,7 @@ import pytest
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from paxos_impl.gate import Gate
 from paxos_impl.log import Log, RoundRecord
-from paxos_impl.messages import NO_OP, Accept, Accepted, AnyMessage, Command, Nack, Prepare, Promise, Request
+from paxos_impl.messages import NO_OP, Accept, Accepted, AnyMessage, Command, Nack, Pace, Prepare, Promise, Request
 
 KINDS = get_args(AnyMessage)
 
@@ -40,7 +40,7 @@ def sync(gate: Gate) -> None:
     gate.release_durable()
 
 
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind is not Accept])
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind not in (Accept, Pace)])
 @pytest.mark.parametrize("target", [0, 1], ids=["to itself", "to another"])
 def test_every_message_waits_for_records_appended_before_it(gate: Gate, kind: type, target: int) -> None:
     gate.log.append(RoundRecord(1))

@@ -20,6 +20,8 @@ from types import FunctionType
 from typing import Any, NamedTuple, get_type_hints
 
 from paxos_impl.parts import CORRECT
+from paxos_impl.slow_work import SlowWork
+from paxos_impl.sync_times import SyncTimes
 
 PURE_NODES = (
     ast.Return, ast.If, ast.Pass, ast.For, ast.Continue, ast.Break, ast.Assign, ast.AnnAssign, ast.BoolOp, ast.BinOp,
@@ -34,8 +36,8 @@ BUILTINS = {
 MAPPING_READERS = {"get", "items", "keys", "values"}
 """Read-only methods of mappings. A test checks that no protocol class has a method with one of these names."""
 COMPARABLE_RETURN_TYPES = {bool, int, int | None}
-_CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
-"""A node's components refer to each other by the field names of ``Parts``, and to their replica as ``local``."""
+_CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica, "syncs": SyncTimes, "slow_work": SlowWork}
+"""A node's components use the field names of ``Parts`` and ``Context`` for each other, and ``local`` for their replica."""
 
 
 class _Scope(NamedTuple):
