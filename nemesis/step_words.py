@@ -40,10 +40,14 @@ def _action(step: Step, node: str, peers: list[str]) -> str:
         case "elect":
             return f"{node} times out and campaigns"
         case "request":
-            return f"clients send {_counted(step.count, 'operation')} to {node}"
+            if step.count == 1:
+                return f"a client sends an operation to {node}"
+            return (
+                f"clients send {step.count} operations to {node}, one per client at a time (if all wait, one gives up)"
+            )
         case "retry":
             return f"the waiting clients retry at {node}"
-        case "give-up":
+        case "give_up":
             return "a waiting client gives up" if step.count == 1 else f"{step.count} waiting clients give up"
         case "tick":
             return f"{node} runs its timers for {_counted(step.count, 'heartbeat interval')}"
@@ -54,7 +58,7 @@ def _action(step: Step, node: str, peers: list[str]) -> str:
         case "crash":
             after = f"after up to {_counted(step.syncs, 'more sync')}, " if step.syncs else ""
             return f"{after}{node} {_CRASHES[step.how]}; it restarts"
-        case "disk-error":
+        case "disk_error":
             return f"{node}'s {_DISK_ERRORS[step.how]}"
         case "members":
             changes = [f"{verb} {name}" for verb, name in (("add", step.add), ("remove", step.remove)) if name]

@@ -13,7 +13,7 @@ import msgspec
 
 from nemesis.suggest import unknown_name
 
-Action = Literal["elect", "request", "retry", "give-up", "tick", "late", "repeat", "crash", "disk-error", "members"]
+Action = Literal["elect", "request", "retry", "give_up", "tick", "late", "repeat", "crash", "disk_error", "members"]
 
 LEADER = "leader"
 """In place of a node's name: the node that won the latest election."""
@@ -25,14 +25,30 @@ DISK_LOSSES = ("wipe", "corrupt-newest")
 DISK_DAMAGES = ("corrupt", *DISK_LOSSES)
 MANNERS: dict[str, tuple[str, ...]] = {
     "crash": ("kill", *POWER_CUTS, *DISK_DAMAGES),
-    "disk-error": ("sync_error", "disk_full"),
+    "disk_error": ("sync_error", "disk_full"),
 }
 """The values of ``Step.how``, for the actions that need one."""
+_EXCHANGE = ("node", "peers", "rounds", "unsynced", "held", "stragglers", "seed")
+_FIELDS: dict[str, tuple[str, ...]] = {
+    "elect": _EXCHANGE,
+    "request": (*_EXCHANGE, "count"),
+    "retry": _EXCHANGE,
+    "give_up": ("count", "seed"),
+    "tick": (*_EXCHANGE, "count"),
+    "late": (*_EXCHANGE, "count"),
+    "repeat": (*_EXCHANGE, "count"),
+    "crash": (*_EXCHANGE, "how", "syncs"),
+    "disk_error": ("node", "how", "seed"),
+    "members": (*_EXCHANGE, "count", "add", "remove"),
+}
+"""The fields that each action uses, besides ``do``."""
 _AS_FAULT = {"late": "delay", "repeat": "duplicate", "members": "members"}
 PHASE_1_ROUNDS = 2
 """An election's first round delivers the Prepares, and its second the promises."""
 STEP_NOTE = "step"
 """The kind of the note in a run's fault log with which each step begins."""
+TIMED_RUNS = "timed_runs"
+"""In a result's ``not_tried``: all of its runs had steps, so nothing that needs a clock was tried."""
 MAX_STEPS = 10_000
 MAX_COUNT = 1000
 
@@ -44,10 +60,10 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """What happens to ``node``.
 
     ``elect``: it times out and campaigns; if it is refused, its peers try. ``request``: clients send it ``count`` new
-    operations. ``retry``: the waiting clients resend theirs to it. ``give-up``: ``count`` of them time out. ``tick``: ``count``
+    operations. ``retry``: the waiting clients resend theirs to it. ``give_up``: ``count`` of them time out. ``tick``: ``count``
     heartbeat intervals pass for it and its peers. ``late``: up to ``count`` held messages from its peers reach it.
     ``repeat``: the same, with messages that it has received before. ``crash``: it crashes and restarts.
-    ``disk-error``: its disk fails in the next step in which it writes. ``members``: an operator asks it for a change,
+    ``disk_error``: its disk fails in the next step in which it writes. ``members``: an operator asks it for a change,
     and again in ``count`` ticks.
     """
     node: str = LEADER
@@ -57,10 +73,11 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     rounds: int = 0
     """How long they do so. Each round delivers the messages that the round before has caused."""
     count: int = 1
-    """The number of operations, heartbeat intervals or messages."""
+    """The number of operations, clients, heartbeat intervals or messages. A client has one operation at a time, so if
+    all are waiting, one gives up before the next is sent. Not for ``elect``, ``retry``, ``crash`` and ``disk_error``."""
     how: str = ""
     """For ``crash``: ``kill``; a power cut (``lost``, ``torn``, ``garbled``, ``scattered``); or one that also damages
-    the disk (``corrupt``, ``corrupt-newest``, ``wipe``). For ``disk-error``: ``sync_error`` or ``disk_full``."""
+    the disk (``corrupt``, ``corrupt-newest``, ``wipe``). For ``disk_error``: ``sync_error`` or ``disk_full``."""
     syncs: int = 0
     """For ``crash``: how many of the syncs that the node still needs end before it crashes."""
     add: str = ""
@@ -90,6 +107,11 @@ def step_problems(steps: Sequence[Step], names: Sequence[str]) -> Iterator[str]:
 
 def _problems(step: Step, nodes: frozenset[str]) -> Iterator[tuple[str, str]]:
     """(field, what is wrong with it)"""
+    plain = Step(step.do)
+    used = _FIELDS[step.do]
+    for field in Step.__struct_fields__:
+        if field not in used and getattr(step, field) != getattr(plain, field):
+            yield field, f"{step.do} does not use this field, so remove it; it uses: {', '.join(used)}"
     named = (
         ("node", (step.node,), LEADER),
         ("peers", step.peers, CLIENTS),
@@ -113,15 +135,13 @@ def _problems(step: Step, nodes: frozenset[str]) -> Iterator[tuple[str, str]]:
         yield "held", f"must be between 0 and 1, not {step.held}"
     if step.do in MANNERS and step.how not in MANNERS[step.do]:
         yield "how", unknown_name("value", step.how, MANNERS[step.do])
-    if step.how and step.do not in MANNERS:
-        yield "how", f"only for {' and '.join(MANNERS)}, not for {step.do}"
-    if (step.do == "members") != bool(step.add or step.remove):
-        yield "do", "members needs add, remove or both, and no other step has them"
+    if step.do == "members" and not (step.add or step.remove):
+        yield "do", "members needs add, remove or both"
 
 
 def fault_names(steps: Sequence[Step]) -> set[str]:
     """The kinds of fault, and their variants, that do what these steps do."""
-    names = {"drop", "reorder"} if steps else set()
+    names = {"drop", "partition", "reorder"} if steps else set()
     for step in steps:
         if step.how in POWER_CUTS:
             names |= {"power", f"power/{step.how}"}

@@ -16,6 +16,7 @@ from harness.runs.record.log_warnings import LogWarnings
 from harness.runs.record.strategy_totals import StrategyTotals as Strategy
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
+from nemesis.steps import TIMED_RUNS
 from nemesis.strategies.names import descriptive
 from reports import line_coverage
 from reports.caveats import caveats_of
@@ -159,6 +160,7 @@ def write_campaign_page(directory: Path) -> Path:
         "clusters": [_cluster_row(directory, campaign, cluster) for cluster in clusters],
         "findings": [_finding_row(directory, finding) for finding in findings[:MAX_CLUSTERS]],
         "caveats": caveats_of(campaign),
+        "only_steps": TIMED_RUNS in campaign.not_tried,
         "log_warnings": campaign.log_warnings,
         "strategies": sorted(totals, key=_most_used_first),
         "refresh_s": REFRESH_S if campaign.phase == RUNNING else 0,

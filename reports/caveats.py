@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from harness.runs.record.excuses import MAX_INCIDENTS, RULES, Excuse, Incident
+from nemesis.steps import TIMED_RUNS
 from reports.wording import count
 
 VARIANT_WORDS = {
@@ -16,6 +17,10 @@ VARIANT_WORDS = {
     "corrupt/truncated": "truncated files",
     "corrupt/misdirected": "misdirected blocks",
 }
+LIMITS_OF_STEPS = (
+    "steps ordered the messages, timeouts and crashes without a clock, so only safety was checked; "
+    "liveness, availability, leases, state checksums, epochs, multi-key commands and large values need a timed run"
+)
 
 
 class Outcome(Protocol):
@@ -49,11 +54,16 @@ class Caveats(NamedTuple):
     """They belong directly below the verdict, and are not among ``excused``."""
     routine: list[ExcuseRow]
     """Nor are these."""
+    limits: str = ""
+    """Replaces ``not_tried`` if all runs had steps instead of faults."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
-    not_tried = _untried_faults(outcome.not_tried) if outcome.verdict == "PASS" else ""
-    caveats = Caveats(", ".join(outcome.refused_calls), excused=[], not_tried=not_tried, warnings=[], routine=[])
+    caveats = Caveats(", ".join(outcome.refused_calls), excused=[], not_tried="", warnings=[], routine=[])
+    if outcome.verdict == "PASS" and TIMED_RUNS in outcome.not_tried:
+        caveats = caveats._replace(limits=LIMITS_OF_STEPS)
+    elif outcome.verdict == "PASS":
+        caveats = caveats._replace(not_tried=_untried_faults(outcome.not_tried))
     for excuse in outcome.excused:
         rule = RULES.get(excuse.rule)  # a later release may have written the results
         if rule and rule.is_warning:

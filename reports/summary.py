@@ -114,6 +114,8 @@ def caveat_blocks(caveats: Caveats) -> Iterator[str]:
         yield f"**Refused or ignored by the harness:** {text(caveats.refused, 600)}"
     if caveats.not_tried:
         yield f"**Faults not tried:** {text(caveats.not_tried, 1200)}"
+    if caveats.limits:
+        yield f"**Limits:** {caveats.limits}"
     if rows := caveats.excused + caveats.routine:
         yield "**Excused:**\n\n" + "\n".join(f"- {_excuse(row)}" for row in rows)
 

@@ -2,6 +2,7 @@
 
 An entry is a kind, such as ``power``, or a variant, such as ``power/scattered``. If a kind was not tried, its variants
 are listed too. So what a campaign has not tried is the intersection of its runs' lists.
+The list of a plan with steps also has ``TIMED_RUNS``.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -11,7 +12,7 @@ from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.faults.kind import Kind
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
-from nemesis.steps import fault_names
+from nemesis.steps import TIMED_RUNS, fault_names
 
 VARIANT_PARAMETERS = ("unsynced", "damage", "shape")
 """Each value of these parameters exposes bugs that the others cannot."""
@@ -27,7 +28,8 @@ def not_tried(plan: Plan, effective: Iterable[Fault], unavailable: Collection[st
         inapplicable.add("link")
     kinds = (kind for kind in KINDS.values() if inapplicable.isdisjoint((kind.name, kind.device)))
     possible = (name for kind in kinds for name in (kind.name, *_variants(kind)))
-    return tuple(name for name in possible if name not in tried and name not in inapplicable)
+    untried = tuple(name for name in possible if name not in tried and name not in inapplicable)
+    return (*untried, TIMED_RUNS) if plan.steps else untried
 
 
 def _names(fault: Fault) -> Iterator[str]:

@@ -83,7 +83,7 @@ def assemble(
     started = case.started_ns
     exit_code = EXIT_INTERRUPTED if interrupted and verdict is not Verdict.FAIL else EXIT_CODES[verdict]
     measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability.availability_of(case))
-    summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted)
+    summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted, steps=len(plan.steps))
     if verdict is Verdict.PASS:
         summary += availability.mention(checks) + not_tested.mention(checks, missing)
     elif verdict is Verdict.FAIL:
@@ -169,11 +169,15 @@ def sentence(
     calls: Sequence[Call],
     *,
     interrupted: bool,
+    steps: int = 0,
 ) -> str:
     """The most important reason for the verdict, in one sentence."""
     worst_checks = [check for check in checks if check.verdict is verdict and not check.not_tested]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
+        if steps:
+            played = "one step" if steps == 1 else f"{steps:,} steps"
+            return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded in {played} without a clock."
         effective = sum(fault.landed for fault in faults)
         conditions = {0: "no fault", 1: "one fault"}.get(effective, f"{effective} faults") + failovers.mention(checks)
         return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded under {conditions}."

@@ -61,6 +61,8 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
         rows = []
         for event in events:
             fields = msgspec.structs.asdict(event.row)
+            if fields.get("intended_ns"):  # 0 means that the row has none
+                fields["intended_ns"] -= begin_ns
             rows.append({"who": event.who, "what": event.what, **fields, "time_ns": event.time_ns - begin_ns})
         return emit_result(0, verdict=None, run_directory=str(directory), events=rows, warnings=warnings)
     print_warnings(warnings)

@@ -129,6 +129,8 @@ def print_limits(caveats: Caveats) -> None:
         print_note(f"refused or ignored by the harness: {caveats.refused}")
     if caveats.not_tried:
         print_note(f"faults not tried: {caveats.not_tried}")
+    if caveats.limits:
+        print_note(f"limits: {caveats.limits}")
 
 
 def print_excuses(caveats: Caveats) -> None:

@@ -63,6 +63,7 @@ def _simplifications(step: Step) -> Iterator[dict[str, Any]]:
     yield {"unsynced": ()}
     yield {"syncs": 0}
     yield {"count": 1}
+    yield {"count": max(1, step.count - 1)}
     for peer in step.peers:
         yield {"peers": tuple(name for name in step.peers if name != peer)}
     for rounds in (0, 2, 4):

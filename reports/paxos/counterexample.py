@@ -66,7 +66,7 @@ def _fault_steps(model: RunModel, recorded: Sequence[ProtocolEvent]) -> list[Pro
                 details = {"kind": fault.kind, "word": verb, "fault": fault.describe}
                 steps.append(_added_step(agent, AgentEvent(time_ns, FAULT, extra=details)))
     for played in model.steps:
-        if played.action in ("crash", "disk-error") and played.node in agents and first_ns <= played.time_ns <= last_ns:
+        if played.action in ("crash", "disk_error") and played.node in agents and first_ns <= played.time_ns <= last_ns:
             details = {"kind": played.action, "word": PLAN_STEP, "fault": f"Step {played.number}: {played.text}"}
             steps.append(_added_step(played.node, AgentEvent(played.time_ns, FAULT, extra=details)))
     return steps

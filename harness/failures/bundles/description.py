@@ -14,6 +14,7 @@ from harness.systems.system import System
 from nemesis.faults import Fault
 from nemesis.faults.verify import without_verifications
 from nemesis.plan import SECOND, Plan, members
+from nemesis.step_words import describe_step
 from reports.explanation import explanation_text
 
 FAULTS_SHOWN = 12
@@ -35,6 +36,7 @@ def describe(
     sections = {
         "What happened": [f"{system_title(plan)}, in a cluster of {len(members(plan.cluster))}", *outcome],
         "Faults": list(_faults(plan)),
+        "Steps": [f"{number}. {describe_step(step)}" for number, step in enumerate(plan.steps, start=1)],
         "To reproduce it, and to test a fix": [
             "# These commands run the code in the bundle with your rights. It is a ZIP file: read it first.",
             f"torture replay {file}",

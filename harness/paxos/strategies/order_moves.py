@@ -49,7 +49,7 @@ class StepWriter:
         if not self._colocated or len(self._names) < 3:
             self._weights.pop("members", None)
         if "corrupt-newest" in self._crashes:
-            self._weights.pop("disk-error", None)  # a node cannot notice that damage if it could not write its marker
+            self._weights.pop("disk_error", None)  # a node cannot notice that damage if it could not write its marker
 
         # What the steps so far have probably brought about.
         self._voters = playing(plan.cluster, "acceptor")
@@ -73,14 +73,14 @@ class StepWriter:
             "duel": self._duel,
             "request": self._request,
             "retry": self._retry,
-            "give-up": self._give_up,
+            "give_up": self._give_up,
             "tick": self._tick,
             "visit": self._visit,
             "members": self._change_members,
             "late": self._late,
             "repeat": self._repeat,
             "crash": self._crash,
-            "disk-error": self._break_disk,
+            "disk_error": self._break_disk,
         }
         if self._victim in self._proposers and draw() < VICTIM_LEADS_FIRST:
             self._elect(self._victim)
@@ -154,7 +154,7 @@ class StepWriter:
         self._at_leader("retry")
 
     def _give_up(self) -> None:
-        self._steps.append(Step("give-up", seed=self._seed()))
+        self._steps.append(Step("give_up", seed=self._seed()))
 
     def _tick(self) -> None:
         self._at_leader("tick", count=choice(self._draw, (1, 1, 2, 3)))
@@ -231,7 +231,7 @@ class StepWriter:
         self._steps.append(Step("crash", node, how=how, syncs=syncs, unsynced=self._unsynced(), seed=self._seed()))
 
     def _break_disk(self) -> None:
-        self._steps.append(Step("disk-error", self._struck(), how=choice(self._draw, MANNERS["disk-error"])))
+        self._steps.append(Step("disk_error", self._struck(), how=choice(self._draw, MANNERS["disk_error"])))
 
     def _struck(self) -> str:
         """Choose the node that goes down."""

@@ -104,7 +104,7 @@ THEMES = {
     ),
     "failing disks": Theme(
         weight=1.6,
-        moves={"elect": 0.5, "request": 4.0, "disk-error": 1.0, "crash": 1.0},
+        moves={"elect": 0.5, "request": 4.0, "disk_error": 1.0, "crash": 1.0},
         steps=(7, 12),
         victim=(("present",),),
         crashes=(("corrupt",), ("corrupt", "kill"), ("lost",)),
@@ -131,7 +131,7 @@ THEMES = {
     ),
     "clients": Theme(
         weight=0.8,
-        moves={"elect": 1.0, "request": 4.0, "retry": 3.0, "give-up": 0.5, "tick": 0.3, "late": 0.5, "repeat": 0.5},
+        moves={"elect": 1.0, "request": 4.0, "retry": 3.0, "give_up": 0.5, "tick": 0.3, "late": 0.5, "repeat": 0.5},
         completed=(0.4, 0.8),
         answered=(0.6, 0.8),
         rounds=(1, 2, 2, 5, 6, 6),

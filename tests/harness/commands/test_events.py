@@ -37,6 +37,12 @@ def test_events_from_all_sources_are_sorted_by_time(run: Path) -> None:
     assert {"faults", "client", "network", "r2"} <= {line.split()[1] for line in lines}
 
 
+def test_intended_and_actual_start_have_the_same_origin(run: Path) -> None:
+    invocations = [event for event in json.loads(events(run, "--json"))["events"] if event.get("type") == "invoke"]
+    assert invocations
+    assert all(0 <= event["intended_ns"] <= event["time_ns"] for event in invocations)
+
+
 def test_events_can_be_filtered(run: Path) -> None:
     lines = events(run, "--who", "r2,faults", "--since", "1s", "--until", "1300ms").splitlines()
     assert lines and {line.split()[1] for line in lines} <= {"r2", "faults"}

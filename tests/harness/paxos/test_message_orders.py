@@ -24,6 +24,7 @@ from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from paxos_impl.mutants.registry import find, plant
 from paxos_impl.parts import CORRECT, Parts
+from reports.caveats import caveats_of
 
 STRATEGY = "message-orders"
 ALL = ("r0", "r1", "r2", "clients")
@@ -100,7 +101,7 @@ def test_a_power_cut_loses_a_vote_whose_sync_has_not_ended(how: str, syncs: int,
 @pytest.mark.parametrize("how", ["sync_error", "disk_full"])
 def test_a_node_stops_at_a_disk_error_and_then_votes_again(how: str) -> None:
     request = Step("request", peers=("r1",), rounds=9)
-    run = play(R0_LEADS, Step("disk-error", "r1", how=how), request, Step("tick", peers=("r1",), rounds=9, count=3))
+    run = play(R0_LEADS, Step("disk_error", "r1", how=how), request, Step("tick", peers=("r1",), rounds=9, count=3))
     assert [name for name, _ in events(run, "started")].count("r1") == 2
     assert ("r0", 1) in events(run, "chosen")
 
@@ -140,6 +141,10 @@ def test_a_stored_plan_repeats_its_run_and_its_record_passes(tmp_path: Path) -> 
         assert results.verdict in (Verdict.PASS, Verdict.INCONCLUSIVE), results.sentence
         assert results.environment["digest"] == simulate(plan).digest
         assert {check.name for check in results.checks if check.not_tested} >= {"liveness", "availability"}
+        caveats = caveats_of(replace(results, verdict=Verdict.PASS))
+        assert caveats.limits
+        assert not caveats.not_tried
+        assert "partition" not in results.not_tried
 
 
 @pytest.mark.slow
@@ -154,7 +159,7 @@ def test_the_search_finds_a_planted_bug(bug: str) -> None:
 
 @pytest.mark.slow
 def test_a_failure_shrinks_to_its_steps_and_the_report_tells_them(tmp_path: Path) -> None:
-    noise = (Step("crash", "r2", how="kill"), Step("give-up"), Step("repeat", "r2", ("r1",)))
+    noise = (Step("crash", "r2", how="kill"), Step("give_up"), Step("repeat", "r2", ("r1",)))
     plan = plan_of(*noise, *CONFLICT, *noise, mutant=plant_of("P11"))
     (path := tmp_path / "plan.json").write_bytes(encode_plan(plan))
     result = harness.shrink(path)
@@ -185,6 +190,8 @@ def test_leases_are_refused() -> None:
         ({"steps": [{"do": "elect", "peers": ["r7"]}]}, "steps[0].peers"),
         ({"steps": [{"do": "crash"}]}, "steps[0].how"),
         ({"steps": [{"do": "tick", "count": 0}]}, "steps[0].count"),
+        ({"steps": [{"do": "elect", "count": 5}]}, "steps[0].count: elect does not use"),
+        ({"steps": [{"do": "give_up", "peers": ["r1"]}]}, "steps[0].peers: give_up does not use"),
         ({"steps": [{"do": "members"}]}, "add, remove or both"),
         ({"steps": [{"do": "repeat", "peers": ["clients"]}]}, "client_links_faulty"),
         (

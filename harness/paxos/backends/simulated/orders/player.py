@@ -41,12 +41,12 @@ class StepPlayer:
             "elect": self._elect,
             "request": self._request,
             "retry": self._retry,
-            "give-up": self._give_up,
+            "give_up": self._give_up,
             "tick": self._tick,
             "late": self._deliver_old,
             "repeat": self._deliver_old,
             "crash": self._crash,
-            "disk-error": self._break_disk,
+            "disk_error": self._break_disk,
             "members": self._change_members,
         }
         cluster.observer.listen(
