@@ -1,7 +1,7 @@
 """profile.png: small multiples of the share served and the latency, against the strength of each fault.
 
 Each group of cells has two panels, one above the other. The faults that have no strength share one group, with a third
-panel for the outage: after a failover, the other two look healthy.
+panel for the longest gap: after a failover, the other two look healthy.
 """
 
 import math
@@ -18,8 +18,8 @@ from matplotlib.ticker import FuncFormatter, LogLocator, NullLocator
 from harness.runs.record.profile import HEALTHY, Cell, Profile
 from reports.palette import INK, LETTER_COLOURS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes
-from reports.profile_text import Figures, all_cells, figures_by_cell, strength_text
-from reports.wording import ascii_shown
+from reports.profile_text import Figures, all_cells, figures_by_cell, strength_text, timing_text
+from reports.wording import ascii_shown, count
 
 PANELS_PER_ROW = 4
 PANEL_INCHES = 1.0
@@ -29,7 +29,10 @@ MARGIN_INCHES = 0.85
 LEGEND_LINE_INCHES = 0.25
 MARKERS = "os^Dv"
 SPREAD = 0.3
-"""How far the marks of different systems at one cell lie apart, as a share of the distance between cells."""
+"""How far the marks of different systems at one cell lie apart, as a share of the distance between cells.
+
+On an axis of strengths they are not moved, because that would read as another strength. They are hollow, to show both.
+"""
 TITLES = {"delay": "slow links", "slow_sync": "slow syncs", "drop": "lost messages", "stutter": "time running"}
 PLACES = {"all": "all nodes", "all+kill": "all, leader killed"}
 
@@ -44,7 +47,7 @@ class _Group(NamedTuple):
 
     @property
     def measures(self) -> tuple[str, ...]:
-        return ("served", "median") if self.is_graded else ("served", "median", "outage")
+        return ("served", "median") if self.is_graded else ("served", "median", "longest gap")
 
 
 class _Series(NamedTuple):
@@ -67,7 +70,7 @@ def profile_png(profiles: Sequence[Profile]) -> bytes:
             _draw_row(figure, row, series, top_inches)
             top_inches -= _height_inches(row)
         handles = [
-            Line2D([], [], color=one.colour, marker=one.marker, label=_legend_text(profile))
+            Line2D([], [], color=one.colour, marker=one.marker, fillstyle="none", label=_legend_text(profile))
             for one, profile in zip(series, profiles, strict=True)
         ]
         figure.legend(handles=handles, loc="upper left", fontsize=10)
@@ -76,7 +79,7 @@ def profile_png(profiles: Sequence[Profile]) -> bytes:
 
 def _legend_text(profile: Profile) -> str:
     setup = profile.setup
-    load = f"{setup.nodes} nodes, {setup.rate:g} operations/s, faults held for {setup.hold_ns / 1e9:g} s"
+    load = f"{count(setup.nodes, 'node')}, {setup.rate:g} operations/s, {timing_text(setup)}"
     return f" {ascii_shown(profile.name, 60)}  ({ascii_shown(setup.backend)}, {load})"
 
 
@@ -132,7 +135,7 @@ def _value(figures: Figures, measure: str) -> float:
     """A percentage, or milliseconds; NaN if there is none."""
     if measure == "served":
         return math.nan if figures.served_share is None else 100 * figures.served_share
-    time_ns = figures.median_ns if measure == "median" else figures.outage_ns
+    time_ns = figures.median_ns if measure == "median" else figures.longest_gap_ns
     return time_ns / 1e6 if time_ns else math.nan
 
 
@@ -161,18 +164,25 @@ def _tick_label(cell: Cell) -> str:
 
 def _draw_series(panel: Axes, measure: str, group: _Group, series: _Series) -> None:
     """A cell without figures leaves a gap in the lines, and is named by its outcome."""
-    points = {
-        position + series.offset: series.figures[cell]
-        for position, cell in enumerate(group.cells)
-        if cell in series.figures
-    }
+    points = {position: series.figures[cell] for position, cell in enumerate(group.cells) if cell in series.figures}
+    offset = 0 if group.is_graded else series.offset
+    positions = [position + offset for position in points]
     values = [_value(figures, measure) for figures in points.values()]
     line = "-" if group.is_graded else "none"
-    panel.plot(list(points), values, color=series.colour, marker=series.marker, markersize=5, linestyle=line)
+    panel.plot(
+        positions, values, color=series.colour, marker=series.marker, markersize=6, fillstyle="none", linestyle=line
+    )
     if measure == "median" and HEALTHY in series.figures:
         panel.axhline(_value(series.figures[HEALTHY], measure), color=series.colour, linewidth=0.8, linestyle=":")
     for position, figures in points.items():
         if measure == "served" and figures.outcome != "measured":
             panel.text(
-                position, 50, figures.outcome, rotation=90, ha="center", va="center", fontsize=8, color=series.colour
+                position + series.offset,
+                50,
+                figures.outcome,
+                rotation=90,
+                ha="center",
+                va="center",
+                fontsize=8,
+                color=series.colour,
             )

@@ -12,11 +12,11 @@ from harness.runs.record.profile import HEALTHY, VERDICTS, Cell, CellRun, Outcom
 from reports.wording import count, joined, share, span
 
 COLUMNS = {
-    "served": "the share of the due operations that succeeded, in the second half of the hold time",
+    "served": "of the operations due in the second half of the measured time, the share that succeeded before the heal",
     "prompt": "the share of them that succeeded within twice the healthy median (at least the healthy 99th percentile)",
     "median": "the median latency of the served ones, from the scheduled start",
     "vs healthy": "that latency divided by the one without faults",
-    "outage": "the longest time without a success",
+    "longest gap": "the longest time without a success, in the measured time",
     "normal after": "the time after which 95 % of the operations were prompt",
     "elections": "how many leaders were elected",
 }
@@ -37,7 +37,7 @@ class Figures(NamedTuple):
     served_share: float | None = None
     median_ns: int | None = None
     slowdown: float | None = None
-    outage_ns: int | None = None
+    longest_gap_ns: int | None = None
     normal_after_ns: int | None = None
     elections: int | None = None
     prompt_share: float | None = None
@@ -62,7 +62,7 @@ def _figures(runs: Sequence[CellRun], healthy_ns: int | None) -> Figures:
         served_share=median_low(service.served_share for service in services),
         median_ns=median_ns,
         slowdown=median_ns / healthy_ns if median_ns is not None and healthy_ns else None,
-        outage_ns=_median(service.outage_ns for service in services),
+        longest_gap_ns=_median(service.longest_gap_ns for service in services),
         normal_after_ns=_median(service.normal_after_ns for service in services),
         elections=_median(run.elections for run in runs),
         prompt_share=median_low(service.prompt / service.due for service in services),
@@ -82,7 +82,7 @@ def figure_texts(figures: Figures) -> dict[str, str]:
         "prompt": share(figures.prompt_share),
         "median": UNKNOWN if figures.median_ns is None else span(figures.median_ns),
         "vs healthy": UNKNOWN if figures.slowdown is None else _factor(figures.slowdown),
-        "outage": _seconds(figures.outage_ns),
+        "longest gap": _seconds(figures.longest_gap_ns),
         "normal after": _seconds(figures.normal_after_ns),
         "elections": UNKNOWN if figures.elections is None else str(figures.elections),
     }
@@ -130,11 +130,16 @@ def cell_name(cell: Cell) -> str:
 def setup_text(profile: Profile) -> str:
     setup = profile.setup
     seeds = len({run.seed for run in profile.runs})
-    return (
+    text = (
         f"{profile.system}, backend {setup.backend}, {count(setup.nodes, 'node')}, {count(setup.clients, 'client')}, "
-        f"{setup.rate:g} operations/s ({setup.workload}), held for {setup.hold_ns / 1e9:g} s, {count(seeds, 'seed')}; "
-        f"prompt means within {span(profile.prompt_ns)}"
+        f"{setup.rate:g} operations/s ({setup.workload}), {count(seeds, 'seed')}; {timing_text(setup)}; "
+        f"served means due from {span(setup.hold_ns / 2)} to {span(setup.hold_ns)} and successful by {span(setup.fault_ns)}"
     )
+    return f"{text}; prompt means within {span(profile.prompt_ns)}" if profile.prompt_ns else text
+
+
+def timing_text(setup: Setup) -> str:
+    return f"faults last {span(setup.fault_ns)}, measured for {span(setup.hold_ns)}"
 
 
 def notes(profiles: Sequence[Profile]) -> list[str]:

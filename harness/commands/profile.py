@@ -26,6 +26,7 @@ from harness.errors import UserError
 
 if TYPE_CHECKING:
     from harness.profiling.session import Request
+    from harness.runs.record.profile import Profile
 
 SHORTEST_HOLD_NS = 1_000_000_000
 RUN_OPTIONS = ("settings", "nodes", "mutant", "workload", "mix", "clients", "rate")
@@ -66,8 +67,8 @@ EXAMPLES = {
     "--on",
     "places",
     metavar="PLACE,…",
-    help="Where to hold them: leader, follower, all, or all+kill (on all nodes, and the leader is killed).  "
-    "[default: each]",
+    help="Where to hold them: leader, follower, all, all+kill (on all nodes, and the leader is killed), "
+    "or node (a random one).  [default: each but node]",
 )
 @click.option(
     "--strengths",
@@ -75,7 +76,14 @@ EXAMPLES = {
     multiple=True,
     help="Such as delay=50ms,1s, drop=10%, or stutter=5% (the time in which the node runs). May be repeated.",
 )
-@click.option("--hold", "hold_ns", type=Duration(), default="10s", help="How long each fault is measured.")
+@click.option(
+    "--hold",
+    "hold_ns",
+    type=Duration(),
+    default="10s",
+    help="How long each fault is measured. It then stays on for --timeout and up to half of this time, "
+    "so that the measured operations can end.",
+)
 @click.option("--seeds", type=click.IntRange(1, 1000), default=1, help="Runs of each cell; their median is shown.")
 @click.option("--seed", type=click.IntRange(0), default=1, help="The first seed.")
 @click.option("--workload", metavar="NAME|FILE.py", help="What the clients do.  [default: a register gets only writes]")
@@ -93,36 +101,46 @@ EXAMPLES = {
 def command(stored: tuple[Path, ...], names: tuple[str, ...], store: Path, as_json: bool, **options: Any) -> int:
     """Hold each fault at several strengths, and measure the share of the load that is served, and its latency.
 
-    Each PROFILE is the directory of an earlier profile, which is shown beside the new ones. Poor service does not
-    change the exit code. It is 1 if a run fails a check, and 3 if a fault has no effect.
+    Each PROFILE is the directory of an earlier profile, which is shown beside the new ones. The faults, load,
+    nodes, seeds and backend that you do not give are those of the first PROFILE.
+
+    Poor service does not change the exit code. It is 1 if a run fails a check, and 3 if a fault has no effect.
     """
     from harness.commands.profile_output import print_page
+    from harness.profiling.earlier import inherited_options
     from harness.profiling.session import make_page
     from harness.runs.record.profile import read_profiles
     from harness.systems.find import DEFAULT_SYSTEM
+    from reports.wording import shown
 
     profiles = [profile for path in stored for profile in read_profiles(path)]
     if not stored:
         options["systems"] = options["systems"] or (DEFAULT_SYSTEM,)
     if not options["systems"] and (flags := given_flags(*options)):
         raise UserError(f"{', '.join(flags)}: stored profiles are shown as they are; to measure, add --system")
-    request = _request(options)
+    earlier = profiles[0] if profiles and options["systems"] else None
+    if earlier is not None:
+        options |= inherited_options(earlier, given=[name for name in options if given_flags(name)])
+    request = _request(options, earlier)
     with Terminal(quiet=as_json) as terminal:
+        if earlier is not None:
+            terminal.note(f"the options that are not given are those of {shown(earlier.name, 80)}")
         page = make_page(profiles, request, names, store, terminal)
     if not as_json:
         print_warnings(terminal.warnings)
     return print_page(page, terminal.warnings, as_json=as_json)
 
 
-def _request(options: dict[str, Any]) -> Request:
+def _request(options: dict[str, Any], earlier: Profile | None) -> Request:
     from harness.profiling.catalogue import selected_cells
     from harness.profiling.session import Request
 
     if options["hold_ns"] < SHORTEST_HOLD_NS:
         raise UserError("--hold must be at least 1s, or too few operations are measured")
+    earlier_cells = [] if earlier is None else [run.cell for run in earlier.runs]
     return Request(
         systems=options["systems"],
-        cells=selected_cells(options["faults"], options["places"], options["strengths"]),
+        cells=selected_cells(options["faults"], options["places"], options["strengths"], earlier_cells),
         seeds=range(options["seed"], options["seed"] + options["seeds"]),
         hold_ns=options["hold_ns"],
         options=api_options({name: options[name] for name in RUN_OPTIONS}),

@@ -15,7 +15,7 @@ from reports import profile_text
 from reports.profile_text import Figures
 from reports.wording import shown
 
-ALONE = ("served", "median", "vs healthy", "outage", "normal after", "elections")
+ALONE = ("served", "median", "vs healthy", "longest gap", "normal after", "elections")
 SIDE_BY_SIDE = ("served", "median", "normal after")
 """The figures for which 80 columns have room, with one profile and with two."""
 MAX_PROBLEMS = 5

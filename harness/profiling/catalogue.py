@@ -17,7 +17,7 @@ ALL = "all"
 ALL_AND_KILL = "all+kill"
 """All nodes have the fault, and the leader is killed: the others must elect one despite it."""
 ANY_NODE = "node"
-"""Takes the place of the leader and the follower in a system whose leader is not known."""
+"""A random node. It takes the place of the leader and the follower if the leader is not known."""
 ONE_NODE = (LEADER, FOLLOWER)
 PLACES = (*ONE_NODE, ALL, ALL_AND_KILL)
 DELAYS_NS = (30 * MILLISECOND, 120 * MILLISECOND, 400 * MILLISECOND)
@@ -36,6 +36,10 @@ class LastingFault(NamedTuple):
     strengths: Strengths | None = None
     places: tuple[str, ...] = ONE_NODE
     by_default: bool = True
+
+    @property
+    def possible_places(self) -> tuple[str, ...]:
+        return (*self.places, ANY_NODE) if LEADER in self.places else self.places
 
 
 FAULTS = {
@@ -60,30 +64,45 @@ FAULTS = {
 }
 
 
-def selected_cells(faults: str | None, places: str | None, strengths: Sequence[str]) -> list[Cell]:
-    """The cells for the options ``--faults``, ``--on`` and ``--strengths``. Raises UserError."""
+def selected_cells(
+    faults: str | None, places: str | None, strengths: Sequence[str], earlier: Sequence[Cell] = ()
+) -> list[Cell]:
+    """The cells for the options ``--faults``, ``--on`` and ``--strengths``. Raises UserError.
+
+    What the options leave open is as in the ``earlier`` cells, or else as usual.
+    """
     chosen_strengths = dict(map(_parse_strengths, strengths))
-    names = _fault_names(faults, chosen_strengths)
-    wanted_places = PLACES if places is None else _names("--on", "place", places, PLACES)
+    chosen_places = None if places is None else _names("--on", "place", places, (*PLACES, ANY_NODE))
+    earlier = [cell for cell in earlier if cell.fault in FAULTS]
+    names = _fault_names(faults, chosen_strengths, {cell.fault for cell in earlier})
     cells = []
     for name in names:
-        fault = FAULTS[name]
-        for place in (place for place in fault.places if place in wanted_places):
-            if fault.strengths is None:
-                cells.append(Cell(name, place))
-            else:
-                values = chosen_strengths.get(name, fault.strengths.usual)
-                cells += [Cell(name, place, value, fault.strengths.unit) for value in values]
+        own = [cell for cell in earlier if cell.fault == name]
+        cells += _cells_of_fault(name, chosen_places, chosen_strengths.get(name), own)
     left_out = [name for name in names if all(cell.fault != name for cell in cells)]
     if left_out and (faults not in (None, "all") or not cells):
         name = left_out[0]
-        raise UserError(f"--on {places}: the fault {name} is held only on {' or '.join(FAULTS[name].places)}")
+        raise UserError(f"--on {places}: the fault {name} is held only on {' or '.join(FAULTS[name].possible_places)}")
     return cells
 
 
-def _fault_names(faults: str | None, with_strengths: Mapping[str, object]) -> list[str]:
+def _cells_of_fault(
+    name: str, places: Sequence[str] | None, strengths: Sequence[float] | None, earlier: Sequence[Cell]
+) -> list[Cell]:
+    fault = FAULTS[name]
+    wanted = places or [cell.on for cell in earlier] or fault.places
+    held_on = [place for place in fault.possible_places if place in wanted]
+    if fault.strengths is None:
+        return [Cell(name, place) for place in held_on]
+    earlier_strengths = list(dict.fromkeys(cell.strength for cell in earlier if cell.strength is not None))
+    values = strengths or earlier_strengths or fault.strengths.usual
+    return [Cell(name, place, value, fault.strengths.unit) for place in held_on for value in values]
+
+
+def _fault_names(faults: str | None, with_strengths: Mapping[str, object], earlier: set[str]) -> list[str]:
     if faults is None:
-        return [name for name, fault in FAULTS.items() if fault.by_default or name in with_strengths]
+        usual = earlier or {name for name, fault in FAULTS.items() if fault.by_default}
+        return [name for name in FAULTS if name in usual or name in with_strengths]
     if faults == "all":
         return list(FAULTS)
     names = _names("--faults", "fault", faults, list(FAULTS))
@@ -117,17 +136,26 @@ def _parse_strengths(text: str) -> tuple[str, tuple[float, ...]]:
 
 def _parse_strength(name: str, kind: str, strengths: Strengths, text: str) -> float:
     spec = KINDS[kind].params[strengths.parameter]
-    examples = {"ns": "120ms", "share": "20% or 0.2", "per_second": "30", "factor": "1.5"}
+    examples = {"ns": "120ms", "share": "20%", "per_second": "30", "factor": "1.5"}
     try:
         value = _number(text, strengths.unit)
     except ValueError:
         raise UserError(f"--strengths: {text!r} is no strength of {name}; write {examples[strengths.unit]}") from None
+    if strengths.unit == "share" and not text.endswith("%"):
+        raise UserError(f"--strengths: {name}={text} needs a percent sign; write {_as_percentages(value)}")
     low, high = spec.lowest or 0, spec.highest or math.inf
     if not low <= value <= high or not value:
-        scale, unit = (1e9, " s") if strengths.unit == "ns" else (1, "")
-        lowest = f"at least {low / scale:g}" if low else "above 0"
+        scale, unit = {"ns": (1e9, " s"), "share": (0.01, "%")}.get(strengths.unit, (1, ""))
+        lowest = f"at least {low / scale:g}{unit}" if low else "above 0"
         raise UserError(f"--strengths: {name}={text} must be {lowest} and at most {high / scale:g}{unit}")
     return value
+
+
+def _as_percentages(number: float) -> str:
+    """What a share without a percent sign may have meant."""
+    if 0 < number <= 1:
+        return f"{number:g}% or {100 * number:g}%, whichever you mean"
+    return f"{number:g}%" if 1 < number <= 100 else "a percentage, such as 20%"
 
 
 def _number(text: str, unit: str) -> float:

@@ -1,11 +1,10 @@
-"""The plan of one cell: a warm-up, the hold time, and a tail in which the last measured operations can end."""
+"""The plan of one cell: a warm-up, and then the fault."""
 
 from msgspec.structs import replace
 
 from harness.backends.registry import find_backend
 from harness.plugins.registry import plugin_for
 from harness.profiling.catalogue import ALL, ALL_AND_KILL, ANY_NODE, FAULTS, FOLLOWER, LEADER
-from harness.runs.clients.schedule import WAITING_PER_CLIENT
 from harness.runs.record.profile import HEALTHY, Cell
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, Plan, validate
@@ -14,9 +13,8 @@ WARM_UP_NS = 2 * SECOND
 TARGETS = {LEADER: "leader", FOLLOWER: "follower", ANY_NODE: "one", ALL: "all", ALL_AND_KILL: "all"}
 
 
-def cell_plan(steady: Plan, cell: Cell, seed: int, hold_ns: int, *, knows_leader: bool) -> Plan:
-    """``steady`` is the system's plan without faults."""
-    lasts_ns = hold_ns + _tail_ns(steady, hold_ns)
+def cell_plan(steady: Plan, cell: Cell, seed: int, lasts_ns: int, *, knows_leader: bool) -> Plan:
+    """``steady`` is the system's plan without faults, and ``lasts_ns`` is how long the fault lasts."""
     faults = []
     if cell.on == ALL_AND_KILL:
         victim = TARGETS[LEADER if knows_leader else ANY_NODE]
@@ -43,15 +41,10 @@ def why_unavailable(steady: Plan, backend: str, cell: Cell) -> str:
     return find_backend(steady, backend).unsupported_kinds().get(kind, "")
 
 
-def _tail_ns(plan: Plan, hold_ns: int) -> int:
-    """An operation may wait for a free client, and then for its timeout. A success after the heal would flatter."""
-    queued_ns = int(WAITING_PER_CLIENT * plan.workload.clients / plan.workload.rate * SECOND)
-    return plan.timing.operation_timeout_ns + min(queued_ns, hold_ns // 2)
-
-
 def _fault(cell: Cell, lasts_ns: int) -> Fault:
     lasting = FAULTS[cell.fault]
     params = dict(lasting.params)
     if lasting.strengths is not None and cell.strength is not None:
-        params[lasting.strengths.parameter] = cell.strength
+        is_whole = lasting.strengths.unit in ("ns", "per_second")  # a stored profile has them as floats
+        params[lasting.strengths.parameter] = round(cell.strength) if is_whole else cell.strength
     return Fault(lasting.kind, TARGETS[cell.on], at_ns=WARM_UP_NS, duration_ns=lasts_ns, params=params)

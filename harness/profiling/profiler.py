@@ -17,8 +17,9 @@ from harness.campaigns.workers.interrupt import deferred_interrupts
 from harness.campaigns.workers.pool import Pool, WorkerDied, local_executor
 from harness.errors import HarnessFault, UserError
 from harness.masking import concealed_arguments
-from harness.profiling.catalogue import ANY_NODE, ONE_NODE
+from harness.profiling.catalogue import ALL, ANY_NODE, ONE_NODE
 from harness.profiling.cell_run import Job, Observed, run_cell
+from harness.profiling.earlier import DEFAULT_WORKLOAD
 from harness.profiling.plans import cell_plan, why_unavailable
 from harness.profiling.service import service_of
 from harness.runs.checking import move_run, render
@@ -166,7 +167,8 @@ class Profiler:
 
     def _plan(self, slot: _Slot) -> Plan:
         subject = slot.subject
-        return cell_plan(subject.steady, slot.cell, slot.seed, self._hold_ns, knows_leader=subject.knows_leader)
+        lasts_ns = self._setup(subject).fault_ns
+        return cell_plan(subject.steady, slot.cell, slot.seed, lasts_ns, knows_leader=subject.knows_leader)
 
     def _run(self, pool: Pool[_Slot], slots: Sequence[_Slot], title: str) -> Iterator[tuple[_Slot, Observed]]:
         calls = (
@@ -207,10 +209,9 @@ class Profiler:
         elections = sum(0 <= time_ns < self._hold_ns for time_ns in observed.elections_ns)
         return replace(run, service=service, elections=elections if subject.knows_leader else None)
 
-    def _profile(self, subject: Subject) -> Profile:
+    def _setup(self, subject: Subject) -> Setup:
         plan = subject.steady
-        planned = [(cell, seed) for cell in (HEALTHY, *subject.cells) for seed in self._seeds]
-        setup = Setup(
+        return Setup(
             backend=subject.backend,
             nodes=plan.cluster.nodes,
             clients=plan.workload.clients,
@@ -219,10 +220,14 @@ class Profiler:
             hold_ns=self._hold_ns,
             timeout_ns=plan.timing.operation_timeout_ns,
         )
+
+    def _profile(self, subject: Subject) -> Profile:
+        plan = subject.steady
+        planned = [(cell, seed) for cell in (HEALTHY, *subject.cells) for seed in self._seeds]
         return Profile(
             name=subject.name,
             system=system_text(plan),
-            setup=setup,
+            setup=self._setup(subject),
             prompt_ns=subject.prompt_ns,
             runs=tuple(subject.runs[key] for key in planned if key in subject.runs),
             planned_runs=len(planned),
@@ -244,7 +249,7 @@ def system_text(plan: Plan) -> str:
 def _workload_text(plan: Plan) -> str:
     mix = {} if plan.workload.mix == DEFAULT_MIX else plan.workload.mix
     shares = ",".join(f"{operation}={weight:g}" for operation, weight in mix.items())
-    return (named_system(plan).workload + shares).removeprefix("@") or "default"
+    return (named_system(plan).workload + shares).removeprefix("@") or DEFAULT_WORKLOAD
 
 
 def _prompt_ns(healthy: Service) -> int:
@@ -254,8 +259,12 @@ def _prompt_ns(healthy: Service) -> int:
 
 def _cells_of(subject: Subject, cells: Sequence[Cell]) -> list[Cell]:
     """The cells that can be measured for this system. Notes which ones cannot."""
-    if not subject.knows_leader or subject.steady.cluster.nodes == 1:
-        cells = [replace(cell, on=ANY_NODE) if cell.on in ONE_NODE else cell for cell in cells]
+    same_as_any_node: tuple[str, ...] = ()
+    if subject.steady.cluster.nodes == 1:
+        same_as_any_node = (*ONE_NODE, ALL)
+    elif not subject.knows_leader:
+        same_as_any_node = ONE_NODE
+    cells = [replace(cell, on=ANY_NODE) if cell.on in same_as_any_node else cell for cell in cells]
     reasons = {cell: why_unavailable(subject.steady, subject.backend, cell) for cell in cells}
     available = [cell for cell, why in reasons.items() if not why]
     tried = {cell.fault for cell in available}

@@ -37,7 +37,7 @@ def service_of(operations: Sequence[Due], hold_ns: int, prompt_ns: int) -> Servi
         prompt=sum(one.is_prompt(prompt_ns) for one in settled),
         median_ns=median_high(latencies_ns) if latencies_ns else None,
         p99_ns=latencies_ns[(99 * len(latencies_ns) - 1) // 100] if latencies_ns else None,
-        outage_ns=_longest_gap_ns(operations, hold_ns),
+        longest_gap_ns=_longest_gap_ns(operations, hold_ns),
         normal_after_ns=_normal_after_ns(held, hold_ns, prompt_ns),
     )
 

@@ -43,7 +43,8 @@ def make_page(
     stored: Sequence[Profile], request: Request, names: Sequence[str], store: Path, listener: Listener
 ) -> Page:
     """``names`` replace those of the first profiles. Raises UserError, or KeyboardInterrupt if nothing was measured."""
-    subjects = make_subjects(request.systems, request.backend, request.timeout_ns, request.options)
+    earlier_backend = stored[0].setup.backend if stored else ""
+    subjects = make_subjects(request.systems, request.backend, request.timeout_ns, request.options, earlier_backend)
     unique = _unique_names([one.name for one in stored] + [one.name for one in subjects], names)
     stored = [replace(profile, name=name) for profile, name in zip(stored, unique, strict=False)]
     for subject, name in zip(subjects, unique[len(stored) :], strict=True):

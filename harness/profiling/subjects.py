@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from harness.api.options import normalized
 from harness.api.planning import steady_plan
+from harness.backends.registry import backends_for
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.plugins.registry import plugin_for
@@ -17,18 +18,26 @@ from nemesis.plan import Plan
 
 
 def make_subjects(
-    systems: Sequence[str], backend: str | None, timeout_ns: int | None, options: dict[str, Any]
+    systems: Sequence[str], backend: str | None, timeout_ns: int | None, options: dict[str, Any], earlier_backend: str
 ) -> list[Subject]:
-    """``options`` are those of ``harness.run``. Raises UserError."""
+    """``options`` are those of ``harness.run``. ``earlier_backend`` is that of a stored profile, or empty.
+
+    Raises UserError.
+    """
     given = normalized(options)
     subjects = []
     for system, own in zip(systems, _options_of_each(systems, given), strict=True):
         plan = steady_plan(system, own)
         if timeout_ns is not None:
             plan = replace(plan, timing=replace(plan.timing, operation_timeout_ns=timeout_ns))
-        chosen = deterministic_backend(plan) if backend is None else named_backend(plan, backend)
+        chosen = _default_backend(plan, earlier_backend) if backend is None else named_backend(plan, backend)
         subjects.append(Subject(system_text(plan), plan, chosen))
     return subjects
+
+
+def _default_backend(plan: Plan, earlier: str) -> str:
+    can_run_it = any(entry.name == earlier for entry in backends_for(plan))
+    return earlier if can_run_it else deterministic_backend(plan)
 
 
 def _options_of_each(systems: Sequence[str], given: dict[str, Any]) -> list[dict[str, Any]]:

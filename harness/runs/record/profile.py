@@ -12,6 +12,8 @@ from harness.runs.record.results import Verdict, worst
 
 VERSION = 1
 FILE_NAME = "profile.json"
+QUEUED_PER_CLIENT = 10
+"""How many operations can wait for each client. Stored profiles rely on this value for how long their faults lasted."""
 
 Outcome = Literal["measured", "no effect", "inconclusive", "error", "failed"]
 VERDICTS: dict[Outcome, Verdict] = {
@@ -29,7 +31,7 @@ class Cell(msgspec.Struct, frozen=True):
 
     fault: str
     on: str
-    """``leader``, ``follower``, ``node`` (if no leader is known), ``all``, or ``all+kill`` (and the leader is killed)."""
+    """``leader``, ``follower``, ``node`` (a random one), ``all``, or ``all+kill`` (and the leader is killed)."""
     strength: float | None = None
     unit: str = ""
     """The unit of the strength: ``ns``, ``share``, ``per_second`` or ``factor``."""
@@ -50,7 +52,7 @@ class Service(msgspec.Struct, frozen=True):
     median_ns: int | None
     p99_ns: int | None
     """The latencies of the served operations; None if there are none."""
-    outage_ns: int
+    longest_gap_ns: int
     """The longest time without a success, in the whole hold time."""
     normal_after_ns: int | None
     """The time from the fault's start after which operations were prompt again; None if they never were."""
@@ -82,10 +84,20 @@ class Setup(msgspec.Struct, frozen=True):
     backend: str
     nodes: int
     clients: int
-    rate: float
+    rate: Annotated[float, msgspec.Meta(gt=0)]
     workload: str
     hold_ns: int
+    """The measured time, from the start of the fault."""
     timeout_ns: int
+
+    @property
+    def fault_ns(self) -> int:
+        """How long each fault lasts: until the last measured operation has waited for a client, and for its timeout.
+
+        Healing it sooner would let operations succeed that the faulty system would not have served.
+        """
+        queued_ns = int(QUEUED_PER_CLIENT * self.clients / self.rate * 1e9)
+        return self.hold_ns + min(queued_ns, self.hold_ns // 2) + self.timeout_ns
 
 
 class Profile(msgspec.Struct, frozen=True):
@@ -94,7 +106,7 @@ class Profile(msgspec.Struct, frozen=True):
     """With its arguments and settings."""
     setup: Setup
     prompt_ns: int
-    """Twice the healthy median latency, or the healthy 99th percentile if that is more."""
+    """Twice the healthy median latency, or the healthy 99th percentile if that is more; 0 if they were not measured."""
     runs: tuple[CellRun, ...]
     planned_runs: int
     """More than there are ``runs``, if the measurement was interrupted."""

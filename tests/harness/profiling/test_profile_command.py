@@ -12,7 +12,10 @@ import pytest
 import harness
 from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.profiling.catalogue import selected_cells
 from harness.profiling.profiler import Profiler
+from harness.runs.clients.schedule import WAITING_PER_CLIENT
+from harness.runs.record.profile import HEALTHY, QUEUED_PER_CLIENT, Cell
 from harness.runs.record.results import read_results
 from harness.runs.record.rows import RecordedRun
 
@@ -100,7 +103,7 @@ def test_paused_leader_is_replaced_and_paused_follower_goes_unnoticed(paused):
     _, profile = paused
     healthy, leader, follower = profile["runs"]
     assert [run["elections"] for run in (healthy, leader, follower)] == [0, 1, 0]
-    assert leader["service"]["outage_ns"] > 200_000_000 > follower["service"]["outage_ns"]
+    assert leader["service"]["longest_gap_ns"] > 200_000_000 > follower["service"]["longest_gap_ns"]
     assert leader["service"]["normal_after_ns"] > follower["service"]["normal_after_ns"] == 0
 
 
@@ -131,6 +134,42 @@ def test_stored_profiles_share_a_page_that_names_their_differences(paused, tmp_p
     assert "&lt;b&gt;other" in page.read_text()
     assert page.with_name("profile.png").stat().st_size > 5000
     assert "Profile of before and" in (tmp_path / "index.html").read_text()
+
+
+@pytest.mark.slow
+def test_output_says_how_long_the_fault_lasts(paused, tmp_path):
+    directory, profile = paused
+    (fault,) = json.loads((directory / profile["runs"][1]["plan"]).read_text())["faults"]
+    assert fault["duration_ns"] == 3_500_000_000
+    assert "faults last 3.50 s, measured for 2 s" in " ".join(torture(f"profile {directory}", tmp_path).out.split())
+
+
+def test_fault_outlasts_the_queue_of_the_clients():
+    assert QUEUED_PER_CLIENT >= WAITING_PER_CLIENT
+
+
+@pytest.mark.slow
+def test_one_node_is_measured_once_and_again_with_the_same_options(tmp_path):
+    cells = "--faults slow_sync --on node,leader,all --strengths slow_sync=5ms"
+    load = "--nodes 1 --clients 3 --rate 10 --mix read=1,write=3 --seed 7"
+    torture(f"profile {cells} {load} {SHORT}", tmp_path)
+    directory, _ = stored(tmp_path)
+    done = torture(f"profile {directory} --system multi-paxos --hold 1s --jobs 1", tmp_path / "again")
+    assert done.exit_code == 0, done.out + done.err
+    (file,) = tmp_path.glob("again/profile/*/profile.json")
+    before, after = json.loads(file.read_text())["profiles"]
+    assert after["setup"] == before["setup"] | {"hold_ns": 1_000_000_000}
+    for profile in (before, after):
+        runs = [(run["cell"]["on"], run["cell"]["strength"], run["seed"]) for run in profile["runs"]]
+        assert runs == [("", None, 7), ("node", 5e6, 7)]
+
+
+def test_options_replace_only_their_own_part_of_the_earlier_cells():
+    earlier = [HEALTHY, Cell("pause", "node"), Cell("drop", "leader", 0.1, "share")]
+    assert selected_cells(None, None, (), earlier) == earlier[1:]
+    assert selected_cells("drop", "follower", (), earlier) == [Cell("drop", "follower", 0.1, "share")]
+    assert selected_cells("drop", None, ("drop=1%",), earlier) == [Cell("drop", "leader", 0.01, "share")]
+    assert selected_cells("kill", None, (), earlier) == [Cell("kill", "leader"), Cell("kill", "follower")]
 
 
 @pytest.mark.slow
@@ -191,8 +230,10 @@ def test_load_that_the_healthy_system_cannot_serve_is_refused(tmp_path):
         ("--on leaders", "did you mean 'leader'"),
         ("--faults kill --on all", "only on leader or follower"),
         ("--strengths delay=50", "write 120ms"),
-        ("--strengths drop=50", "at most 1"),
-        ("--strengths drop=nan", "at most 1"),
+        ("--strengths drop=10", "write 10%"),
+        ("--strengths drop=1", "write 1% or 100%"),
+        ("--strengths drop=150%", "at most 100%"),
+        ("--strengths drop=nan%", "at most 100%"),
         ("--strengths kill=1s", "has no strength"),
         ("--faults kill --strengths delay=1s", "--faults does not"),
         ("--hold 10ms", "at least 1s"),

@@ -16,10 +16,10 @@ def service(latency_ms_at):
     return service_of(operations, HOLD_NS, PROMPT_NS)
 
 
-def test_failover_counts_as_an_outage_but_not_against_the_second_half():
+def test_failover_counts_as_a_gap_but_not_against_the_second_half():
     found = service(lambda due_ms: None if 0 <= due_ms < 700 else 5)
     assert (found.due, found.served, found.prompt, found.median_ns) == (500, 500, 500, 5 * MS)
-    assert (found.outage_ns, found.normal_after_ns) == (705 * MS, 700 * MS)
+    assert (found.longest_gap_ns, found.normal_after_ns) == (705 * MS, 700 * MS)
 
 
 def test_service_is_not_normal_until_the_backlog_has_drained():
@@ -39,7 +39,7 @@ def test_one_late_operation_in_twenty_is_normal_and_one_in_nineteen_is_not():
 
 def test_service_that_breaks_down_later_was_not_normal():
     found = service(lambda due_ms: 5 if due_ms < 7500 else None)
-    assert (found.served_share, found.normal_after_ns, found.outage_ns) == (0.5, None, 2505 * MS)
+    assert (found.served_share, found.normal_after_ns, found.longest_gap_ns) == (0.5, None, 2505 * MS)
 
 
 def test_recovery_at_the_very_end_does_not_count():
@@ -48,4 +48,4 @@ def test_recovery_at_the_very_end_does_not_count():
 
 def test_nothing_served_has_no_latency():
     found = service(lambda due_ms: None)
-    assert (found.served, found.median_ns, found.outage_ns) == (0, None, HOLD_NS)
+    assert (found.served, found.median_ns, found.longest_gap_ns) == (0, None, HOLD_NS)
