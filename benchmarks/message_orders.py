@@ -23,9 +23,8 @@ BUGS = 20
 TRIALS = 3
 TIMED_PLANS = 40
 """The cost of an event is measured over this many plans of the portfolio."""
-GIVE_UP_SHARE = 0.25
-"""A trial ends at this share of the time that timed runs need, or after ``LONGEST_S``."""
-LONGEST_S = 30.0
+GOAL = 10
+"""A trial ends once it can no longer be this many times sooner than timed runs."""
 
 
 def report(quick: bool, say: Callable[[str], None]) -> Report:
@@ -34,19 +33,23 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
     speedups = []
     for bug, events in slowest_safety_bugs()[-2 if quick else 0 :]:
         timed_s = events * event_s
-        limit_s = min(LONGEST_S, GIVE_UP_SHARE * timed_s)
+        limit_s = timed_s / GOAL
         trials_s = _trials(bug, limit_s, 1 if quick else TRIALS)
         speedups.append(timed_s / statistics.median_high(trials_s))
         shown = ", ".join(f"{seconds:.1f}" if seconds < math.inf else f"over {limit_s:.1f}" for seconds in trials_s)
-        rows.append((bug, f"{timed_s:.0f}", shown, f"{speedups[-1]:.0f}" if speedups[-1] else "missed"))
+        rows.append((bug, f"{timed_s:.0f}", shown, _shown(speedups[-1])))
         say("  ".join(rows[-1]))
     table = Table(
         "Processor seconds until a planted bug is found",
         ("bug", "timed runs", "message orders, each trial", "times sooner, at the median"),
-        (*rows, ("median", "", "", f"{statistics.median(speedups):.0f}")),
+        (*rows, ("median", "", "", _shown(statistics.median_low(speedups)))),
         notes=(f"An event of a timed run took {event_s * 1e6:.0f} µs.",),
     )
     return Report((table,))
+
+
+def _shown(speedup: float) -> str:
+    return f"{speedup:.0f}" if speedup >= GOAL else f"under {GOAL}"
 
 
 def slowest_safety_bugs() -> list[tuple[str, float]]:

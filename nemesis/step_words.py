@@ -26,6 +26,8 @@ def describe_step(step: Step, node: str = "") -> str:
             parts.append(f"{step.held:.0%} of their messages are held back")
         if step.stragglers:
             parts.append("old messages arrive among the new")
+        if step.detours:
+            parts.append("they may relay messages for each other")
     elif step.do in ("elect", "request", "retry", "tick", "members"):
         parts.append("no other node hears of it" if step.do != "elect" else "its Prepare is held back")
     if step.do in ("request", "retry") and step.rounds > 1 and CLIENTS not in step.peers:

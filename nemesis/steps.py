@@ -28,7 +28,7 @@ MANNERS: dict[str, tuple[str, ...]] = {
     "disk_error": ("sync_error", "disk_full"),
 }
 """The values of ``Step.how``, for the actions that need one."""
-_EXCHANGE = ("node", "peers", "rounds", "unsynced", "held", "stragglers", "seed")
+_EXCHANGE = ("node", "peers", "rounds", "unsynced", "held", "stragglers", "detours", "seed")
 _FIELDS: dict[str, tuple[str, ...]] = {
     "elect": _EXCHANGE,
     "request": (*_EXCHANGE, "count"),
@@ -90,6 +90,8 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """The share of the group's messages that are held back too. An election's phase 1 is spared."""
     stragglers: int = 0
     """In each round, a node also gets up to this many messages from earlier steps, of the kinds that it gets then."""
+    detours: bool = False
+    """With adaptive elections, deliver the copies that nodes relay for each other too. Otherwise they are held back."""
     seed: int = 0
     """Seeds the step's random choices: which messages, in which order, and what a power cut leaves."""
 

@@ -59,6 +59,7 @@ def _simpler_steps(best: Best) -> Iterator[Move]:
 def _simplifications(step: Step) -> Iterator[dict[str, Any]]:
     """The changes that make a step easier to follow. Those that change nothing cost no run."""
     yield {"stragglers": 0}
+    yield {"detours": False}
     yield {"held": 0.0}
     yield {"unsynced": ()}
     yield {"syncs": 0}

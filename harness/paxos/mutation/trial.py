@@ -5,7 +5,7 @@
 * A second run of the plan must also break the same rule after the same number of events. Otherwise the planted bug is
   not deterministic, and the trial ends without a kill.
 * Once a bug has survived the portfolio's first plans, each further schedule also has a few plans of the strategy
-  message-orders, which together cost about a quarter of a timed plan.
+  message-orders, which together cost about a third of a timed plan.
 * A run that hangs is a kill by the rule ``harness/hang``.
 * After a kill, the plan is run to its end and only the client history is checked,
   to see whether clients would notice the bug.
@@ -205,6 +205,13 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
 
 def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
     """The plan's first violation, and the events until then. ``as_recorded`` omits the simulator-only checks."""
+    from harness.paxos.backends.simulated.simulation import rare_collections
+
+    with rare_collections():  # until the simulation is garbage, so that a single collection frees it
+        return _first_violation(plan, parts, as_recorded=as_recorded)
+
+
+def _first_violation(plan: Plan, parts: Parts, *, as_recorded: bool) -> tuple[Violation | None, int]:
     from harness.paxos.backends.simulated.simulation import Simulation
 
     simulation = None

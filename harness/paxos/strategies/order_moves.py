@@ -8,7 +8,7 @@ from collections.abc import Callable, Set
 from typing import Any
 
 from harness.paxos.strategies.order_themes import Theme
-from nemesis.draws import Draw, below, between, choice, sample, weighted
+from nemesis.draws import Draw, below, between, choice, sample, stream, weighted
 from nemesis.plan import Plan, members, playing
 from nemesis.steps import CLIENTS, DISK_DAMAGES, LEADER, MANNERS, PHASE_1_ROUNDS, Action, Step
 
@@ -27,6 +27,8 @@ WITH_EVERYBODY = 0.15
 """The share of completed steps in which all voters take part, rather than a bare quorum."""
 WITH_NON_VOTER = 0.7
 """The chance of each learner, spare or separate proposer to take part in a step."""
+WITH_DETOURS = 0.1
+"""The share of adaptive plans that deliver relayed messages. These are many, and most only repeat a direct message."""
 
 
 class StepWriter:
@@ -45,6 +47,7 @@ class StepWriter:
         self._conditions = choice(draw, theme.victim)
         self._held = choice(draw, (0.0, 0.25, 0.5))
         self._stragglers = choice(draw, theme.stragglers)
+        self._detours = plan.timing.adaptive and stream(f"{plan.seed}/detours")() < WITH_DETOURS
         self._weights = dict(theme.moves)
         if not self._colocated or len(self._names) < 3:
             self._weights.pop("members", None)
@@ -245,7 +248,7 @@ class StepWriter:
     def _add(self, action: Action, node: str, peers: list[str], **details: Any) -> None:
         stragglers = between(self._draw, 1, 3) if self._draw() < self._stragglers else 0
         details |= {"stragglers": stragglers, "unsynced": self._unsynced(), "seed": self._seed()}
-        self._steps.append(Step(action, node, tuple(peers), **details))
+        self._steps.append(Step(action, node, tuple(peers), detours=self._detours, **details))
         if node == LEADER:
             self._followers.update(peers)
 

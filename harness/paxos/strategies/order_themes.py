@@ -22,7 +22,7 @@ class Theme:
     weight: float
     moves: Mapping[str, float]
     """The relative frequency of each move of ``order_moves.py``."""
-    steps: tuple[int, int] = (12, 20)
+    steps: tuple[int, int] = (18, 30)
     """The fewest and the most steps."""
     completed: tuple[float, ...] = (0.7, 0.9)
     """The share of steps in which a quorum talks until it has nothing more to say."""
@@ -77,7 +77,6 @@ THEMES = {
     "minorities": Theme(
         weight=1.8,
         moves={"term": 1.5, "request": 5.0, "tick": 0.2, "late": 0.2, "repeat": 0.6},
-        steps=(12, 20),
         completed=(0.5, 0.8),
         rounds=(2,),
         election_rounds=(2, 4, 4, 4),
@@ -105,14 +104,14 @@ THEMES = {
     "failing disks": Theme(
         weight=1.6,
         moves={"elect": 0.5, "request": 4.0, "disk_error": 1.0, "crash": 1.0},
-        steps=(7, 12),
+        steps=(10, 18),
         victim=(("present",),),
         crashes=(("corrupt",), ("corrupt", "kill"), ("lost",)),
     ),
     "lost disks": Theme(
         weight=1.8,
         moves={"elect": 1.0, "request": 1.5, "tick": 3.0, "late": 1.0, "crash": 1.5},
-        steps=(10, 16),
+        steps=(15, 24),
         victim=(("present",), ("present", "present", "slow", "away")),
         crashes=(("wipe",), ("wipe", "lost"), ("corrupt-newest", "wipe", "kill")),
         deployment=("collapsed",) * 7 + ("classic",),
@@ -122,7 +121,7 @@ THEMES = {
         weight=0.8,
         moves={"elect": 1.0, "request": 1.5, "tick": 1.0, "late": 0.5, "members": 2.0, "crash": 0.2},
         deployment=("collapsed",),
-        steps=(6, 10),
+        steps=(9, 15),
         answered=(1.0,),
         at_old_leader=0.35,
         victim=(("ordinary",), ("away", "away", "ordinary")),

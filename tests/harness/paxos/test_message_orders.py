@@ -12,12 +12,13 @@ from harness.backends.registry import find_backend
 from harness.commands.matrix_output import command_for
 from harness.devtools.kill_matrix.confirmation import killing_plan
 from harness.errors import UserError
+from harness.paxos.backends.simulated.observer import NETWORK
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.paxos.mutation.trial import Task, first_violation, plan_for, run_trial
 from harness.paxos.planning import plant_of
 from harness.paxos.simulated_run import write_simulated_run
 from harness.runs.record.results import Verdict, Violation
-from nemesis.plan import Cluster, Limits, Plan, PlanError, Workload, decode_plan, encode_plan, validate
+from nemesis.plan import Cluster, Limits, Plan, PlanError, Timing, Workload, decode_plan, encode_plan, validate
 from nemesis.step_words import describe_step
 from nemesis.steps import Step
 from nemesis.strategies import generate
@@ -120,6 +121,16 @@ def test_an_operator_replaces_a_member() -> None:
     )
     assert events(run, "accepted")[-1][0] == "r3"
     assert events(run, "chosen")[-1] == ("r0", events(run, "accepted")[-1][1])
+
+
+@pytest.mark.parametrize("detours", [False, True])
+def test_relayed_messages_arrive_only_in_steps_with_detours(detours: bool) -> None:
+    unanswered = Step("elect", "r0")
+    run = play(unanswered, Step("elect", "r0", ALL, rounds=9, detours=detours), timing=Timing(adaptive=True))
+    assert run.recording is not None
+    relayed = [row.extra for row in run.recording.events[NETWORK] if row.extra["name"] == "Relayed"]
+    assert relayed
+    assert any(message["fate"] == "delivered" for message in relayed) == detours
 
 
 def test_generated_plans_pass_and_use_every_feature() -> None:

@@ -80,7 +80,7 @@ class Simulation:
 
     def run(self) -> SimulatedRun:
         is_complete = False
-        with contextlib.suppress(Stopped), _rare_collections():
+        with contextlib.suppress(Stopped), rare_collections():
             self._run()
             is_complete = True
         with contextlib.suppress(Stopped):
@@ -336,7 +336,7 @@ class Simulation:
 
 
 @contextlib.contextmanager
-def _rare_collections() -> Iterator[None]:
+def rare_collections() -> Iterator[None]:
     """Collect garbage rarely: a run creates many small objects that live until its end."""
     before = gc.get_threshold()
     gc.set_threshold(COLLECT_AFTER, *before[1:])
@@ -347,5 +347,5 @@ def _rare_collections() -> Iterator[None]:
 
 
 def simulate(plan: Plan, **options: Unpack[Options]) -> SimulatedRun:
-    with _rare_collections():  # covers the simulation's whole lifetime, so that a single collection frees it
+    with rare_collections():  # covers the simulation's whole lifetime, so that a single collection frees it
         return Simulation(plan, **options).run()

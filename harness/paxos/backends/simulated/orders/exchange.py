@@ -8,10 +8,11 @@ from harness.paxos.backends.simulated.orders.network import Packet
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from nemesis.draws import below
 from nemesis.steps import PHASE_1_ROUNDS, Step
-from paxos_impl.messages import FIRST_CLIENT_ADDRESS
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Detour, Relayed
 
 BATCHED = 0.5
 """The chance that a node gets the messages of a round as one batch, rather than one by one."""
+_DETOUR_MESSAGES = (Detour, Relayed)
 
 
 class Exchange:
@@ -85,8 +86,11 @@ class Exchange:
 
     def _new_in_group(self) -> list[Packet]:
         group = self.group
+        held_kinds = () if self.step.detours else _DETOUR_MESSAGES
         return [
-            packet for packet in self.cluster.network.take_new() if packet.source in group and packet.target in group
+            packet
+            for packet in self.cluster.network.take_new()
+            if packet.target in group and packet.source in group and type(packet.message) not in held_kinds
         ]
 
     def _stragglers(self, packets: list[Packet]) -> list[Packet]:
