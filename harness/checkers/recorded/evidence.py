@@ -97,7 +97,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     never_triggered = [one for one in faults if one.begin_ns is None and _needs_a_bug(case.plan.faults[one.index])]
     faults = tuple(fault for fault in faults if fault not in never_triggered)
     if not faults:
-        text = "the plan has no faults"
+        text = "the plan has steps instead of faults" if case.plan.steps else "the plan has no faults"
         if never_triggered:
             text = "the plan's only faults wait for a trigger that needs a bug in the system to fire"
         return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT, coverage=Coverage(0, 0, "faults", why=text))
