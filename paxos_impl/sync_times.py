@@ -25,7 +25,7 @@ class SyncTimes:
 
     def usual_ns(self) -> int:
         """The time of a sync, ignoring a single slow one."""
-        return min(self.latest_ns, self.previous_ns)
+        return min(self.latest_ns, self.previous_ns or self.latest_ns)
 
     def bounded_latest_ns(self) -> int:
         return min(self.latest_ns, self.previous_ns + self.longest_step_ns)

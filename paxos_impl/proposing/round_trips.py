@@ -154,7 +154,12 @@ class RoundTrips(Component):
         if not self.samples and not self.open:
             return None
         mean_ns = sum(took_ns for _, took_ns in self.samples) // max(1, len(self.samples))
-        return max(mean_ns, self._longest_open_ns()) + self.context.syncs.usual_ns()
+        sync_ns = self.context.syncs.usual_ns() if self.config.collapsed else 0  # a separate proposer logs no votes
+        return max(mean_ns, self._longest_open_ns()) + sync_ns
+
+    def sync_wait_ns(self) -> int:
+        """How long a message may wait for a sync of an acceptor, in a healthy cluster under load."""
+        return self.context.syncs.usual_ns() if self.config.collapsed else self.quorum_sync_ns
 
     def _longest_open_ns(self) -> int:
         """How long the oldest open round has taken so far."""

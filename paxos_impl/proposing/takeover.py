@@ -119,6 +119,7 @@ class Takeover(Component):
         self.latest_report = (message.ballot, message.beat)
         own_ns = self.round_trips.pace_ns()
         if own_ns is not None and self.round_trips.samples:
+            own_ns += self.round_trips.sync_wait_ns()  # its probes may have fallen between syncs by luck
             self.best_ns = own_ns if self.best_ns is None else min(self.best_ns, own_ns)
             if self.is_much_slower(message.pace_ns, own_ns):
                 self._on_faster(message)

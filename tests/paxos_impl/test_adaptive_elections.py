@@ -124,6 +124,16 @@ def test_single_pause_of_the_leader_is_no_reason_to_replace_it():
     assert not Run(fault("pause", "leader", 0.75)).events("prepare")
 
 
+@pytest.mark.parametrize("deployment", ["collapsed", "classic"])
+def test_follower_does_not_mistake_a_slow_disk_of_every_node_for_a_slow_leader(deployment):
+    """A restarted follower has timed few syncs, and its probes can fall between the syncs of the others."""
+    restarts = [fault("kill", "leader", 2, after=after) for after in (0, 4, 8)]
+    disk = {"sync": "12ms", "jitter": "1ms"}
+    for workload in ({"rate": 2, "clients": 1}, {"rate": 0, "clients": 1}):
+        run = Run(*restarts, timeouts=18, disk=disk, cluster={"deployment": deployment}, workload=workload)
+        assert not run.events("takeover")
+
+
 def test_hasty_takeover_is_a_violation():
     class Hasty(Takeover):
         def _on_faster(self, message):
