@@ -118,7 +118,7 @@ def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_pat
     explanation = harness.explain(campaign.findings[0].directory)
     assert "promise/incomplete" in explanation.summary[0]
     assert any(sentence.startswith("Instance (slot)") for sentence in explanation.summary)
-    assert any(event.is_key and "breaks" in event.text for event in explanation.events)
+    assert any(event.is_key and "promise/incomplete" in event.text for event in explanation.events)
     assert len(explanation_text(explanation).splitlines()) <= 40
 
 
