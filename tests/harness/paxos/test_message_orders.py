@@ -231,3 +231,16 @@ def test_the_matrix_gives_a_survivor_of_the_first_schedules_plans_with_steps(mon
     assert (trial.killed, trial.schedules) == (True, 21)
     assert f"--seed {trial.seed} --strategy message-orders" in command_for(trial)
     assert killing_plan(trial).steps == generate(STRATEGY, trial.seed).steps
+
+
+def test_stragglers_do_not_duplicate_a_refusal_to_a_client():
+    """A client that counts as many refusals as attempts concludes that its executed write has failed."""
+    steps = (
+        Step("elect", "r1", ("r0", "r2"), rounds=2, seed=258),
+        Step("request", "leader", ("r0", "r3", "clients"), rounds=6, seed=441),
+        Step("request", "leader", count=3, seed=594),
+        Step("retry", "r3", ("clients",), rounds=2, seed=710),
+        Step("request", "r3", ("clients",), rounds=2, stragglers=1, seed=622),
+        Step("request", "r1", seed=811),
+    )
+    assert not simulate(replace(generate(STRATEGY, 40948), steps=steps)).violations

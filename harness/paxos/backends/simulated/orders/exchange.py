@@ -98,6 +98,8 @@ class Exchange:
         stragglers = []
         for target, kind in dict.fromkeys((packet.target, type(packet.message)) for packet in packets):
             old = self.cluster.network.old_messages(target).get(kind, [])
+            if target == FIRST_CLIENT_ADDRESS and not self.cluster.plan.client_links_faulty:
+                old = [packet for packet in old if not packet.deliveries]  # a client counts its refusals
             if old and old[0].source != FIRST_CLIENT_ADDRESS:  # not every plan allows a request to arrive twice
                 indexes = {below(self.draw, len(old)) for _ in range(self.step.stragglers)}
                 stragglers += [old[index] for index in sorted(indexes)]
