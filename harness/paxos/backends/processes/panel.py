@@ -45,6 +45,7 @@ WATCHED_KINDS = (
     "state_damaged",
     "state_doubted",
     "state_trusted",
+    "takeover",
 )
 """Events at which an agent can be held. Each has a bit in ``Word.WATCHED``."""
 WATCH_BITS = {kind: 1 << place for place, kind in enumerate(WATCHED_KINDS)}
