@@ -16,6 +16,7 @@ Assumptions about the events
   so they still hold the state from before the restart.
 * An *older* vote or promise may come back if the newer one was not durable, and a vote in a compacted slot may come
   back if the checkpoint was not durable.
+* What an incarnation has recovered may come back until a later sync has ended, because its removal is not durable before.
 """
 
 from typing import Any
@@ -36,22 +37,29 @@ class ReturnedVotes(BaseOracle):
         self.durable = durable
         self.recovered: set[int] = set()
         """Acceptors that have restarted at least once."""
+        self.unsynced: dict[int, set[tuple[int | None, Ballot | None]]] = {}
+        """Acceptor -> the (slot, ballot) of what it has recovered since its last sync ended. A promise has no slot."""
+
+    def on_sync_ended(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        self.unsynced.pop(agent, None)
 
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
     ) -> None:
         first = agent not in self.recovered
         self.recovered.add(agent)
+        may_return = self.unsynced.get(agent, set())
+        self.unsynced[agent] = {*may_return, *recovered_votes(extra), (None, ballot)}
         if first or not self.durable.sees_syncs or agent not in self.votes.voters:
             return
         promised = self.promises.promise.get(agent)
-        if promised is not None and ballot is not None and ballot > promised:
+        if promised is not None and ballot is not None and ballot > promised and (None, ballot) not in may_return:
             self._returned(agent, time_ns, ballot, None, f"a promise of {show(ballot)}")
             return
         previous = self.votes.latest[agent]
         floor = self.votes.floor[agent]
         for at, vote in recovered_votes(extra):
-            if at > floor and (at not in previous or previous[at] < vote):
+            if at > floor and (at not in previous or previous[at] < vote) and (at, vote) not in may_return:
                 self._returned(agent, time_ns, vote, at, f"a vote at {show(vote)} in slot {at}")
                 return
 

@@ -244,3 +244,7 @@ def test_stragglers_do_not_duplicate_a_refusal_to_a_client():
         Step("request", "r1", seed=811),
     )
     assert not simulate(replace(generate(STRATEGY, 40948), steps=steps)).violations
+
+
+def test_vote_may_return_if_its_removal_after_a_failed_sync_was_never_synced():
+    assert not simulate(generate(STRATEGY, 87244)).violations
