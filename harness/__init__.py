@@ -36,6 +36,13 @@ if TYPE_CHECKING:
     from harness.systems.settings import OneOf as OneOf
     from harness.systems.system import Refused as Refused
     from harness.systems.system import System as System
+    from harness.workloads.specified.declarations import ANY as ANY
+    from harness.workloads.specified.declarations import Specification as Specification
+    from harness.workloads.specified.declarations import earlier as earlier
+    from harness.workloads.specified.declarations import invariant as invariant
+    from harness.workloads.specified.declarations import key as key
+    from harness.workloads.specified.declarations import operation as operation
+    from harness.workloads.specified.declarations import unique as unique
     from harness.workloads.workload import Workload as Workload
     from nemesis.faults import Fault as Fault
     from nemesis.plan import Plan as Plan
@@ -55,6 +62,15 @@ _EXPORTS = {
     "harness.systems.service": ("Service",),
     "harness.systems.settings": ("Between", "OneOf"),
     "harness.systems.system": ("Refused", "System"),
+    "harness.workloads.specified.declarations": (
+        "ANY",
+        "Specification",
+        "earlier",
+        "invariant",
+        "key",
+        "operation",
+        "unique",
+    ),
     "harness.workloads.workload": ("Workload",),
     "nemesis.faults": ("Fault",),
     "nemesis.plan": ("Plan",),

@@ -11,8 +11,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
-from typing import TypeVar
+from typing import TypeVar, overload
 
+import harness
 from harness.errors import UserError
 
 Base = TypeVar("Base")
@@ -44,14 +45,19 @@ def name_of(class_: type, directory: str = "") -> str:
     return f"{file}:{class_.__name__}"
 
 
-def load_class(name: str, base: type[Base], what: str) -> type[Base]:
-    """Load a subclass of ``base``. Raises UserError.
+@overload
+def load_class(name: str, base: type[Base], what: str) -> type[Base]: ...
+@overload
+def load_class(name: str, base: tuple[type, ...], what: str) -> type: ...
+def load_class(name: str, base: type | tuple[type, ...], what: str) -> type:
+    """Load a subclass of ``base``, or of one of several. Raises UserError.
 
     ``what`` describes the class in error messages, as in "a model".
     """
     path = file_of(name)
     _, _, wanted = name.partition(".py:")
     module = _load(path)
+    bases = " or ".join(map(_public_name, base if isinstance(base, tuple) else (base,)))
     suitable = {
         key: value
         for key, value in vars(module).items()
@@ -64,13 +70,18 @@ def load_class(name: str, base: type[Base], what: str) -> type[Base]:
             close = difflib.get_close_matches(wanted, suitable, n=1)
             hint = f"did you mean {close[0]}?" if close else f"there are {', '.join(suitable) or 'none of that kind'}"
             raise UserError(f"{path} has no class {wanted!r}; {hint}")
-        raise UserError(f"{path}: {wanted} is not {what}: derive it from {base.__module__}.{base.__name__}")
+        raise UserError(f"{path}: {wanted} is not {what}: derive it from {bases}")
     if len(suitable) == 1:
         return next(iter(suitable.values()))
     if suitable:
         choices = ", ".join(f"{path}:{class_name}" for class_name in suitable)
         raise UserError(f"{path} defines several suitable classes; choose one: {choices}")
-    raise UserError(f"{path} has no class that is {what}: derive one from {base.__module__}.{base.__name__}")
+    raise UserError(f"{path} has no class that is {what}: derive one from {bases}")
+
+
+def _public_name(class_: type) -> str:
+    module = "harness" if class_.__name__ in harness.__all__ else class_.__module__
+    return f"{module}.{class_.__name__}"
 
 
 def _load(path: Path) -> ModuleType:

@@ -31,6 +31,7 @@ _OMITTED_IF_UNUSED = (
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
     "leader_from_logs",
     "workload.extras",
+    "workload.examples",
     "timing.adaptive",
     "steps",
     "exact_slowdowns",

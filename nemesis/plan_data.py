@@ -6,7 +6,7 @@ time after its times are multiplied by ``timing.scale``, since real timers may b
 A field's docstring is its description in docs/reference/plan-format.md.
 """
 
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -209,6 +209,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     extras: tuple[Literal["delete", "watch", "lease"], ...] = ()
     """With `system`: what the load adds to a register workload without options, if the client supports it."""
+    examples: dict[str, list[Any]] = {}
+    """With a specification: for each `operation.parameter`, the values that were drawn from its strategy."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -22,6 +22,8 @@ from harness.systems.settings import drawn_settings
 from harness.systems.system import System, defines_leader, offers, set_planned_load
 from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, with_options
 from harness.workloads.extras import drawn_extras
+from harness.workloads.specified.examples import Examples, examples_for
+from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis import storage
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
@@ -133,6 +135,13 @@ def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
     return spec
 
 
+def _examples(plan: Plan, seed: int) -> Examples:
+    workload = likely_workload(resolve.system_used(plan).workload)
+    if workload is None or not issubclass(workload, SpecifiedWorkload):
+        return {}
+    return examples_for(workload.description, seed)
+
+
 def _extra_recovery_s(spec: str) -> float:
     workload = likely_workload(spec)
     return workload.extra_recovery_s() if workload else 0.0
@@ -207,7 +216,7 @@ def plan_for(asked: PlanOptions) -> Plan:
     plan = generate(asked.strategy, seed, frame)
     tests_first_boot = not base.durable_first_boot and stream(f"{seed}/first boot")() < FIRST_BOOT_SHARE
     plan = replace(plan, durable_first_boot=not tests_first_boot)
-    plan = replace(plan, workload=replace(plan.workload, generation=LOAD_GENERATION))
+    plan = replace(plan, workload=replace(plan.workload, generation=LOAD_GENERATION, examples=_examples(base, seed)))
     if plan.storm is not None:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:

@@ -17,7 +17,7 @@ from harness.systems.references import all_names, own_attributes
 from harness.systems.service import Service
 from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import workload_name
-from harness.workloads.workload import Workload
+from harness.workloads.specified.loading import WORKLOAD_BASES
 
 MAX_NODES = 15
 CALLED_ONCE = ("setup", "prepare")
@@ -85,7 +85,7 @@ def default_workload(system: System, directory: str = "") -> str:
     """The system's default workload, or "" if the workload should be chosen from the methods that its clients offer."""
     named: Any = system.workload
     is_unused_class = isinstance(named, type) and "workload" not in referenced_names(type(system))
-    if is_unused_class or isinstance(named, Workload) or Workload in getattr(named, "__mro__", ()):
+    if is_unused_class or isinstance(named, WORKLOAD_BASES) or set(WORKLOAD_BASES) & set(getattr(named, "__mro__", ())):
         return workload_name(named, directory)
     if has_hook(system, "client_command"):
         return str(named or "plain-register")

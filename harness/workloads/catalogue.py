@@ -11,7 +11,7 @@ from typing import Any
 
 from harness import consistency_levels
 from harness.errors import UserError
-from harness.own_files import file_of, is_own_file, load_class, name_of
+from harness.own_files import file_of, is_own_file, name_of
 from harness.workloads import extras
 from harness.workloads.bank import Bank
 from harness.workloads.counter import Counting, SignedCounting, StaleCounting
@@ -23,6 +23,7 @@ from harness.workloads.log import Logs
 from harness.workloads.queue import FirstInFirstOut, Queueing
 from harness.workloads.register import PlainRegisters, Registers
 from harness.workloads.sets import Broadcast, Sets
+from harness.workloads.specified.loading import WORKLOAD_BASES, load_workload
 from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
 from harness.workloads.versions import Revisions, Tags, Versions
@@ -75,7 +76,7 @@ def find_workload(name: str) -> type[Workload]:
     if options:
         return _configured(find_workload(name), options.split(","))
     if is_own_file(name):
-        return _with_named_model(load_class(name, Workload, "a workload"), file_of(name))
+        return _with_named_model(load_workload(name), file_of(name))
     if name in WORKLOADS:
         return WORKLOADS[name]
     choices = f"there are {', '.join(WORKLOADS)}, or your own FILE.py:Class"
@@ -98,12 +99,15 @@ def _with_named_model(workload: type[Workload], file: Path) -> type[Workload]:
 
 def workload_name(workload: Any, directory: str = "") -> str:
     """The name under which a plan stores a workload that is given as a class. Raises UserError."""
-    if isinstance(workload, Workload):
+    if isinstance(workload, WORKLOAD_BASES):
         raise UserError(f"each run creates its own workload, so give the class: workload = {type(workload).__name__}")
-    if not isinstance(workload, type) or not issubclass(workload, Workload):
+    if not isinstance(workload, type) or not issubclass(workload, WORKLOAD_BASES):
         shown = getattr(workload, "__name__", workload)
-        raise UserError(f"workload = {shown}: expected a name, or a class that derives from harness.Workload")
-    return workload.name if workload in WORKLOADS.values() else name_of(workload, directory)
+        raise UserError(
+            f"workload = {shown}: expected a name, or a class that derives from harness.Specification or harness.Workload"
+        )
+    bundled = (name for name, class_ in WORKLOADS.items() if class_ is workload)
+    return next(bundled, None) or name_of(workload, directory)
 
 
 def likely_workload(spec: str) -> type[Workload] | None:

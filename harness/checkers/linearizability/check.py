@@ -20,7 +20,7 @@ from harness.checkers.linearizability.levels import check_set
 from harness.checkers.linearizability.own.adapter import Adapter, adapted
 from harness.checkers.linearizability.projection import lost_append, projections, without_unread
 from harness.checkers.linearizability.registers import CasRegister, KeyValue, MultiRegister, Register, Text
-from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.result import SPECIFICATION, Result
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS, SearchResult, search
 from harness.checkers.linearizability.sequential import Model
 from harness.checkers.linearizability.zones import Zones, check_columns
@@ -276,7 +276,7 @@ def find_mistake(history: History, model: Model, result: Result, *, steps: int =
     This tries at most 50 failures on the violated key, the latest before the violation first,
     within ``steps`` in total.
     """
-    if model.consistency in WEAK and result.rule != "garbage-read":
+    if result.engine == SPECIFICATION or (model.consistency in WEAK and result.rule != "garbage-read"):
         return ""
     part = history.only(result.key) if model.keyed else history
     last = max((op.ret for op in result.ops if not op.pending), default=NEVER)

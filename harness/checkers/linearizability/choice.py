@@ -16,7 +16,10 @@ from harness.checkers.linearizability.models.locks import fence
 from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import is_transaction
 from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.own_files import is_own_file, load_class
+from harness.workloads.specified.loading import load_description
+from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE
 from harness.workloads.workload import MODEL_ATTRIBUTE, Workload
 from nemesis.suggest import did_you_mean
 
@@ -172,6 +175,8 @@ def _find_model(name: GivenModel) -> type[Model] | Model:
             raise ValueError(f"unknown model {name!r}{did_you_mean(name, MODELS)}; {choices}")
         return MODELS[name]
     model: Any = name
+    if isinstance(name, str) and name.endswith(SPECIFICATION_ATTRIBUTE):
+        return SpecifiedModel(load_description(name))
     if isinstance(name, str) and name.endswith(MODEL_ATTRIBUTE):
         model = load_class(name.removesuffix(MODEL_ATTRIBUTE), Workload, "a workload").model
     elif isinstance(name, str):

@@ -36,6 +36,7 @@ RULES = {
     "lost-element": "lost element: an element of a grow-only set was missing from a later read",
     "forked-sets": "of two reads of a grow-only set, neither contains the other",
     "no-state-left": "no order of the operations explains this result",
+    "broken-invariant": "an invariant of the specification does not hold",
 }
 
 

@@ -8,6 +8,9 @@ import msgspec
 
 from harness.checkers.linearizability.history import History, Op, show
 
+SPECIFICATION = "specification"
+"""The engine that checks a user's specification, and explains its own results."""
+
 
 class Result(msgspec.Struct):
     """``legal`` is None if the budget ran out or the requested engine does not apply; see ``sentence``."""

@@ -36,6 +36,7 @@ from harness.runs.record.unstarted import Unstarted
 from harness.systems.hooks import client_nodes
 from harness.systems.system import Cluster, System, has_cluster_client
 from harness.workloads.extras import side_loads_of
+from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request, Workload
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
@@ -69,6 +70,8 @@ class BlackBoxClients:
         self.cluster = cluster
         self.workload = workload
         workload.generation = plan.workload.generation
+        if isinstance(workload, SpecifiedWorkload):
+            workload.stored_examples = plan.workload.examples
         self.side_loads = {
             key: side(stream(f"{plan.seed}/side load/{key}"), "s") for key, side in side_loads_of(workload).items()
         }

@@ -16,6 +16,7 @@ from harness.runs.record.rows import NO_CONNECTION as NO_CONNECTION
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request, Workload, ask
 
 
@@ -45,6 +46,8 @@ class Caller:
         try:
             if client.connection is None:
                 client.connection = awaited(self.system.connect(node, self.cluster))
+            if isinstance(workload, SpecifiedWorkload):
+                return Outcome("ok", answer=_specified_answer(workload, client.connection, request))
             answer = recordable(awaited(ask(client.connection, request)))
             return Outcome("ok", answer=workload.convert(request, answer))
         except UnreadableAnswer as error:
@@ -60,6 +63,18 @@ class Caller:
             if client.index != NOT_IN_LOAD and client.connection is not None and workload is self.workload:
                 self._follower_errors.learn(node.number, request.f, raised)
             raised = None  # a cycle through its traceback would keep the sockets of a failed connect() open
+
+
+def _specified_answer(workload: SpecifiedWorkload, connection: Any, request: Request) -> Any:
+    """An error that the operation expects is an answer too."""
+    try:
+        returned = awaited(workload.invoke(connection, request))
+    except Exception as error:
+        answer = workload.answer_of_error(request, error)
+        if answer is None:
+            raise
+        return answer
+    return workload.answer_of(request, returned)
 
 
 def describe_exception(error: BaseException) -> str:

@@ -15,10 +15,18 @@ from harness.runs.clients.shards import Shards
 from harness.runs.record.availability import kind_of
 from harness.runs.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request, Workload
 
 OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
 """Functions that change nothing."""
+
+
+def observes(workload: Workload, request: Request) -> bool:
+    """Whether the request changes nothing."""
+    if isinstance(workload, SpecifiedWorkload):
+        return request.f in workload.queries
+    return request.function in OBSERVING
 
 
 class Ledger:
@@ -75,6 +83,8 @@ class Ledger:
             self.methods[kind] = request.f
             self.last_invoked[kind] = self.counts["invoke"]
             self.counts["invoke"] += 1
+        if isinstance(self._workload, SpecifiedWorkload) and client.index != NOT_IN_LOAD:
+            self._workload.sent(request)
         self._record(self._row(client, request, "invoke", now_ns, intended_ns=min(intended_ns, now_ns)))
 
     def complete(self, client: Client, outcome: Outcome, now_ns: int) -> None:
@@ -116,7 +126,7 @@ class Ledger:
             self.ok_counts[client.index] += 1
         if outcome.type != "ok":
             return
-        if request.function not in OBSERVING:
+        if not observes(self._workload, request):
             self.changes += 1
         # A moving average. The cap keeps the few operations that waited through a fault from raising it much.
         capped_ns = min(latency_ns, 2 * self.mean_latency_ns + 1e6)
@@ -124,7 +134,9 @@ class Ledger:
 
     def _inform(self, workload: Workload, client: Client, request: Request, outcome: Outcome) -> Outcome:
         """Returns the outcome to record, which is ``info`` if the workload cannot use the answer."""
-        if outcome.type == "fail":
+        if isinstance(workload, SpecifiedWorkload):
+            workload.ended(client.index, request, outcome.type, outcome.answer)
+        elif outcome.type == "fail":
             workload.refused(client.index, request)
         elif outcome.type == "ok":
             answer = outcome.answer

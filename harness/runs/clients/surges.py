@@ -4,7 +4,7 @@ The fault ``surge`` adds load, mostly writes. It starts one ``Surge`` on each of
 """
 
 from harness.runs.clients.client import Surge
-from harness.runs.clients.ledger import OBSERVING
+from harness.runs.clients.ledger import observes
 from harness.workloads.workload import Request, Workload
 from nemesis.draws import Draw
 
@@ -46,7 +46,7 @@ class Surges:
     def _next_write(self, client_index: int) -> Request | None:
         request = self._workload.next(client_index)
         for _ in range(SKIPPED_READS):
-            if request is not None and request.function in OBSERVING:
+            if request is not None and observes(self._workload, request):
                 request = self._workload.next(client_index)
         return request
 

@@ -1,0 +1,182 @@
+"""The model of a user's specification."""
+
+from collections import Counter
+from collections.abc import Container, Sequence
+from typing import Any
+
+from harness.checkers.linearizability.history import NEVER, History, Op
+from harness.checkers.linearizability.result import SPECIFICATION, Result
+from harness.checkers.linearizability.sequential import Model
+from harness.checkers.linearizability.specified import verdicts
+from harness.checkers.linearizability.specified.invariants import Broken, KeyHistory, first_broken
+from harness.checkers.linearizability.specified.invocations import Invocation, by_object
+from harness.checkers.linearizability.specified.proof import decide
+from harness.checkers.linearizability.specified.repairs import Step
+from harness.checkers.linearizability.specified.runner import Runner
+from harness.checkers.linearizability.specified.witness import Witness
+from harness.errors import UserError
+from harness.workloads.specified.description import Description, place_of_class
+from harness.workloads.specified.states import Copier, fingerprint
+from harness.workloads.specified.values import error_of
+
+EFFORTS = ((3_000, 30_000), (200_000, 400_000))
+"""In units of ``Runner.work``: how much one dead end may cost, and then how much the exhaustive search may."""
+MAX_UNDECIDED_KEYS = 3
+"""After this many, a key gets only the first effort."""
+CALLS_TO_FIND_QUERIES = 1000
+SAMPLES_PER_OUTCOME = 10
+STATES_CHECKED = 1000
+"""In a longer order, state invariants are checked at about this many evenly spaced points."""
+
+
+class SpecifiedModel(Model):
+    keyed = True
+    uses_process = False
+
+    def __init__(self, description: Description) -> None:
+        self.description = description
+        vars(self)["name"] = description.name
+        self._copier = Copier(description)
+        self._queries = {name for name, operation in description.operations.items() if operation.has_result}
+        """The operations that have not been seen to change the state. A wrong guess costs time, never a verdict."""
+        self._samples: Counter[tuple[str, Any]] = Counter()
+
+    def check_history(self, history: History) -> Result:
+        """Raises UserError."""
+        description = self.description
+        objects = by_object(description, history.ops)
+        for key, invocations in objects.items():
+            if result := self._check_history_invariants(key, invocations, history.final_from):
+                return result
+        if not description.linearizable:
+            return Result(True, f"{len(history.ops)} operations keep the invariants of {self.name}", SPECIFICATION)
+        final_from = NEVER if history.final_from is None else history.final_from
+        runners = {
+            key: Runner(
+                description, self._copier, [one for one in calls if not one.operation.stale or one.call >= final_from]
+            )
+            for key, calls in objects.items()
+        }
+        self._sample_calls(list(runners.values()))
+        undecided: list[Result] = []
+        for key, runner in runners.items():
+            efforts = EFFORTS if len(undecided) < MAX_UNDECIDED_KEYS else EFFORTS[:1]
+            result = self._check_object(key, runner, efforts)
+            if result is not None and result.legal is False:
+                return result
+            if result is not None:
+                undecided.append(result)
+        sentence = f"{len(history.ops)} operations have an order that {self.name} allows"
+        result = undecided[0] if undecided else Result(True, sentence, SPECIFICATION)
+        result.stats |= {"keys": len(objects), "work": sum(runner.work for runner in runners.values())}
+        return result
+
+    def _check_history_invariants(
+        self, key: str | None, invocations: list[Invocation], final_from: int | None
+    ) -> Result | None:
+        description = self.description
+        if not description.history_invariants:
+            return None
+        history = KeyHistory(description, invocations, final_from)
+        broken = first_broken(description, description.history_invariants, description.new_instance(), history)
+        if broken is None:
+            return None
+        shown = sorted(broken.invocations, key=lambda one: one.call)
+        return verdicts.broken_invariant(key, broken, shown)
+
+    def _sample_calls(self, runners: list[Runner]) -> None:
+        left = CALLS_TO_FIND_QUERIES
+        for runner in runners:
+            if left > 0:
+                self._find_changes(runner, runner.invocations[:left])
+                left -= len(runner.invocations)
+
+    def _find_changes(self, runner: Runner, invocations: Sequence[Invocation]) -> None:
+        """Replay the calls, and watch the state during a few of each operation and kind of result."""
+        instance = self.description.new_instance()
+        for invocation in sorted((one for one in invocations if not one.is_pending), key=lambda one: one.ret):
+            name = invocation.operation.name
+            kind = (name, error_of(invocation.result) or (type(invocation.result), bool(invocation.result)))
+            is_sampled = name in self._queries and self._samples[kind] < SAMPLES_PER_OUTCOME
+            before = fingerprint(instance, skips_defaults=True) if is_sampled else None
+            applied = runner.apply(instance, invocation)
+            if is_sampled:
+                self._samples[kind] += applied.is_legal
+                if applied.chosen or fingerprint(instance, skips_defaults=True) != before:
+                    self._queries.discard(name)
+
+    def _check_object(self, key: str | None, runner: Runner, efforts: Sequence[tuple[int, int]]) -> Result | None:
+        """None if the calls of this object are legal."""
+        queries = set(self._queries)
+        witness = Witness(runner, queries)
+        for repair_work, proof_work in efforts:
+            if witness.search(repair_work):
+                return self._confirm(key, runner, list(witness.order()), efforts)
+            self._find_changes(runner, runner.invocations)
+            if self._queries != queries:
+                return self._check_object(key, runner, efforts)
+            decided = decide(runner, set(queries), proof_work)
+            if decided.legal:
+                return None
+            if decided.legal is False:
+                return self._illegal(key, runner, witness, decided.op)
+        assert witness.dead_end is not None
+        return verdicts.too_large(runner, key, witness.dead_end, queries, sum(efforts[-1]))
+
+    def _illegal(self, key: str | None, runner: Runner, witness: Witness, unexplained: Op | None) -> Result:
+        """``unexplained``: the call at whose answer the last order ended. The witness may have given up before it."""
+        assert unexplained is not None
+        assert witness.dead_end is not None
+        if witness.dead_end.deadline < unexplained.ret:
+            most_work, _ = EFFORTS[-1]
+            if witness.search(most_work, until=unexplained.ret):
+                raise _unrepeatable(self.description)
+        order = list(witness.order())
+        if not self._is_legal(runner, order):
+            raise _unrepeatable(self.description)
+        return verdicts.illegal(runner, key, order, witness.dead_end)
+
+    def _confirm(
+        self, key: str | None, runner: Runner, order: list[Step], efforts: Sequence[tuple[int, int]]
+    ) -> Result | None:
+        """Replay the order on one fresh instance, so that the verdict rests on no shortcut of the search."""
+        if self._is_legal(runner, order):
+            return self._check_states(key, runner, order)
+        if not self._queries:
+            raise _unrepeatable(self.description)
+        self._queries.clear()  # one of them changes the state
+        return self._check_object(key, runner, efforts)
+
+    def _is_legal(self, runner: Runner, order: list[Step]) -> bool:
+        instance = self.description.new_instance()
+        return all(runner.apply(instance, step.invocation, step.chosen).is_legal for step in order)
+
+    def _check_states(self, key: str | None, runner: Runner, order: list[Step]) -> Result | None:
+        if not self.description.state_invariants:
+            return None
+        changes = [step for step in order if step.invocation.operation.name not in self._queries]
+        stride = 1 + len(changes) // STATES_CHECKED
+        found = self._first_bad_state(runner, changes, {*range(0, len(changes), stride), len(changes) - 1})
+        if found is None:
+            return None
+        sampled_at, _ = found
+        position, broken = self._first_bad_state(runner, changes, range(sampled_at - stride, sampled_at)) or found
+        return verdicts.broken_invariant(key, broken, [step.invocation for step in changes[: position + 1]])
+
+    def _first_bad_state(
+        self, runner: Runner, changes: list[Step], positions: Container[int]
+    ) -> tuple[int, Broken] | None:
+        description = self.description
+        instance = description.new_instance()
+        for position, step in enumerate(changes):
+            runner.apply(instance, step.invocation, step.chosen, checks=False)
+            if position in positions and (broken := first_broken(description, description.state_invariants, instance)):
+                return position, broken
+        return None
+
+
+def _unrepeatable(description: Description) -> UserError:
+    return UserError(
+        f"{place_of_class(description.class_)}: {description.name} gave different results for the same calls; keep all of "
+        "its state in attributes that __init__ creates, and use no clock, random number or order of a set"
+    )

@@ -1,0 +1,220 @@
+"""Proposes edits to an order of changes that has reached a dead end, the likeliest first.
+
+A cost is roughly the negative logarithm of a probability. The suspects are the call that failed, the changes that mention
+a value in which the two results differ, the changes near the dead end, and the latest unanswered ones.
+"""
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import accumulate, islice
+from math import log2
+from typing import Any, NamedTuple, Protocol
+
+from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.checkers.linearizability.specified.runner import Applied, Choices
+from harness.workloads.specified.values import atoms
+
+NEAR_STEPS = 16
+PENDING_SUSPECTS = 24
+MAX_HINTS = 24
+MENTIONS_PER_HINT = 6
+MAX_POSITIONS = 12
+"""Of the positions near one anchor."""
+MAX_OTHER_CHOICES = 24
+
+
+class Step(NamedTuple):
+    invocation: Invocation
+    given: Choices = ()
+    """The choices that an edit has fixed."""
+    chosen: Choices = ()
+    """All choices, once it has been applied."""
+    applied: Applied | None = None
+
+
+@dataclass(frozen=True)
+class DeadEnd:
+    invocation: Invocation
+    expected: Any
+    """The specification's plain result."""
+    deadline: int
+    position: int
+    """How many changes were placed."""
+    size: float | None
+    """How much the results differ. None if the order contradicts real time instead."""
+    hints: Sequence[str | int] = ()
+    applied: Applied | None = None
+
+
+class Order(Protocol):
+    def __len__(self) -> int: ...
+
+    def __getitem__(self, position: Any) -> Any: ...
+
+    def position_of(self, invocation: Invocation) -> int | None: ...
+
+
+class Edit(NamedTuple):
+    """Remove the step at one position, and put ``step`` before the one at another. Either may be missing."""
+
+    cost: float
+    removed_at: int | None
+    step: Step | None
+    inserted_at: int | None
+
+    @property
+    def first_position(self) -> int:
+        return min(position for position in (self.removed_at, self.inserted_at) if position is not None)
+
+    def applied_to(self, steps: list[Step], start: int) -> list[Step]:
+        """``steps``: the order from position ``start`` on."""
+        edited: list[Step | None] = list(steps)
+        if self.removed_at is not None:
+            edited[self.removed_at - start] = None
+        if self.inserted_at is not None:
+            edited.insert(self.inserted_at - start, self.step)
+        return [step for step in edited if step is not None]
+
+
+class Repairs:
+    def __init__(self, changes: list[Invocation], pending: list[Invocation]) -> None:
+        """``changes``: the answered ones, in the order of their answers."""
+        self._changes = changes
+        self._pending = sorted(pending, key=lambda one: one.call)
+
+    @cached_property
+    def _earliest_calls(self) -> list[int]:
+        """For each answered change, the earliest call among it and those that were answered later."""
+        return list(accumulate((one.call for one in reversed(self._changes)), min))[::-1]
+
+    @cached_property
+    def _mentions(self) -> dict[str, list[Invocation]]:
+        mentions = defaultdict(list)
+        for change in sorted([*self._changes, *self._pending], key=lambda one: one.call):
+            values = [*change.arguments.values(), change.result]
+            for text in dict.fromkeys(map(str, islice(atoms(values), MAX_HINTS))):
+                mentions[text].append(change)
+        return mentions
+
+    def in_flight(self, first: int, time: int) -> list[Invocation]:
+        """The answered changes from index ``first`` on that were called by this time."""
+        end = bisect_right(self._earliest_calls, time)
+        return [change for change in self._changes[first:end] if change.call <= time]
+
+    def edits(self, order: Order, dead_end: DeadEnd, time: int) -> list[Edit]:
+        """``time``: no change that was called after it can matter."""
+        suspects = self._suspects(order, dead_end, time)
+        unused = {one: cost for one, cost in suspects.items() if order.position_of(one) is None}
+        edits: list[Edit] = []
+        for suspect, cost in suspects.items():
+            position = order.position_of(suspect)
+            if position is None:
+                edits += _insertions(order, suspect, cost, dead_end)
+                continue
+            edits += _moves(order, position, cost, dead_end)
+            edits += _other_choices(order, position, cost, dead_end)
+            if suspect.is_pending and position <= dead_end.position:
+                edits.append(Edit(cost + 1, position, None, None))
+                edits += _replacements(order, position, cost, unused)
+        return sorted(edits, key=lambda edit: edit.cost)
+
+    def _suspects(self, order: Order, dead_end: DeadEnd, time: int) -> dict[Invocation, float]:
+        costs: dict[Invocation, float] = {}
+
+        def suspect(invocation: Invocation, cost: float) -> None:
+            costs[invocation] = min(cost, costs.get(invocation, cost))
+
+        failed = dead_end.invocation
+        if order.position_of(failed) is not None:
+            suspect(failed, 0.0)
+        for position in range(max(0, dead_end.position - NEAR_STEPS), len(order)):
+            suspect(order[position].invocation, 1 + log2(1 + abs(position - dead_end.position)))
+        called = self._pending[: bisect_right(self._pending, time, key=lambda one: one.call)]
+        for rank, invocation in enumerate(reversed(called[-PENDING_SUSPECTS:])):
+            suspect(invocation, 2 + log2(1 + rank))
+        hints = list(dict.fromkeys(map(str, dead_end.hints)))[:MAX_HINTS]
+        own = list(map(str, islice(atoms(list(failed.arguments.values())), MAX_HINTS)))
+        for text in (*hints, *own):
+            mentions = self._mentions.get(text, [])
+            end = bisect_right(mentions, time, key=lambda one: one.call)
+            vagueness = log2(1 + len(hints)) / 2 + min(log2(1 + end) / 2, 2)
+            for rank, invocation in enumerate(reversed(mentions[max(0, end - MENTIONS_PER_HINT) : end])):
+                suspect(invocation, vagueness + log2(1 + rank) / 2)
+        for position in _choosing_steps(order, dead_end, called):
+            suspect(order[position].invocation, 4.0)
+        return costs
+
+
+def _choosing_steps(order: Order, dead_end: DeadEnd, pending: list[Invocation]) -> list[int]:
+    """The latest unanswered changes that the order uses. One of them may have been the wrong guess, however long ago."""
+    positions = (order.position_of(one) for one in reversed(pending))
+    return list(islice((at for at in positions if at is not None and at < dead_end.position), PENDING_SUSPECTS))
+
+
+def _earliest_position(order: Order, invocation: Invocation, start: int) -> int:
+    """The first position, up to ``start``, at which no later step was answered before this call began."""
+    position = start
+    while position > 0 and order[position - 1].invocation.ret >= invocation.call:
+        position -= 1
+    return position
+
+
+def _around(anchors: list[int], lowest: int, highest: int) -> Iterator[tuple[int, float]]:
+    """Positions between two bounds, each with the cost of its distance from the nearest anchor."""
+    near = {at for anchor in anchors for at in range(anchor - MAX_POSITIONS, anchor + MAX_POSITIONS + 1)}
+    spread = range(lowest, highest + 1, max(1, (highest - lowest) // MAX_POSITIONS))
+    for position in sorted(near.union(spread)):
+        if lowest <= position <= highest:
+            yield position, min(log2(1 + min(abs(position - anchor) for anchor in anchors)), 5.0)
+
+
+def _insertions(order: Order, pending: Invocation, cost: float, dead_end: DeadEnd) -> Iterator[Edit]:
+    """An unanswered change usually takes effect at once. Otherwise, putting it last disturbs the fewest calls."""
+    earliest = _earliest_position(order, pending, dead_end.position)
+    for position, distance in _around([earliest, dead_end.position], earliest, dead_end.position):
+        yield Edit(cost + 0.5 + distance, None, Step(pending), position)
+
+
+def _moves(order: Order, position: int, cost: float, dead_end: DeadEnd) -> Iterator[Edit]:
+    step = order[position]
+    earliest = _earliest_position(order, step.invocation, position)
+    latest = position + 1
+    while latest < len(order) and order[latest].invocation.call <= step.invocation.ret:
+        latest += 1
+    if position > dead_end.position:  # it was not reached, so only moving it before the dead end changes anything
+        latest = dead_end.position
+    for target, distance in _around([min(position, dead_end.position), earliest, latest], earliest, latest):
+        if target not in (position, position + 1):
+            nearness = min(log2(abs(target - position)) / 4, 1.0)
+            yield Edit(cost + distance + nearness, position, step, target)
+
+
+def _other_choices(order: Order, position: int, cost: float, dead_end: DeadEnd) -> Iterator[Edit]:
+    step = order[position]
+    applied = dead_end.applied if step.invocation is dead_end.invocation else step.applied
+    if step.given:
+        yield Edit(cost + 2, position, Step(step.invocation), position)
+    if applied is None or position > dead_end.position:
+        return
+    hints = set(map(str, dead_end.hints)) | set(map(str, atoms(list(dead_end.invocation.arguments.values()))))
+    others = sorted(applied.other_choices(), key=lambda choices: str(choices[-1]) not in hints)
+    for rank, choices in enumerate(others[:MAX_OTHER_CHOICES]):
+        is_hinted = str(choices[-1]) in hints
+        yield Edit(
+            (min(cost, 1.0) if is_hinted else cost + 2) + log2(1 + rank),
+            position,
+            Step(step.invocation, choices),
+            position,
+        )
+
+
+def _replacements(order: Order, position: int, cost: float, unused: dict[Invocation, float]) -> Iterator[Edit]:
+    """Another unanswered change of the same kind may have had the effect for which this one was added."""
+    step = order[position]
+    for other, other_cost in unused.items():
+        is_alike = other.operation is step.invocation.operation and other.arguments != step.invocation.arguments
+        if is_alike and _earliest_position(order, other, position) <= position:
+            yield Edit((cost + other_cost) / 2 + 0.5, position, Step(other, step.given), position)

@@ -1,0 +1,115 @@
+"""Chooses each call of a specified operation, and learns from its outcome."""
+
+from collections.abc import Collection
+from itertools import islice
+from typing import Any
+
+from harness.workloads.specified.arguments import MISSING, ArgumentChooser, Arguments, Origin, value_in
+from harness.workloads.specified.calls import recorded_name
+from harness.workloads.specified.description import Description, Operation
+from harness.workloads.specified.examples import Examples
+from harness.workloads.specified.keys import KeyChooser
+from harness.workloads.specified.values import error_of
+from harness.workloads.workload import Request
+from nemesis.draws import Draw, weighted
+
+LIVE_KEYS = 3
+FINAL_READS_MAX = 600
+"""About this many, or one for each key and query if that is more."""
+
+
+def request_for(operation: str, key: Any, arguments: Arguments) -> Request:
+    return Request(operation, key, (arguments,), recorded_name(operation))
+
+
+def created_key(description: Description, operation: str, arguments: Arguments, result: Any) -> Any:
+    """The key that this call has created, or None."""
+    created = description.key.created if description.key else None
+    if created is None or created.operation != operation or error_of(result):
+        return None
+    key = value_in(Origin(arguments, result, result), created)
+    return key if type(key) in (str, int) else None
+
+
+class Requests:
+    def __init__(
+        self, description: Description, examples: Examples, queries: Collection[str], draw: Draw, keys: int = LIVE_KEYS
+    ) -> None:
+        self._description = description
+        self._queries = queries
+        self._draw = draw
+        self._arguments = ArgumentChooser(description, examples, draw)
+        self.keys = KeyChooser(description, keys, draw)
+        self._serial = 0
+        self._serials: dict[int, int] = {}
+        """The identity of a change in flight -> its serial number."""
+        self.unanswered_changes = 0
+
+    def choose(self, weights: dict[str, float]) -> Request | None:
+        """A call of one of these operations. None if none is possible now."""
+        weights = {name: weight for name, weight in weights.items() if weight > 0}
+        while weights:
+            name = weighted(self._draw, weights)
+            request = self._call_of(self._description.operations[name])
+            if request is not None:
+                return request
+            del weights[name]
+        return None
+
+    def _call_of(self, operation: Operation) -> Request | None:
+        is_change = operation.name not in self._queries
+        key = None
+        if operation.key is not None or not self.keys.are_created:
+            use = self.keys.for_change(self._serial) if is_change else self.keys.for_query()
+            if use is None:
+                return None
+            key = use.value
+        arguments = self._arguments.choose(operation, key, is_change=is_change)
+        return None if arguments is None else request_for(operation.name, key, arguments)
+
+    def sent(self, request: Request) -> None:
+        self._serial += 1
+        use = self.keys.uses.get(str(request.key))
+        if use is not None and request.f not in self._queries:
+            self._serials[id(request)] = self._serial
+            use.in_flight.append(self._serial)
+            use.changes_left -= 1
+
+    def ended(self, request: Request, outcome: str, result: Any = None) -> None:
+        """``outcome``: ``ok``, ``fail`` or ``info``, as in a history."""
+        serial = self._serials.pop(id(request), None)
+        if serial is not None:
+            use = self.keys.uses[str(request.key)]
+            use.in_flight.remove(serial)
+            if outcome == "ok":
+                self.keys.note_changed(use)
+            elif outcome == "fail":
+                use.changes_left += 1
+            else:
+                use.unanswered += 1
+                self.unanswered_changes += 1
+        if outcome == "fail":
+            return
+        key = request.key
+        if (
+            outcome == "ok"
+            and (created := created_key(self._description, request.f, request.value, result)) is not None
+        ):
+            key = created
+            self.keys.add(key)
+        operation = self._description.operations[request.f]
+        self._arguments.learn(operation, key, request.value, result if outcome == "ok" else MISSING)
+
+    def final_reads(self, names: Collection[str]) -> list[Request]:
+        """Calls of these operations that read back every key, the newest first."""
+        keys = self.keys.newest_first()
+        operations = [self._description.operations[name] for name in names]
+        if self.keys.are_created:
+            operations = [operation for operation in operations if operation.key is not None]
+        each = max(1, FINAL_READS_MAX // max(1, len(keys) * len(operations)))
+        return [
+            request_for(operation.name, key, arguments)
+            for key in keys
+            for operation in operations
+            for arguments in islice(self._arguments.all_known(operation, key), each)
+        ]

@@ -1,0 +1,137 @@
+"""Copies and compares instances of a specification."""
+
+import io
+import pickle
+import sys
+from collections import OrderedDict, defaultdict, deque
+from collections.abc import Callable, Hashable
+from enum import Enum
+from types import FunctionType
+from typing import Any
+
+from harness.errors import UserError
+from harness.workloads.specified.description import Description, place_of_class
+
+_SCALARS = frozenset({type(None), int, str, bytes})
+
+
+class Copier:
+    """Saves instances as bytes. Classes and functions, even lambdas, are shared between the copies."""
+
+    def __init__(self, description: Description) -> None:
+        self._description = description
+        self._shared: list[Any] = []
+        self._numbers: dict[int, int] = {}
+
+    def save(self, instance: Any) -> bytes:
+        """Raises UserError."""
+        file = io.BytesIO()
+        try:
+            _Pickler(file, self._number_of).dump(instance)
+        except (TypeError, pickle.PicklingError, RecursionError) as error:
+            description = self._description
+            raise UserError(
+                f"{place_of_class(description.class_)}: the state of {description.name} cannot be copied ({error}); "
+                "keep only plain data in it, and no connection, lock or generator"
+            ) from error
+        return file.getvalue()
+
+    def load(self, saved: bytes) -> Any:
+        return _Unpickler(io.BytesIO(saved), self._shared).load()
+
+    def _number_of(self, code: Any) -> int:
+        if id(code) not in self._numbers:
+            self._numbers[id(code)] = len(self._shared)
+            self._shared.append(code)
+        return self._numbers[id(code)]
+
+
+def _shared(number: int) -> Any:
+    """Only its name is used: ``_Unpickler`` replaces it by a look-up."""
+    raise NotImplementedError
+
+
+class _Pickler(pickle.Pickler):
+    def __init__(self, file: io.BytesIO, number_of: Callable[[Any], int]) -> None:
+        super().__init__(file, pickle.HIGHEST_PROTOCOL)
+        self._number_of = number_of
+
+    def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, type | FunctionType) and value is not _shared:
+            return _shared, (self._number_of(value),)
+        return NotImplemented
+
+
+class _Unpickler(pickle.Unpickler):
+    def __init__(self, file: io.BytesIO, shared: list[Any]) -> None:
+        super().__init__(file)
+        self._shared = shared
+
+    def find_class(self, module: str, name: str) -> Any:
+        if module == __name__ and name == _shared.__name__:
+            return self._shared.__getitem__
+        return getattr(sys.modules[module], name) if module in sys.modules else super().find_class(module, name)
+
+
+def fingerprint(instance: Any, *, ordered: bool = False, skips_defaults: bool = False) -> Hashable:
+    """Equal for instances with equal content.
+
+    ``ordered``: the order of a dict counts. ``skips_defaults``: the entries that reading a ``defaultdict`` adds do not.
+    """
+    enclosing: set[int] = set()
+
+    def content(value: Any) -> Hashable:
+        type_ = type(value)
+        if type_ in _SCALARS:
+            scalar: Hashable = value
+            return scalar
+        if type_ in (bool, float) or isinstance(value, Enum | type):
+            return type_, value
+        if type_ is FunctionType:
+            code: Hashable = value.__code__
+            return code
+        if id(value) in enclosing:
+            return object
+        enclosing.add(id(value))
+        found = type_, parts(value)
+        enclosing.remove(id(value))
+        return found
+
+    def parts(value: Any) -> Hashable:
+        if isinstance(value, list | tuple | deque):
+            return tuple([content(item) for item in value])
+        if isinstance(value, set | frozenset):
+            return frozenset([content(item) for item in value])
+        if isinstance(value, dict):
+            pairs = [(content(key), content(item)) for key, item in value.items()]
+            if skips_defaults and isinstance(value, defaultdict) and value.default_factory is not None:
+                default = content(value.default_factory())
+                pairs = [(key, item) for key, item in pairs if item != default]
+            return tuple(pairs) if ordered or isinstance(value, OrderedDict) else frozenset(pairs)
+        reduce: object = type(value).__reduce__
+        if hasattr(value, "__dict__") and reduce is object.__reduce__:
+            return frozenset([(name, content(item)) for name, item in vars(value).items()])
+        reduced = value.__reduce_ex__(pickle.HIGHEST_PROTOCOL - 1)
+        return reduced if isinstance(reduced, str) else content(reduced[1:3])
+
+    return content(instance)
+
+
+def reverse_dicts(instance: Any) -> None:
+    """Reverse every dict in the state, to find out whether an operation depends on their order."""
+    seen: set[int] = set()
+    waiting = [instance]
+    while waiting:
+        value = waiting.pop()
+        if type(value) in _SCALARS or id(value) in seen or callable(value) or isinstance(value, Enum):
+            continue
+        seen.add(id(value))
+        if isinstance(value, dict):
+            waiting.extend(value.values())
+            if not isinstance(value, OrderedDict):
+                for key in reversed(list(value)):
+                    value[key] = value.pop(key)
+        elif isinstance(value, list | tuple | deque):
+            waiting.extend(value)
+        else:
+            waiting.extend(getattr(value, "__dict__", {}).values())

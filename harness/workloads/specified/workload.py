@@ -1,0 +1,141 @@
+"""The workload of a specification."""
+
+import inspect
+from functools import cache, cached_property
+from typing import Any, ClassVar
+
+from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.specified.description import Description, Operation
+from harness.workloads.specified.dry_run import find_queries
+from harness.workloads.specified.examples import Examples, examples_for
+from harness.workloads.specified.execution import error_name
+from harness.workloads.specified.requests import LIVE_KEYS, Requests
+from harness.workloads.specified.values import decode, plain, raised
+from harness.workloads.workload import Request, Workload
+from nemesis.draws import choice
+
+SPECIFICATION_ATTRIBUTE = ".specification"
+"""The model of a specification is named ``FILE.py:Class.specification``."""
+EMPHASES = (0.4, 1.0, 1.0, 2.5)
+"""Each run multiplies each operation's weight by one of these, so that a queue fills in one run and drains in another."""
+
+
+class SpecifiedWorkload(Workload):
+    """``workload_of`` derives a subclass for each specification.
+
+    Unlike other workloads, it calls the client itself (``invoke`` and ``answer_of``), and is told about every request
+    (``sent`` and ``ended``).
+    """
+
+    description: ClassVar[Description]
+    stateless_clients = True
+    stored_examples: Examples | None = None
+    """The plan's ``workload.examples``."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._connected: set[int] = set()
+        """The clients that have had an answer since any request was last left without one."""
+        self._final_reads: list[Request] | None = None
+
+    @cached_property
+    def _examples(self) -> Examples:
+        return examples_for(self.description, seed=0, stored=self.stored_examples)
+
+    @cached_property
+    def queries(self) -> frozenset[str]:
+        return find_queries(self.description, self._examples)
+
+    @cached_property
+    def requests(self) -> Requests:
+        return Requests(self.description, self._examples, self.queries, self.draw, self.settings.get("keys", LIVE_KEYS))
+
+    @cached_property
+    def weights(self) -> dict[str, float]:
+        declared = {name: operation.weight for name, operation in self.description.operations.items()}
+        if self.mix:  # the user has chosen the shares
+            return dict(self.mix)
+        return {name: weight * choice(self.draw, EMPHASES) for name, weight in declared.items()}
+
+    def next(self, client: int) -> Request | None:
+        if self._should_test_connection(client) and (query := self.probe(node=0)):
+            return query
+        return self.requests.choose(self.weights)
+
+    def _should_test_connection(self, client: int) -> bool:
+        """A change that is sent on a dead connection has an unknown outcome, which burdens a key that cannot retire."""
+        requests = self.requests
+        is_burdened = requests.unanswered_changes > 0 and not requests.keys.retire
+        return is_burdened and client not in self._connected and not self.is_verifying
+
+    def probe(self, node: int) -> Request | None:
+        return self.requests.choose({name: weight for name, weight in self.weights.items() if name in self.queries})
+
+    def sent(self, request: Request) -> None:
+        self.requests.sent(request)
+        self._final_reads = None
+
+    def ended(self, client: int, request: Request, outcome: str, result: Any) -> None:
+        self.requests.ended(request, outcome, result)
+        if outcome == "ok":
+            self._connected.add(client)
+        elif outcome == "info":
+            self._connected.clear()
+
+    def last(self, client: int) -> list[Request]:
+        """Without queries, only further changes can show what the service has kept."""
+        if self._final_reads is None:
+            names = [name for name, weight in self.weights.items() if weight]
+            queries = [name for name in self.description.operations if name in self.queries]
+            self._final_reads = self.requests.final_reads(queries or names)
+        return self._final_reads
+
+    def invoke(self, connection: Any, request: Request) -> Any:
+        """Call the client's method. The result may be awaitable."""
+        operation = self.description.operations[request.f]
+        arguments = decode(request.value, self.description.class_)
+        method = getattr(connection, request.f)
+        if _takes_names(getattr(method, "__func__", None), tuple(arguments)):
+            return method(**arguments)
+        positional = [arguments.pop(one.name) for one in operation.parameters if not one.needs_keyword]
+        return method(*positional, **arguments)
+
+    def answer_of(self, request: Request, returned: Any) -> Any:
+        """Raises UnreadableAnswer."""
+        if not self.description.operations[request.f].has_result and self.description.linearizable:
+            return None
+        try:
+            return plain(returned)
+        except TypeError as error:
+            raise UnreadableAnswer(f"the client's {request.f} must return plain values, but {error}") from None
+
+    def answer_of_error(self, request: Request, error: BaseException) -> Any:
+        """The answer that this exception of the client stands for. None if it is not an expected error."""
+        operation: Operation = self.description.operations[request.f]
+        name = error_name(operation, error)
+        return raised(name) if name else None
+
+
+@cache
+def _takes_names(function: Any, names: tuple[str, ...]) -> bool:
+    """Whether the client's method has parameters of these names. Their order then need not be the specification's."""
+    if not inspect.isfunction(function):
+        return False
+    parameters = inspect.signature(function).parameters
+    return all(name in parameters and parameters[name].kind is not inspect.Parameter.POSITIONAL_ONLY for name in names)
+
+
+def workload_of(description: Description, name: str) -> type[SpecifiedWorkload]:
+    """``name``: the specification's ``FILE.py:Class``."""
+    operations = description.operations
+    may_lag = not description.linearizable or any(operation.stale for operation in operations.values())
+    key = description.key
+    attributes = {
+        "description": description,
+        "name": description.name,
+        "needs": tuple(operations),
+        "model": name + SPECIFICATION_ATTRIBUTE,
+        "settings": {"keys": LIVE_KEYS} if key is not None and not key.values else {},
+        "reads_may_lag": may_lag,
+    }
+    return type(description.name, (SpecifiedWorkload,), attributes)
