@@ -1,4 +1,4 @@
-"""`torture init`: write a system file, from the bundled example or from a Compose file."""
+"""`torture init`: write a system file, from a bundled example or from a Compose file."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from harness.systems.compose import Compose
 
 TEMPLATE = "my_store.py"
+SPECIFICATION_TEMPLATE = "hotel.py"
 SUFFIXES = {"go": ".go", "node": ".mjs"}
 BUILD_S = 300
 CLIENT_COMMAND = """    def client_command(self, node, cluster):
@@ -49,12 +50,16 @@ class Client:
 
 EXAMPLES = {
     "Write a system file to edit.": "torture init my_store.py",
+    "Test a service with its own operations.": "torture init hotel.py --specification",
     "Take the nodes from a Compose file.": "torture init my_store.py --compose compose.yaml",
 }
 
 
 @click.command(cls=Command, examples=EXAMPLES)
 @click.argument("file", type=FILE, default=TEMPLATE)
+@click.option(
+    "--specification", is_flag=True, help="Write a test of a booking service, with operations of its own, instead."
+)
 @click.option(
     "--compose",
     type=PATH,
@@ -69,14 +74,22 @@ EXAMPLES = {
     "--client", type=click.Choice(list(SUFFIXES)), help="Write the client in this language instead of Python."
 )
 @json_option
-def command(file: Path, client: str | None, as_json: bool, **compose_options: Any) -> int:
+def command(file: Path, client: str | None, specification: bool, as_json: bool, **compose_options: Any) -> int:
     """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small
     replicated store in Python; put your own program in its place."""
     if file.suffix != ".py":
         file = file.with_name(f"{file.name}.py")
+    if specification and (client or compose_options["compose"]):
+        raise UserError(
+            "--specification writes a complete example, so it cannot be combined with --client or --compose; "
+            "write two files, and copy the specification into the other one"
+        )
     compose = _translate(file.parent, **compose_options)
     client_file = file if client is None else file.with_name(f"{file.stem}_client{SUFFIXES[client]}")
-    texts = _texts(file, client_file, compose)
+    if specification:
+        texts = {file: _example(SPECIFICATION_TEMPLATE).replace(SPECIFICATION_TEMPLATE, file.name)}
+    else:
+        texts = _texts(file, client_file, compose)
     _write(texts)
     build = _build(client_file) if client == "go" else ""
     run = f"torture run --system {shlex.quote(str(file))}"

@@ -8,6 +8,7 @@ from harness.cli import torture
 from harness.errors import UserError
 from harness.systems.find import load, named
 from harness.systems.system import System
+from harness.workloads.catalogue import find_workload
 
 
 def test_generated_file_defines_a_system(tmp_path: Path) -> None:
@@ -26,3 +27,11 @@ def test_existing_file_is_not_overwritten(tmp_path: Path) -> None:
     told = CliRunner().invoke(torture, ["init", str(path)], standalone_mode=False)
     assert isinstance(told.exception, UserError)
     assert path.read_text() == "mine"
+
+
+def test_specification_template_has_its_own_operations(tmp_path: Path) -> None:
+    path = tmp_path / "inn.py"
+    told = CliRunner().invoke(torture, ["init", str(path), "--specification"], standalone_mode=False)
+    assert told.exception is None
+    assert find_workload(str(path)).needs == ("book", "cancel", "guests")
+    assert "hotel.py" not in path.read_text()
