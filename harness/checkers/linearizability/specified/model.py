@@ -11,11 +11,12 @@ from harness.checkers.linearizability.specified import verdicts
 from harness.checkers.linearizability.specified.invariants import Broken, KeyHistory, first_broken
 from harness.checkers.linearizability.specified.invocations import Invocation, by_object
 from harness.checkers.linearizability.specified.proof import decide
-from harness.checkers.linearizability.specified.repairs import Step
+from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
 from harness.checkers.linearizability.specified.runner import Runner
 from harness.checkers.linearizability.specified.witness import Witness
 from harness.errors import UserError
 from harness.workloads.specified.description import Description, place_of_class
+from harness.workloads.specified.execution import plain_result
 from harness.workloads.specified.states import Copier, fingerprint
 from harness.workloads.specified.values import error_of
 
@@ -132,7 +133,7 @@ class SpecifiedModel(Model):
             if witness.search(most_work, until=unexplained.ret):
                 raise _unrepeatable(self.description)
         order = list(witness.order())
-        if not self._is_legal(runner, order):
+        if not self._repeats(runner, order, witness.dead_end):
             raise _unrepeatable(self.description)
         return verdicts.illegal(runner, key, order, witness.dead_end)
 
@@ -140,16 +141,21 @@ class SpecifiedModel(Model):
         self, key: str | None, runner: Runner, order: list[Step], efforts: Sequence[tuple[int, int]]
     ) -> Result | None:
         """Replay the order on one fresh instance, so that the verdict rests on no shortcut of the search."""
-        if self._is_legal(runner, order):
+        if _is_legal(runner, order, self.description.new_instance()):
             return self._check_states(key, runner, order)
         if not self._queries:
             raise _unrepeatable(self.description)
         self._queries.clear()  # one of them changes the state
         return self._check_object(key, runner, efforts)
 
-    def _is_legal(self, runner: Runner, order: list[Step]) -> bool:
+    def _repeats(self, runner: Runner, order: list[Step], dead_end: DeadEnd) -> bool:
+        """Whether the specification expects the same again. Otherwise the service is not to blame."""
         instance = self.description.new_instance()
-        return all(runner.apply(instance, step.invocation, step.chosen).is_legal for step in order)
+        if not _is_legal(runner, order, instance):
+            return False
+        assert dead_end.applied is not None
+        again = runner.apply(instance, dead_end.invocation, dead_end.applied.chosen)
+        return bool(plain_result(dead_end.invocation.operation, again.expected) == dead_end.expected)
 
     def _check_states(self, key: str | None, runner: Runner, order: list[Step]) -> Result | None:
         if not self.description.state_invariants:
@@ -173,6 +179,10 @@ class SpecifiedModel(Model):
             if position in positions and (broken := first_broken(description, description.state_invariants, instance)):
                 return position, broken
         return None
+
+
+def _is_legal(runner: Runner, order: list[Step], instance: Any) -> bool:
+    return all(runner.apply(instance, step.invocation, step.chosen).is_legal for step in order)
 
 
 def _unrepeatable(description: Description) -> UserError:

@@ -4,12 +4,13 @@ A cost is roughly the negative logarithm of a probability. The suspects are the 
 a value in which the two results differ, the changes near the dead end, and the latest unanswered ones.
 """
 
+import heapq
 from bisect import bisect_right
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import accumulate, islice
+from itertools import accumulate, count, islice
 from math import log2
 from typing import Any, NamedTuple, Protocol
 
@@ -21,7 +22,7 @@ NEAR_STEPS = 16
 PENDING_SUSPECTS = 24
 MAX_HINTS = 24
 MENTIONS_PER_HINT = 6
-MAX_POSITIONS = 12
+MAX_POSITIONS = 8
 """Of the positions near one anchor."""
 MAX_OTHER_CHOICES = 24
 
@@ -104,22 +105,21 @@ class Repairs:
         end = bisect_right(self._earliest_calls, time)
         return [change for change in self._changes[first:end] if change.call <= time]
 
-    def edits(self, order: Order, dead_end: DeadEnd, time: int) -> list[Edit]:
-        """``time``: no change that was called after it can matter."""
-        suspects = self._suspects(order, dead_end, time)
+    def edits(self, order: Order, dead_end: DeadEnd, time: int) -> Iterator[Edit]:
+        """The cheapest first. ``time``: no change that was called after it can matter.
+
+        Most repairs need only the first few, so the edits of a suspect are made when its cost is reached.
+        """
+        suspects = _discount_twins(order, self._suspects(order, dead_end, time))
         unused = {one: cost for one, cost in suspects.items() if order.position_of(one) is None}
-        edits: list[Edit] = []
-        for suspect, cost in suspects.items():
-            position = order.position_of(suspect)
-            if position is None:
-                edits += _insertions(order, suspect, cost, dead_end)
-                continue
-            edits += _moves(order, position, cost, dead_end)
-            edits += _other_choices(order, position, cost, dead_end)
-            if suspect.is_pending and position <= dead_end.position:
-                edits.append(Edit(cost + 1, position, None, None))
-                edits += _replacements(order, position, cost, unused)
-        return sorted(edits, key=lambda edit: edit.cost)
+        ready: list[tuple[float, int, Edit]] = []
+        serials = count()
+        for suspect, cost in sorted(suspects.items(), key=lambda pair: pair[1]):
+            while ready and ready[0][0] <= cost:
+                yield heapq.heappop(ready)[-1]
+            for edit in _edits_of(order, suspect, cost, dead_end, unused):
+                heapq.heappush(ready, (edit.cost, next(serials), edit))
+        yield from (edit for _, _, edit in sorted(ready))
 
     def _suspects(self, order: Order, dead_end: DeadEnd, time: int) -> dict[Invocation, float]:
         costs: dict[Invocation, float] = {}
@@ -143,12 +143,41 @@ class Repairs:
             vagueness = log2(1 + len(hints)) / 2 + min(log2(1 + end) / 2, 2)
             for rank, invocation in enumerate(reversed(mentions[max(0, end - MENTIONS_PER_HINT) : end])):
                 suspect(invocation, vagueness + log2(1 + rank) / 2)
-        for position in _choosing_steps(order, dead_end, called):
-            suspect(order[position].invocation, 4.0)
+        for rank, position in enumerate(_used_positions(order, dead_end, called)):
+            step = order[position]
+            has_guessed = step.applied is not None and step.applied.candidates
+            suspect(step.invocation, (0.5 if has_guessed else 3) + log2(1 + rank))
         return costs
 
 
-def _choosing_steps(order: Order, dead_end: DeadEnd, pending: list[Invocation]) -> list[int]:
+def _discount_twins(order: Order, suspects: dict[Invocation, float]) -> dict[Invocation, float]:
+    """Unanswered changes with equal arguments are interchangeable, so all but the first of each cost more."""
+    twins: Counter[tuple[str, str]] = Counter()
+    kept = {}
+    for suspect, cost in sorted(suspects.items(), key=lambda pair: pair[1]):
+        if suspect.is_pending and order.position_of(suspect) is None:
+            kind = (suspect.operation.name, repr(suspect.arguments))
+            twins[kind] += 1
+            cost += 2 * (twins[kind] - 1)
+        kept[suspect] = cost
+    return kept
+
+
+def _edits_of(
+    order: Order, suspect: Invocation, cost: float, dead_end: DeadEnd, unused: dict[Invocation, float]
+) -> Iterator[Edit]:
+    position = order.position_of(suspect)
+    if position is None:
+        yield from _insertions(order, suspect, cost, dead_end)
+        return
+    yield from _moves(order, position, cost, dead_end)
+    yield from _other_choices(order, position, cost, dead_end)
+    if suspect.is_pending and position <= dead_end.position:
+        yield Edit(cost + 0.5, position, None, None)
+        yield from _replacements(order, position, cost, unused)
+
+
+def _used_positions(order: Order, dead_end: DeadEnd, pending: list[Invocation]) -> list[int]:
     """The latest unanswered changes that the order uses. One of them may have been the wrong guess, however long ago."""
     positions = (order.position_of(one) for one in reversed(pending))
     return list(islice((at for at in positions if at is not None and at < dead_end.position), PENDING_SUSPECTS))
@@ -168,7 +197,7 @@ def _around(anchors: list[int], lowest: int, highest: int) -> Iterator[tuple[int
     spread = range(lowest, highest + 1, max(1, (highest - lowest) // MAX_POSITIONS))
     for position in sorted(near.union(spread)):
         if lowest <= position <= highest:
-            yield position, min(log2(1 + min(abs(position - anchor) for anchor in anchors)), 5.0)
+            yield position, 2 * min(log2(1 + min(abs(position - anchor) for anchor in anchors)), 4.0)
 
 
 def _insertions(order: Order, pending: Invocation, cost: float, dead_end: DeadEnd) -> Iterator[Edit]:
@@ -201,14 +230,15 @@ def _other_choices(order: Order, position: int, cost: float, dead_end: DeadEnd) 
         return
     hints = set(map(str, dead_end.hints)) | set(map(str, atoms(list(dead_end.invocation.arguments.values()))))
     others = sorted(applied.other_choices(), key=lambda choices: str(choices[-1]) not in hints)
-    for rank, choices in enumerate(others[:MAX_OTHER_CHOICES]):
-        is_hinted = str(choices[-1]) in hints
-        yield Edit(
-            (min(cost, 1.0) if is_hinted else cost + 2) + log2(1 + rank),
-            position,
-            Step(step.invocation, choices),
-            position,
-        )
+    has_failed = step.invocation is dead_end.invocation
+    for rank, choices in enumerate(others if has_failed else others[:MAX_OTHER_CHOICES]):
+        if has_failed:
+            choice_cost = 0.0
+        elif str(choices[-1]) in hints:
+            choice_cost = log2(1 + rank)
+        else:
+            choice_cost = 3 + log2(1 + rank)
+        yield Edit(cost + choice_cost, position, Step(step.invocation, choices), position)
 
 
 def _replacements(order: Order, position: int, cost: float, unused: dict[Invocation, float]) -> Iterator[Edit]:

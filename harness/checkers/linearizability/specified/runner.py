@@ -14,14 +14,14 @@ from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.matching import matches
 from harness.workloads.specified.description import Description
 from harness.workloads.specified.execution import Crash, execute, plain_result
-from harness.workloads.specified.states import Copier
+from harness.workloads.specified.states import Copier, fingerprint
 from harness.workloads.specified.values import atoms, plain
 
 ISSUED = "_issued_ids"
 """The attribute in which an instance keeps the ids that ``new_id`` has returned."""
 UNSEEN_INTEGER = 10**15
 Choices = tuple[Any, ...]
-"""The first choices of a call: an id itself, or the position of an option. The others take the likeliest value."""
+"""The first choices of a call: an id, or the label of an option. The others take the likeliest value."""
 
 
 class Applied(NamedTuple):
@@ -199,17 +199,23 @@ class _Choosing:
         if not options:
             raise ValueError("any_of() got no options")
         self._runner.work += len(options) // 10
-        named = set(atoms(self._invocation.result))
-        # The order must not depend on that of a set.
-        options.sort(key=lambda option: (_unnamed_parts(option, named), repr(option)))
-        position = self._take(lambda: range(len(options)))
-        if type(position) is not int or position >= len(options):
+        # A label names an option in every copy of the state.
+        labelled = {option if type(option) in (str, int) else fingerprint(option): option for option in options}
+        label = self._take(lambda: _likeliest_first(labelled, self._invocation.result))
+        if label not in labelled:
             raise _Impossible
-        return options[position]
+        return labelled[label]
 
 
-def _unnamed_parts(option: Any, named: set[str | int]) -> int:
-    try:
-        return sum(atom not in named for atom in atoms(plain(option)))
-    except TypeError:
-        return 0
+def _likeliest_first(labelled: dict[Any, Any], result: Any) -> list[Any]:
+    """The order must not depend on that of a set, or the work of a check would differ between processes."""
+    named = set(atoms(result))
+
+    def rank(label: Any) -> tuple[int, str]:
+        try:
+            value = plain(labelled[label])
+        except TypeError:
+            return 0, ""
+        return sum(atom not in named for atom in atoms(value)), repr(value)
+
+    return sorted(labelled, key=rank)

@@ -6,7 +6,7 @@ answered changes to one instance in that order, and places each query at the fir
 
 At a dead end it *repairs* the order (``repairs.py``): it moves a change, or adds or drops an unanswered one, and replays
 from there. Edits that shrink the mismatch are extended first, and the first order that passes the deadline is kept.
-Only a replay copies the state, so a legal history takes about linear time even if the state keeps growing.
+Only a repair copies the state, so a legal history is cheap even if the state keeps growing.
 """
 
 import heapq
@@ -24,10 +24,14 @@ from harness.checkers.linearizability.specified.runner import Applied, Runner
 from harness.workloads.specified.execution import plain_result
 
 MIN_STEPS_BETWEEN_COPIES = 8
-COST_OF_NO_GAIN = 3.0
-COST_OF_LOSS = 6.0
-"""What an edit adds to the cost of further edits, if it leaves the mismatch as it was, or if it makes it worse."""
-COST_OF_GAIN = -1.0
+MAX_CACHED_STARTS = 32
+SHARE_AFTER_GAIN = 0.3
+"""An edit that shrinks the mismatch passes on only this share of its cost to the edits that follow it."""
+SHARE_AFTER_CHANGE = 0.7
+"""The same for one that leads to another mismatch that is no larger."""
+COST_OF_LOSS = 1.5
+COST_OF_REPEAT = 6.0
+"""What is added if the mismatch grows, or if another attempt has already ended with it."""
 
 
 @dataclass(slots=True)
@@ -133,6 +137,15 @@ class Witness:
             runner.apply(instance, step.invocation, step.chosen, checks=False)
         return instance
 
+    def _restore(self, position: int, starts: dict[int, bytes]) -> Any:
+        """Like ``_state_at``, with a cache for the few positions from which most attempts of one repair start."""
+        if position in starts:
+            return self._runner.load(starts[position])
+        instance = self._state_at(position)
+        if len(starts) < MAX_CACHED_STARTS:
+            starts[position] = self._runner.save(instance)
+        return instance
+
     def _deadline(self, cursor: _Cursor) -> int:
         deadline = self._changes[cursor.next_change].ret if cursor.next_change < len(self._changes) else NEVER
         return min(deadline, *(query.ret for query in cursor.waiting)) if cursor.waiting else deadline
@@ -206,32 +219,42 @@ class Witness:
 
     def _repair(self, dead_end: DeadEnd, work_limit: int) -> _Attempt | None:
         """A best-first search over edits, for an order that passes this dead end."""
-        queue: list[tuple[float, int, float, _Attempt, Edit, Iterator[Edit]]] = []
+        queue: list[tuple[float, int, float, _Attempt, Edit | None, Iterator[Edit]]] = []
         serials = count()
         tried: set[tuple[int, tuple[tuple[Invocation, Any], ...]]] = set()
 
-        def offer(base_cost: float, parent: _Attempt, edits: Iterator[Edit]) -> None:
-            if (edit := next(edits, None)) is not None:
-                heapq.heappush(queue, (base_cost + edit.cost, next(serials), base_cost, parent, edit, edits))
+        outcomes = {_outcome(dead_end)}
+        starts: dict[int, bytes] = {}
+
+        def offer(base_cost: float, parent: _Attempt, edits: Iterator[Edit], edit: Edit | None = None) -> None:
+            """Without ``edit``, the first one is made only once the attempt's own cost is reached."""
+            cost = base_cost + (edit.cost if edit else 0)
+            heapq.heappush(queue, (cost, next(serials), base_cost, parent, edit, edits))
 
         root = _Attempt(len(self.steps), dead_end=dead_end)
         offer(0.0, root, self._edits(root, dead_end.deadline))
         while queue and self._runner.work < work_limit:
             _, _, base_cost, parent, edit, edits = heapq.heappop(queue)
-            offer(base_cost, parent, edits)
+            if (following := next(edits, None)) is not None:
+                offer(base_cost, parent, edits, following)
+            if edit is None:
+                continue
             start, wanted = self._edited(parent, edit)
             self._runner.work += 1 + len(wanted) // 20
             signature = (start, tuple((step.invocation, step.given) for step in wanted))
             if signature in tried:
                 continue
             tried.add(signature)
-            attempt = self._run(start, wanted, self._state_at(start), goal=dead_end.deadline)
+            attempt = self._run(start, wanted, self._restore(start, starts), goal=dead_end.deadline)
             if attempt.dead_end is None:
                 return attempt
             attempt.instance = None
             if attempt.dead_end.size is not None:
                 assert parent.dead_end is not None
-                cost = _cost_after(base_cost, edit, parent.dead_end, attempt.dead_end)
+                cost = base_cost + _inherited_cost(edit, parent.dead_end, attempt.dead_end)
+                if _outcome(attempt.dead_end) in outcomes:
+                    cost += COST_OF_REPEAT
+                outcomes.add(_outcome(attempt.dead_end))
                 offer(cost, attempt, self._edits(attempt, dead_end.deadline))
         return None
 
@@ -255,14 +278,20 @@ class Witness:
         return start + shared, steps[shared:]
 
 
-def _cost_after(cost: float, edit: Edit, before: DeadEnd, after: DeadEnd) -> float:
+def _inherited_cost(edit: Edit, before: DeadEnd, after: DeadEnd) -> float:
     assert before.size is not None
     assert after.size is not None
-    old = (before.deadline, before.position if before.invocation is not after.invocation else 0, -before.size)
-    new = (after.deadline, after.position if before.invocation is not after.invocation else 0, -after.size)
-    if new > old:
-        return min(cost, 0.0) + COST_OF_GAIN if before.invocation is after.invocation else cost + edit.cost / 2
-    return cost + edit.cost + (COST_OF_NO_GAIN if new == old else COST_OF_LOSS)
+    if after.deadline < before.deadline:
+        return edit.cost + 2 * COST_OF_LOSS
+    if after.invocation is not before.invocation:
+        return edit.cost + COST_OF_LOSS / 2
+    if after.size > before.size:
+        return edit.cost + COST_OF_LOSS
+    return edit.cost * (SHARE_AFTER_GAIN if after.size < before.size else SHARE_AFTER_CHANGE)
+
+
+def _outcome(dead_end: DeadEnd) -> tuple[Invocation, str]:
+    return dead_end.invocation, repr(dead_end.expected)
 
 
 class _Order(Sequence[Step]):
