@@ -25,6 +25,7 @@ MENTIONS_PER_HINT = 6
 MAX_POSITIONS = 8
 """Of the positions near one anchor."""
 MAX_OTHER_CHOICES = 24
+MAX_ANCHORS = 4
 
 
 class Step(NamedTuple):
@@ -80,6 +81,15 @@ class Edit(NamedTuple):
         return [step for step in edited if step is not None]
 
 
+class _Scene(NamedTuple):
+    order: Order
+    dead_end: DeadEnd
+    anchors: list[int]
+    """Positions at which a change is likely to belong."""
+    unused: dict[Invocation, float]
+    """The suspects that the order lacks, with their costs."""
+
+
 class Repairs:
     def __init__(self, changes: list[Invocation], pending: list[Invocation]) -> None:
         """``changes``: the answered ones, in the order of their answers."""
@@ -112,14 +122,33 @@ class Repairs:
         """
         suspects = _discount_twins(order, self._suspects(order, dead_end, time))
         unused = {one: cost for one, cost in suspects.items() if order.position_of(one) is None}
+        anchors = self._anchors(order, dead_end, time)
         ready: list[tuple[float, int, Edit]] = []
         serials = count()
         for suspect, cost in sorted(suspects.items(), key=lambda pair: pair[1]):
             while ready and ready[0][0] <= cost:
                 yield heapq.heappop(ready)[-1]
-            for edit in _edits_of(order, suspect, cost, dead_end, unused):
+            for edit in _edits_of(_Scene(order, dead_end, anchors, unused), suspect, cost):
                 heapq.heappush(ready, (edit.cost, next(serials), edit))
         yield from (edit for _, _, edit in sorted(ready))
+
+    def _latest_mentions(self, text: str, time: int) -> tuple[list[Invocation], int]:
+        """The latest changes that mention this value, and how many there are in all."""
+        mentions = self._mentions.get(text, [])
+        end = bisect_right(mentions, time, key=lambda one: one.call)
+        return mentions[max(0, end - MENTIONS_PER_HINT) : end], end
+
+    def _anchors(self, order: Order, dead_end: DeadEnd, time: int) -> list[int]:
+        """The positions next to the changes that mention a value in which the results differ.
+
+        If a queue gave ``b`` instead of ``a``, the change that added ``b`` belongs just before the one that added ``a``.
+        """
+        positions = []
+        for text in _hints(dead_end):
+            mentions, total = self._latest_mentions(text, time)
+            if total <= MENTIONS_PER_HINT:
+                positions += [at for at in map(order.position_of, mentions) if at is not None]
+        return [at + side for at in positions[:MAX_ANCHORS] for side in (0, 1)]
 
     def _suspects(self, order: Order, dead_end: DeadEnd, time: int) -> dict[Invocation, float]:
         costs: dict[Invocation, float] = {}
@@ -135,19 +164,22 @@ class Repairs:
         called = self._pending[: bisect_right(self._pending, time, key=lambda one: one.call)]
         for rank, invocation in enumerate(reversed(called[-PENDING_SUSPECTS:])):
             suspect(invocation, 2 + log2(1 + rank))
-        hints = list(dict.fromkeys(map(str, dead_end.hints)))[:MAX_HINTS]
+        hints = _hints(dead_end)
         own = list(map(str, islice(atoms(list(failed.arguments.values())), MAX_HINTS)))
         for text in (*hints, *own):
-            mentions = self._mentions.get(text, [])
-            end = bisect_right(mentions, time, key=lambda one: one.call)
-            vagueness = log2(1 + len(hints)) / 2 + min(log2(1 + end) / 2, 2)
-            for rank, invocation in enumerate(reversed(mentions[max(0, end - MENTIONS_PER_HINT) : end])):
+            mentions, total = self._latest_mentions(text, time)
+            vagueness = log2(1 + len(hints)) / 2 + min(log2(1 + total) / 2, 2)
+            for rank, invocation in enumerate(reversed(mentions)):
                 suspect(invocation, vagueness + log2(1 + rank) / 2)
         for rank, position in enumerate(_used_positions(order, dead_end, called)):
             step = order[position]
             has_guessed = step.applied is not None and step.applied.candidates
             suspect(step.invocation, (0.5 if has_guessed else 3) + log2(1 + rank))
         return costs
+
+
+def _hints(dead_end: DeadEnd) -> list[str]:
+    return list(dict.fromkeys(map(str, dead_end.hints)))[:MAX_HINTS]
 
 
 def _discount_twins(order: Order, suspects: dict[Invocation, float]) -> dict[Invocation, float]:
@@ -163,14 +195,13 @@ def _discount_twins(order: Order, suspects: dict[Invocation, float]) -> dict[Inv
     return kept
 
 
-def _edits_of(
-    order: Order, suspect: Invocation, cost: float, dead_end: DeadEnd, unused: dict[Invocation, float]
-) -> Iterator[Edit]:
+def _edits_of(scene: _Scene, suspect: Invocation, cost: float) -> Iterator[Edit]:
+    order, dead_end, _, unused = scene
     position = order.position_of(suspect)
     if position is None:
-        yield from _insertions(order, suspect, cost, dead_end)
+        yield from _insertions(scene, suspect, cost)
         return
-    yield from _moves(order, position, cost, dead_end)
+    yield from _moves(scene, position, cost)
     yield from _other_choices(order, position, cost, dead_end)
     if suspect.is_pending and position <= dead_end.position:
         yield Edit(cost + 0.5, position, None, None)
@@ -200,14 +231,16 @@ def _around(anchors: list[int], lowest: int, highest: int) -> Iterator[tuple[int
             yield position, 2 * min(log2(1 + min(abs(position - anchor) for anchor in anchors)), 4.0)
 
 
-def _insertions(order: Order, pending: Invocation, cost: float, dead_end: DeadEnd) -> Iterator[Edit]:
+def _insertions(scene: _Scene, pending: Invocation, cost: float) -> Iterator[Edit]:
     """An unanswered change usually takes effect at once. Otherwise, putting it last disturbs the fewest calls."""
+    order, dead_end, anchors, _ = scene
     earliest = _earliest_position(order, pending, dead_end.position)
-    for position, distance in _around([earliest, dead_end.position], earliest, dead_end.position):
+    for position, distance in _around([earliest, dead_end.position, *anchors], earliest, dead_end.position):
         yield Edit(cost + 0.5 + distance, None, Step(pending), position)
 
 
-def _moves(order: Order, position: int, cost: float, dead_end: DeadEnd) -> Iterator[Edit]:
+def _moves(scene: _Scene, position: int, cost: float) -> Iterator[Edit]:
+    order, dead_end, anchors, _ = scene
     step = order[position]
     earliest = _earliest_position(order, step.invocation, position)
     latest = position + 1
@@ -215,7 +248,7 @@ def _moves(order: Order, position: int, cost: float, dead_end: DeadEnd) -> Itera
         latest += 1
     if position > dead_end.position:  # it was not reached, so only moving it before the dead end changes anything
         latest = dead_end.position
-    for target, distance in _around([min(position, dead_end.position), earliest, latest], earliest, latest):
+    for target, distance in _around([min(position, dead_end.position), earliest, latest, *anchors], earliest, latest):
         if target not in (position, position + 1):
             nearness = min(log2(abs(target - position)) / 4, 1.0)
             yield Edit(cost + distance + nearness, position, step, target)

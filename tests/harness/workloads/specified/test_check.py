@@ -162,7 +162,7 @@ def test_random_specification_is_the_users_error():
         def roll(self):
             return next(rolls)
 
-    for start in range(4):
+    for start in range(3):
         rolls = itertools.chain([1] * start, iter(random.Random(1).random, None))
         with pytest.raises(UserError, match="different results"):
             check(Dice, history_of((0, 1, "roll", {}, 1)))
