@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
-from typing import TypeVar, overload
+from typing import Any, TypeVar, overload
 
 import harness
 from harness.errors import UserError
@@ -77,6 +77,12 @@ def load_class(name: str, base: type | tuple[type, ...], what: str) -> type:
         choices = ", ".join(f"{path}:{class_name}" for class_name in suitable)
         raise UserError(f"{path} defines several suitable classes; choose one: {choices}")
     raise UserError(f"{path} has no class that is {what}: derive one from {bases}")
+
+
+def named_class(name: str) -> Any:
+    """What ``FILE.py:Class`` names, whatever its bases. None if that is nothing. Raises UserError."""
+    _, _, wanted = name.partition(".py:")
+    return vars(_load(file_of(name))).get(wanted)
 
 
 def _public_name(class_: type) -> str:

@@ -13,7 +13,8 @@ from nemesis.strategies.names import released
 from nemesis.suggest import did_you_mean
 
 PathLike = str | os.PathLike[str]
-SystemLike = System | type[System] | PathLike | None
+SystemLike = System | type | PathLike | None
+"""The class derives from ``System``, or from ``paxos_impl.StateMachine``."""
 Duration = str | float
 
 

@@ -20,6 +20,7 @@ from harness.backends.registry import BACKENDS
 from harness.campaigns.tasks import Task
 from harness.campaigns.workers.time_limit import loading
 from harness.errors import UserError
+from harness.own_files import name_of
 from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
 from harness.runs.system_plan import LOAD_GENERATION, PlanOptions, plan_for, system_used
@@ -27,6 +28,7 @@ from harness.systems.find import DEFAULT_SYSTEM
 from harness.systems.pickling import stored
 from harness.systems.resolve import named_system
 from harness.systems.system import System
+from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import Plan, SystemUsed
 
 SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out --plan"
@@ -135,10 +137,14 @@ def _system_spec(system: SystemLike) -> str | SystemUsed:
     """Return the system in the form that ``PlanOptions`` takes; "" for the built-in Paxos."""
     if isinstance(system, System) or (isinstance(system, type) and issubclass(system, System)):
         return stored(system)
+    if isinstance(system, type) and is_state_machine(system):
+        return shlex.quote(name_of(system, str(Path.cwd())))
     if isinstance(system, os.PathLike):
         return shlex.quote(os.fspath(system))
     if system is not None and not isinstance(system, str):
-        raise UserError(f"{system!r} is not a system; pass a name, a file, or a class or object derived from System")
+        raise UserError(
+            f"{system!r} is not a system; pass a name, a file, a System class or object, or a StateMachine class"
+        )
     if system == "":
         raise UserError("--system is empty; `torture list systems` lists the bundled systems")
     return "" if system is None or system == DEFAULT_SYSTEM else system

@@ -23,7 +23,7 @@ from harness.own_files import file_of
 from harness.runs.bundle_file import is_bundle, unpack_bundle
 from harness.runs.stored_code import announce_code
 from harness.runs.system_plan import PlanOptions, base_plan, processor_counts, system_used
-from harness.systems.find import load, named
+from harness.systems.find import defines_machine, load, named
 from harness.systems.resolve import system_used as with_located_workload
 from harness.systems.settings import allows
 from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes
@@ -258,6 +258,8 @@ def stale_copy_note(plan: Plan) -> str:
             return ""
     except (OSError, UnicodeDecodeError):
         return ""
+    if defines_machine(used):
+        return f"{file} has changed since this plan was stored; the nodes and the check use its current state machine"
     current = shlex.quote(shlex.join([used.name, *used.arguments]))
     return (
         f"{file} has changed since this plan was stored. The copy in the plan is running; to run the current file, add "

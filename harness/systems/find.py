@@ -1,7 +1,8 @@
 """Find a system, either by the name of a bundled one or in the user's file.
 
 ``etcd`` names a module in this package, ``my_store.py`` any file, and ``my_store.py:Second`` one of several classes in
-it. Further words are appended to the command of every node: ``etcd --unsafe-no-fsync``.
+it. Further words are appended to the command of every node: ``etcd --unsafe-no-fsync``. The class may also
+be a ``StateMachine`` of the library.
 
 Any error in the user's file is reported as a user error, with its line. A plan contains a copy of the file, so it still
 runs if the file is moved or changed.
@@ -19,6 +20,7 @@ from contextlib import contextmanager
 from itertools import chain
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
 import msgspec
 
@@ -29,6 +31,7 @@ from harness.systems.member_checks import invalid_class, invalid_members
 from harness.systems.pickling import unpickled
 from harness.systems.settings import Between, allows
 from harness.systems.system import System
+from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
 
@@ -121,6 +124,13 @@ def load(used: SystemUsed) -> System:
     except Exception as error:
         raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
     return _with_settings(system, used)
+
+
+def defines_machine(used: SystemUsed) -> bool:
+    """Whether the system's file holds the state machine that its nodes run. Raises SystemMistake."""
+    system = load(used)
+    machine: Any = getattr(system, "machine", None)
+    return is_state_machine(machine) and machine.__module__ == type(system).__module__
 
 
 def located(file: Path, used: SystemUsed) -> Path:
@@ -255,23 +265,35 @@ def _summary(error: BaseException) -> str:
 
 
 def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
-    """The class of that name, or else the file's only system that is not the base class of another."""
-    own = {
+    """The class of that name, or else the file's only system that is not the base class of another.
+
+    A state machine stands for the library's server, if it is named or the file has no system.
+    """
+    classes = {
         name: value
         for name, value in vars(module).items()
-        if isinstance(value, type) and issubclass(value, System) and value.__module__ == module.__name__
+        if isinstance(value, type) and value.__module__ == module.__name__
     }
+    systems = {name: value for name, value in classes.items() if issubclass(value, System)}
+    machines = {name: value for name, value in classes.items() if is_state_machine(value)}
+    own = systems | machines if class_name else systems or machines
     if class_name and class_name not in own:
         known = ", ".join(own) or "none"
         raise SystemMistake(f"{file} has no system {class_name!r}{did_you_mean(class_name, own)}; it has {known}")
     bases = {base for candidate in own.values() for base in candidate.__mro__[1:]}
     names = [class_name] if class_name else [name for name, candidate in own.items() if candidate not in bases]
     if not names:
-        advice = "write a class that derives from harness.System, or start with `torture init example.py`"
+        advice = (
+            "derive a class from harness.System or paxos_impl.StateMachine, or start with `torture init example.py`"
+        )
         raise SystemMistake(f"{file} defines no system; {advice}")
     if len(names) > 1:
         which = " or ".join(f"--system {file}:{name}" for name in names)
         raise SystemMistake(f"{file} defines {len(names)} systems; choose one: {which}")
+    if names[0] in machines:
+        from harness.systems.paxos_server import server_of  # other systems must not load the library
+
+        return server_of(machines[names[0]])
     _must_be_complete(own[names[0]], file)
     return own[names[0]]
 

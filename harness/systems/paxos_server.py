@@ -1,15 +1,19 @@
-"""The library's TCP server, tested from outside like any other program. Subclass it to test your own state machine."""
+"""The library's TCP server, tested from outside like any other program.
+
+``--system FILE.py`` runs it with the state machine in that file. Subclass it to change anything else.
+"""
 
 import inspect
 import sys
 from collections.abc import Iterable
 from functools import partial
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 from harness.systems.settings import OneOf
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.temporary import TemporaryDirectory
 from paxos_impl import Admin, KeyValueStore, NotExecuted, StateMachine, connect, restore
+from paxos_impl import Client as LibraryClient
 
 PORT = 7000
 TIMEOUT_S = 1.5
@@ -25,10 +29,23 @@ def snapshots_keep_the_state(run: Any) -> Iterable[object]:
     return []
 
 
+def _has_methods_as_commands(machine: type[StateMachine]) -> bool:
+    return getattr(machine, "apply", None) is StateMachine.apply
+
+
+class _MachineAsWorkload:
+    """A state machine is its own specification, unless the system has its own client."""
+
+    def __get__(self, system: object, class_: "type[PaxosServer]") -> str | type:
+        is_specification = _has_methods_as_commands(class_.machine) and class_.connect is PaxosServer.connect
+        return class_.machine if is_specification else ""
+
+
 class PaxosServer(System):
     name = "paxos_server"
     about = "the TCP server of paxos_impl, without knowledge of its insides"
     machine: ClassVar[type[StateMachine]] = KeyValueStore
+    workload: ClassVar[Any] = _MachineAsWorkload()
     isolated = True
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "snapshot_every": OneOf("20", "200", "5000"),
@@ -57,7 +74,15 @@ class PaxosServer(System):
 
     def connect(self, node: Node, cluster: Cluster) -> "Client":
         planned_s = self._planned_load.operation_timeout_s or self.operation_timeout_s
-        return Client(node, cluster, timeout_s=max(TIMEOUT_S, planned_s - EARLIER_S))
+        timeout_s = max(TIMEOUT_S, planned_s - EARLIER_S)
+        if _sends_commands(self):
+            return cast(Client, _TypedClient(node, cluster, self.machine, timeout_s))
+        return Client(node, cluster, timeout_s=timeout_s)
+
+    def ready(self, node: Node, cluster: Cluster) -> bool:
+        if _sends_commands(self):  # the machine's ``read``, if it has one, may take other arguments or change the state
+            return self.leader(cluster) is not None
+        return super().ready(node, cluster)
 
     def replace(self, node: Node, cluster: Cluster) -> None:
         """The leader readmits a node that was started with ``--rejoin``, so an operator does nothing else."""
@@ -83,8 +108,44 @@ class PaxosServer(System):
         _admin(cluster).add(f"{node.address}:{PORT}")
 
 
+def server_of(machine: type[StateMachine]) -> type[PaxosServer]:
+    """The system for ``--system FILE.py:Machine``. It belongs to the machine's file, as if the user had written it."""
+    members = {"machine": machine, "workload": machine, "name": machine.__name__, "__module__": machine.__module__}
+    return type(machine.__name__, (PaxosServer,), members)
+
+
+def _sends_commands(server: PaxosServer) -> bool:
+    """Whether the clients call the machine's own methods, rather than those of a key-value store."""
+    has_own_client = type(server).connect is not PaxosServer.connect
+    return _has_methods_as_commands(server.machine) and bool(server._planned_load.workload) and not has_own_client
+
+
 def _admin(cluster: Cluster, timeout_s: float = ACTION_TIMEOUT_S) -> Admin:
     return Admin([f"{node.address}:{PORT}" for node in cluster.nodes], timeout_s=timeout_s)
+
+
+def _addresses(node: Node, cluster: Cluster) -> list[str]:
+    nodes = [node, *(other for other in cluster.nodes if other != node)]  # an isolated node gets requests too
+    return [f"{one.address}:{PORT}" for one in nodes]
+
+
+def _send(client: LibraryClient, command: str, /, *args: Any, **kwargs: Any) -> Any:
+    try:
+        return client.call(command, *args, **kwargs)
+    except NotExecuted as error:
+        raise Refused(str(error)) from error
+
+
+class _TypedClient:
+    """Has a method for each command of the machine. Its annotations convert the arguments and the result."""
+
+    def __init__(self, node: Node, cluster: Cluster, machine: type[StateMachine], timeout_s: float) -> None:
+        from harness.workloads.specified.machines import operation_names  # the key-value store does not need it
+
+        client = connect(_addresses(node, cluster), timeout_s=timeout_s, machine=machine)
+        self.close = client.close
+        for command, name in operation_names(machine).items():
+            setattr(self, name, partial(_send, client, command))
 
 
 class MachineClient:
@@ -93,16 +154,12 @@ class MachineClient:
     def __init__(
         self, node: Node, cluster: Cluster, operations: Iterable[str] = (), timeout_s: float = TIMEOUT_S
     ) -> None:
-        nodes = [node, *(other for other in cluster.nodes if other != node)]  # an isolated node gets requests too
-        self._client = connect([f"{one.address}:{PORT}" for one in nodes], timeout_s=timeout_s)
+        self._client = connect(_addresses(node, cluster), timeout_s=timeout_s)
         for operation in operations:
             setattr(self, operation, partial(self._call, operation))
 
     def _call(self, operation: str, *args: Any) -> Any:
-        try:
-            return self._client.call(operation, *args)
-        except NotExecuted as error:
-            raise Refused(str(error)) from error
+        return _send(self._client, operation, *args)
 
     def close(self) -> None:
         self._client.close()

@@ -23,7 +23,7 @@ from harness.workloads.log import Logs
 from harness.workloads.queue import FirstInFirstOut, Queueing
 from harness.workloads.register import PlainRegisters, Registers
 from harness.workloads.sets import Broadcast, Sets
-from harness.workloads.specified.loading import WORKLOAD_BASES, load_workload
+from harness.workloads.specified.loading import WORKLOAD_BASES, is_state_machine, load_workload
 from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
 from harness.workloads.versions import Revisions, Tags, Versions
@@ -99,6 +99,8 @@ def _with_named_model(workload: type[Workload], file: Path) -> type[Workload]:
 
 def workload_name(workload: Any, directory: str = "") -> str:
     """The name under which a plan stores a workload that is given as a class. Raises UserError."""
+    if is_state_machine(workload):
+        return name_of(workload, directory)
     if isinstance(workload, WORKLOAD_BASES):
         raise UserError(f"each run creates its own workload, so give the class: workload = {type(workload).__name__}")
     if not isinstance(workload, type) or not issubclass(workload, WORKLOAD_BASES):

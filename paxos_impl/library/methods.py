@@ -13,6 +13,8 @@ from paxos_impl.library.annotations import Annotation, hints_of
 from paxos_impl.library.values import pack, unpack
 
 READ_ONLY_MARK = "_paxos_read_only"
+_INVARIANT_MARK = "_torture_invariant"
+"""Set by ``harness.invariant``. Such a method is part of a test, so no client may call it."""
 _NOT_COMMANDS = ("apply", "snapshot", "restore")
 _HELPER_ADVICE = "if it is not a command, begin its name with an underscore"
 
@@ -82,10 +84,18 @@ class Method:
 method_of = cache(Method)
 
 
+def command_functions(machine: type) -> dict[str, Callable[..., Any]]:
+    """The public methods of a class."""
+    return {
+        name: function
+        for name, function in inspect.getmembers_static(machine, inspect.isfunction)
+        if name[0] != "_" and name not in _NOT_COMMANDS and not hasattr(function, _INVARIANT_MARK)
+    }
+
+
 def commands_of(machine: type) -> dict[str, Method]:
-    """The public methods of a class. Raises SetupError."""
-    functions = inspect.getmembers_static(machine, inspect.isfunction)
-    return {name: method_of(function) for name, function in functions if name[0] != "_" and name not in _NOT_COMMANDS}
+    """Raises SetupError."""
+    return {name: method_of(function) for name, function in command_functions(machine).items()}
 
 
 def no_such_command(machine: str, operation: str, commands: Mapping[str, Method]) -> str:

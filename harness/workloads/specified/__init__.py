@@ -12,5 +12,6 @@ keys.py          chooses the key of each call
 requests.py      chooses each call
 dry_run.py       runs the specification without a service
 workload.py      the ``Workload``
+machines.py      reads a state machine of the library as its own specification
 loading.py       finds a specification by its name
 """

@@ -128,7 +128,7 @@ def _functions(class_: type) -> Iterator[tuple[str, Callable[..., Any]]]:
             yield name, member
 
 
-def _declared_sources(class_: type, name: str) -> dict[str, Any] | None:
+def declared_sources(class_: type, name: str) -> dict[str, Any] | None:
     """The keywords of ``@operation``. A method that overrides an operation inherits them."""
     for base in class_.__mro__:
         sources: dict[str, Any] | None = getattr(vars(base).get(name), OPERATION_MARK, None)
@@ -146,7 +146,7 @@ def describe(class_: type) -> Description:
 def _cached_description(class_: type) -> Description:
     operations = []
     for name, function in _functions(class_):
-        sources = _declared_sources(class_, name)
+        sources = declared_sources(class_, name)
         if sources is not None:
             operations.append(read_operation(name, function, sources))
     return assemble(class_, operations, create=class_)

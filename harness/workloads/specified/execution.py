@@ -42,6 +42,8 @@ def execute(
         vars(instance)[CHOOSER] = chooser
     try:
         return operation.function(instance, **decoded)
+    except Crash:
+        raise
     except Exception as error:
         name = error_name(operation, error)
         if name or type(error).__name__ == REFUSED:

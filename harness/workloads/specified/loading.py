@@ -1,6 +1,6 @@
-"""Finds a specification by its name, ``FILE.py[:Class]``."""
+"""Finds a specification by its name, ``FILE.py[:Class]``. A state machine of the library counts as one."""
 
-from harness.own_files import file_of, load_class
+from harness.own_files import file_of, load_class, named_class
 from harness.workloads.specified.declarations import Specification
 from harness.workloads.specified.description import Description, describe
 from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE, workload_of
@@ -9,8 +9,19 @@ from harness.workloads.workload import Workload
 WORKLOAD_BASES = (Workload, Specification)
 
 
+def is_state_machine(value: object) -> bool:
+    """Whether it is a subclass of ``paxos_impl.StateMachine``. Other systems must not load the library to find out."""
+    bases = value.__mro__[1:] if isinstance(value, type) else ()
+    return any((base.__module__, base.__name__) == ("paxos_impl.state_machine", "StateMachine") for base in bases)
+
+
 def load_workload(name: str) -> type[Workload]:
     """The user's workload, or the one for the user's specification. Raises UserError."""
+    if is_state_machine(machine := named_class(name)):
+        from harness.workloads.specified.machines import MachineWorkload
+
+        full_name = f"{file_of(name)}:{machine.__name__}"
+        return workload_of(load_description(name), full_name, MachineWorkload)
     class_ = load_class(name, WORKLOAD_BASES, "a workload or a specification")
     if issubclass(class_, Workload):
         return class_
@@ -19,4 +30,9 @@ def load_workload(name: str) -> type[Workload]:
 
 def load_description(model_name: str) -> Description:
     """``model_name``: the ``model`` of a specification's workload. Raises UserError."""
-    return describe(load_class(model_name.removesuffix(SPECIFICATION_ATTRIBUTE), Specification, "a specification"))
+    name = model_name.removesuffix(SPECIFICATION_ATTRIBUTE)
+    if is_state_machine(machine := named_class(name)):
+        from harness.workloads.specified.machines import describe_machine
+
+        return describe_machine(machine)
+    return describe(load_class(name, Specification, "a specification"))

@@ -125,7 +125,9 @@ def _takes_names(function: Any, names: tuple[str, ...]) -> bool:
     return all(name in parameters and parameters[name].kind is not inspect.Parameter.POSITIONAL_ONLY for name in names)
 
 
-def workload_of(description: Description, name: str) -> type[SpecifiedWorkload]:
+def workload_of(
+    description: Description, name: str, base: type[SpecifiedWorkload] = SpecifiedWorkload
+) -> type[SpecifiedWorkload]:
     """``name``: the specification's ``FILE.py:Class``."""
     operations = description.operations
     may_lag = not description.linearizable or any(operation.stale for operation in operations.values())
@@ -138,4 +140,4 @@ def workload_of(description: Description, name: str) -> type[SpecifiedWorkload]:
         "settings": {"keys": LIVE_KEYS} if key is not None and not key.values else {},
         "reads_may_lag": may_lag,
     }
-    return type(description.name, (SpecifiedWorkload,), attributes)
+    return type(description.name, (base,), attributes)
