@@ -8,6 +8,7 @@ execution.py     runs one operation on an instance
 states.py        copies and compares instances
 examples.py      values from Hypothesis strategies, which the plan stores
 arguments.py     chooses the arguments of each call
+follow_ups.py    finds the earlier calls whose values make a rejected operation succeed
 keys.py          chooses the key of each call
 requests.py      chooses each call
 dry_run.py       runs the specification without a service

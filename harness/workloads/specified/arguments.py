@@ -8,6 +8,7 @@ from harness.errors import UserError
 from harness.workloads.specified.declarations import Earlier, Key, Unique
 from harness.workloads.specified.description import Choice, Description, Drawn, Operation, Parameter
 from harness.workloads.specified.examples import Examples, example_name
+from harness.workloads.specified.follow_ups import FollowUps, recent
 from harness.workloads.specified.values import as_annotated, encode, error_of
 from nemesis.draws import Draw, choice, weighted
 
@@ -47,11 +48,6 @@ def is_success(result: Any) -> bool:
     return result is not False and not error_of(result)
 
 
-def _recent(values: list[Any], draw: Draw) -> Any:
-    """The age is log-uniform."""
-    return values[-int((len(values) + 1) ** draw())]
-
-
 class _Pool:
     """The earlier calls of one operation on one key, as one later operation sees them."""
 
@@ -72,7 +68,7 @@ class _Pool:
 
     def choose(self, draw: Draw, *, prefers_unused: bool) -> dict[Earlier, Any]:
         is_unused = prefers_unused and self.unused and draw() < UNUSED_SHARE
-        row: dict[Earlier, Any] = _recent(self.unused if is_unused else self.rows, draw)
+        row: dict[Earlier, Any] = recent(self.unused if is_unused else self.rows, draw)
         return row
 
 
@@ -82,6 +78,7 @@ class ArgumentChooser:
         self._examples = examples
         self._draw = draw
         self._count = 0
+        self._follow_ups = FollowUps(draw)
         self._pools: dict[tuple[Any, str, str], _Pool] = {}
         """(key, the later operation, the earlier one) -> pool."""
         self._references: dict[str, dict[str, list[Earlier]]] = defaultdict(lambda: defaultdict(list))
@@ -118,6 +115,7 @@ class ArgumentChooser:
                 taken.append((pool, rows[source.operation]))
             used.add(source)
             arguments[parameter.name] = self._earlier_value(parameter, source, rows[source.operation])
+        arguments |= self._follow_ups.choose(operation, key, is_change=is_change)
         if is_change and taken:
             self._taken[repr((operation.name, arguments))] = taken
         return arguments
@@ -183,7 +181,7 @@ class ArgumentChooser:
         shares = {name: share for name, share in shares.items() if self._seen[key, name, parameter.annotation]}
         origin = weighted(self._draw, shares | {"": self._habits[parameter.name]})
         if origin:
-            return _recent(self._seen[key, origin, parameter.annotation], self._draw)
+            return recent(self._seen[key, origin, parameter.annotation], self._draw)
         return choice(self._draw, SMALL_INTEGERS) if parameter.annotation is int else self._unique("v", parameter)
 
     def learn(self, operation: Operation, key: Any, arguments: Arguments, result: Any = MISSING) -> None:
@@ -191,6 +189,7 @@ class ArgumentChooser:
         is_promising = is_success(result)
         taken = self._taken.pop(repr((operation.name, arguments)), ())
         if result is not MISSING:
+            self._follow_ups.learn(operation, key, arguments, result, succeeded=is_promising)
             for pool, row in taken:
                 if row in pool.unused[-8 * MAX_ITEMS :]:
                     pool.unused.remove(row)
