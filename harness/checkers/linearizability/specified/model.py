@@ -20,7 +20,7 @@ from harness.workloads.specified.execution import plain_result
 from harness.workloads.specified.states import Copier, fingerprint
 from harness.workloads.specified.values import error_of
 
-EFFORTS = ((3_000, 30_000), (200_000, 400_000))
+EFFORTS = ((3_000, 30_000), (100_000, 200_000))
 """In units of ``Runner.work``: how much one dead end may cost, and then how much the exhaustive search may."""
 MAX_UNDECIDED_KEYS = 3
 """After this many, a key gets only the first effort."""

@@ -88,6 +88,8 @@ class _Scene(NamedTuple):
     """Positions at which a change is likely to belong."""
     unused: dict[Invocation, float]
     """The suspects that the order lacks, with their costs."""
+    related: set[str]
+    """Values that a choice is likely to have had."""
 
 
 class Repairs:
@@ -105,8 +107,7 @@ class Repairs:
     def _mentions(self) -> dict[str, list[Invocation]]:
         mentions = defaultdict(list)
         for change in sorted([*self._changes, *self._pending], key=lambda one: one.call):
-            values = [*change.arguments.values(), change.result]
-            for text in dict.fromkeys(map(str, islice(atoms(values), MAX_HINTS))):
+            for text in _values_of(change):
                 mentions[text].append(change)
         return mentions
 
@@ -122,13 +123,13 @@ class Repairs:
         """
         suspects = _discount_twins(order, self._suspects(order, dead_end, time))
         unused = {one: cost for one, cost in suspects.items() if order.position_of(one) is None}
-        anchors = self._anchors(order, dead_end, time)
+        scene = _Scene(order, dead_end, self._anchors(order, dead_end, time), unused, self._related(dead_end, time))
         ready: list[tuple[float, int, Edit]] = []
         serials = count()
         for suspect, cost in sorted(suspects.items(), key=lambda pair: pair[1]):
             while ready and ready[0][0] <= cost:
                 yield heapq.heappop(ready)[-1]
-            for edit in _edits_of(_Scene(order, dead_end, anchors, unused), suspect, cost):
+            for edit in _edits_of(scene, suspect, cost):
                 heapq.heappush(ready, (edit.cost, next(serials), edit))
         yield from (edit for _, _, edit in sorted(ready))
 
@@ -137,6 +138,14 @@ class Repairs:
         mentions = self._mentions.get(text, [])
         end = bisect_right(mentions, time, key=lambda one: one.call)
         return mentions[max(0, end - MENTIONS_PER_HINT) : end], end
+
+    def _related(self, dead_end: DeadEnd, time: int) -> set[str]:
+        """The values of the mismatch, and those that go with them: a call may return the title of the id that it chose."""
+        related = {*map(str, dead_end.hints), *_values_of(dead_end.invocation)}
+        for text in _hints(dead_end):
+            mentions, _ = self._latest_mentions(text, time)
+            related.update(value for change in mentions for value in _values_of(change))
+        return related
 
     def _anchors(self, order: Order, dead_end: DeadEnd, time: int) -> list[int]:
         """The positions next to the changes that mention a value in which the results differ.
@@ -178,6 +187,11 @@ class Repairs:
         return costs
 
 
+def _values_of(invocation: Invocation) -> list[str]:
+    values = [*invocation.arguments.values(), invocation.result]
+    return list(dict.fromkeys(map(str, islice(atoms(values), MAX_HINTS))))
+
+
 def _hints(dead_end: DeadEnd) -> list[str]:
     return list(dict.fromkeys(map(str, dead_end.hints)))[:MAX_HINTS]
 
@@ -196,16 +210,15 @@ def _discount_twins(order: Order, suspects: dict[Invocation, float]) -> dict[Inv
 
 
 def _edits_of(scene: _Scene, suspect: Invocation, cost: float) -> Iterator[Edit]:
-    order, dead_end, _, unused = scene
-    position = order.position_of(suspect)
+    position = scene.order.position_of(suspect)
     if position is None:
         yield from _insertions(scene, suspect, cost)
         return
     yield from _moves(scene, position, cost)
-    yield from _other_choices(order, position, cost, dead_end)
-    if suspect.is_pending and position <= dead_end.position:
+    yield from _other_choices(scene, position, cost)
+    if suspect.is_pending and position <= scene.dead_end.position:
         yield Edit(cost + 0.5, position, None, None)
-        yield from _replacements(order, position, cost, unused)
+        yield from _replacements(scene.order, position, cost, scene.unused)
 
 
 def _used_positions(order: Order, dead_end: DeadEnd, pending: list[Invocation]) -> list[int]:
@@ -233,14 +246,16 @@ def _around(anchors: list[int], lowest: int, highest: int) -> Iterator[tuple[int
 
 def _insertions(scene: _Scene, pending: Invocation, cost: float) -> Iterator[Edit]:
     """An unanswered change usually takes effect at once. Otherwise, putting it last disturbs the fewest calls."""
-    order, dead_end, anchors, _ = scene
+    order = scene.order
+    dead_end = scene.dead_end
     earliest = _earliest_position(order, pending, dead_end.position)
-    for position, distance in _around([earliest, dead_end.position, *anchors], earliest, dead_end.position):
+    for position, distance in _around([earliest, dead_end.position, *scene.anchors], earliest, dead_end.position):
         yield Edit(cost + 0.5 + distance, None, Step(pending), position)
 
 
 def _moves(scene: _Scene, position: int, cost: float) -> Iterator[Edit]:
-    order, dead_end, anchors, _ = scene
+    order = scene.order
+    dead_end = scene.dead_end
     step = order[position]
     earliest = _earliest_position(order, step.invocation, position)
     latest = position + 1
@@ -248,29 +263,27 @@ def _moves(scene: _Scene, position: int, cost: float) -> Iterator[Edit]:
         latest += 1
     if position > dead_end.position:  # it was not reached, so only moving it before the dead end changes anything
         latest = dead_end.position
-    for target, distance in _around([min(position, dead_end.position), earliest, latest, *anchors], earliest, latest):
+    for target, distance in _around(
+        [min(position, dead_end.position), earliest, latest, *scene.anchors], earliest, latest
+    ):
         if target not in (position, position + 1):
             nearness = min(log2(abs(target - position)) / 4, 1.0)
             yield Edit(cost + distance + nearness, position, step, target)
 
 
-def _other_choices(order: Order, position: int, cost: float, dead_end: DeadEnd) -> Iterator[Edit]:
-    step = order[position]
-    applied = dead_end.applied if step.invocation is dead_end.invocation else step.applied
+def _other_choices(scene: _Scene, position: int, cost: float) -> Iterator[Edit]:
+    dead_end = scene.dead_end
+    step = scene.order[position]
+    has_failed = step.invocation is dead_end.invocation
+    applied = dead_end.applied if has_failed else step.applied
     if step.given:
         yield Edit(cost + 2, position, Step(step.invocation), position)
     if applied is None or position > dead_end.position:
         return
-    hints = set(map(str, dead_end.hints)) | set(map(str, atoms(list(dead_end.invocation.arguments.values()))))
-    others = sorted(applied.other_choices(), key=lambda choices: str(choices[-1]) not in hints)
-    has_failed = step.invocation is dead_end.invocation
+    others = sorted(applied.other_choices(), key=lambda choices: str(choices[-1]) not in scene.related)
     for rank, choices in enumerate(others if has_failed else others[:MAX_OTHER_CHOICES]):
-        if has_failed:
-            choice_cost = 0.0
-        elif str(choices[-1]) in hints:
-            choice_cost = log2(1 + rank)
-        else:
-            choice_cost = 3 + log2(1 + rank)
+        is_likely = has_failed or str(choices[-1]) in scene.related
+        choice_cost = log2(1 + rank) / 2 if is_likely else 3 + log2(1 + rank)
         yield Edit(cost + choice_cost, position, Step(step.invocation, choices), position)
 
 
