@@ -16,6 +16,7 @@ from harness.checkers.linearizability.history import freeze, show_value
 from harness.runs.record.log_lines import LogLine
 from harness.runs.record.results import Coverage, Violation
 from harness.runs.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
+from harness.workloads.specified import calls
 from nemesis.evidence import took_effect
 from nemesis.narrative import processes_of, silences_connections, what_happened
 
@@ -70,7 +71,10 @@ class Op(msgspec.Struct, frozen=True, gc=False):
         return self.start_ns if self.end_ns is None else self.end_ns
 
     def __str__(self) -> str:
-        """``write k = v``, ``read k → v``, ``cas k: a → b``."""
+        """``write k = v``, ``read k → v``, ``cas k: a → b``, ``book(room='k1') returned True``."""
+        if calls.is_call(self.f):
+            outcome = f" {calls.show_result(self.result)}" if self.type == "ok" else ""
+            return calls.show_call(self.f, self.value) + outcome
         call = f"{self.f} {self.key}".rstrip()
         value = show_value(freeze(self.value))
         result = show_value(freeze(self.result))

@@ -5,7 +5,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from harness.checkers.recording import InjectedFault, Recording, listed, seconds
+from harness.checkers.linearizability.specified.diagnosis.mistake import LEAVES_STATE_ALONE, LOSES_DATA, RESTARTS, Kind
+from harness.checkers.recording import InjectedFault, Op, Recording, listed, seconds
 from harness.runs.record.results import Reruns
 from harness.runs.record.rows import UNPLANNED
 from nemesis.describe import human_ns
@@ -98,6 +99,21 @@ def describe(
     return Causes(needed, active[:MAX_DESCRIBED] + recent[:spare], " ".join(sentences), " ".join(notes))
 
 
+def between(faults: Sequence[InjectedFault], mistake: str, blamed: Op, wrong: Op) -> InjectedFault | None:
+    """The first fault from the blamed call to the wrong result, of the sort that is likeliest to cause this mistake."""
+    harmful = [fault for fault in faults if fault.kind not in LEAVES_STATE_ALONE and fault.start_ns <= wrong.time_ns]
+    later = [fault for fault in harmful if fault.start_ns >= blamed.start_ns]
+    lasting = [fault for fault in harmful if fault.end_ns >= blamed.start_ns and fault.kind not in RESTARTS]
+    restarts = [fault for fault in later if fault.kind in RESTARTS]
+    during = [fault for fault in (*later, *lasting) if fault.start_ns < blamed.time_ns]
+    if mistake == Kind.RACE:
+        return None
+    if mistake == Kind.STALE:
+        return next((fault for fault in reversed(harmful) if fault.end_ns >= blamed.start_ns), None)
+    likeliest = [fault for fault in later if fault.kind in LOSES_DATA] if mistake == Kind.LOST else during
+    return next(iter(likeliest or restarts or lasting), None)
+
+
 def _just_ended(ended: Sequence[InjectedFault], planned: Sequence[Fault], since_ns: int) -> str:
     """A sentence about the fault whose effects lasted longest; empty if they were over well before ``since_ns``."""
 
@@ -117,7 +133,7 @@ def _just_ended(ended: Sequence[InjectedFault], planned: Sequence[Fault], since_
 
 def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:
     """Describe up to ``limit`` faults with their times, and count the rest."""
-    parts = [_with_times(fault) for fault in faults[:limit]]
+    parts = [with_times(fault) for fault in faults[:limit]]
     if len(faults) > limit:
         rest = _count_by_kind(faults[limit:], described=faults[:limit])
         parts.append(f"also {rest}" if parts else rest)
@@ -140,7 +156,7 @@ def _kind_name(fault: InjectedFault) -> str:
     return f"final {name}" if is_final else name
 
 
-def _with_times(fault: InjectedFault) -> str:
+def with_times(fault: InjectedFault) -> str:
     if fault.kind in ("power", "kill", "action") or fault.start_ns == fault.end_ns:
         return f"{fault} at {seconds(fault.start_ns)}"
     return f"{fault} from {seconds(fault.start_ns)} to {seconds(fault.end_ns)}"

@@ -23,8 +23,10 @@ from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, a
 from harness.checkers.blackbox.facts import final_rounds_ns, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
+from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
 from harness.runs.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
+from harness.workloads.specified.calls import is_call
 from nemesis.verification import PASSED
 
 LOST = "Lost write"
@@ -212,6 +214,10 @@ class Explainer:
 
     def _explain_operations(self, violation: Violation, ops: list[Op]) -> Explanation:
         """Prefer what the rule itself says, then a read that missed a write, and last the checker's own sentence."""
+        if is_call(ops[0].f):  # the check of a specification has named the anomaly
+            return Explanation(
+                violation.anomaly, violation.sentence.rstrip(".") + self._fault_between(violation, ops), ops
+            )
         rule = violation.rule.partition("/")[2]
         if rule in _SELF_EXPLAINING:
             evidence = "; ".join(map(_describe_op, sorted(ops, key=lambda op: op.time_ns)))
@@ -232,6 +238,20 @@ class Explainer:
         reason = (meaning or violation.because[0]).rstrip(".")
         evidence = "; ".join(map(_describe_op, shown))
         return Explanation(anomaly, f"{reason}: {evidence}", ops)
+
+    def _fault_between(self, violation: Violation, ops: list[Op]) -> str:
+        """A sentence about the first fault after the blamed call that could have led to that mistake, or ""."""
+        diagnosis = violation.details.get(DIAGNOSIS, {})
+        blamed = [
+            op
+            for op, fields in zip(ops, violation.operations, strict=True)
+            if fields["index"] in diagnosis.get("blamed", ())
+        ]
+        fault = causes.between(self._run.faults, diagnosis["kind"], blamed[-1], ops[0]) if blamed else None
+        if fault is None:
+            return ""
+        is_during = blamed[-1].end_ns is not None and fault.start_ns < blamed[-1].end_ns
+        return f". {'During that call' if is_during else 'In between'}, {causes.with_times(fault)}"
 
     def _explain_first_miss(self, ops: list[Op], lost_write: Op | None) -> Explanation | None:
         by_start = sorted(ops, key=lambda op: op.start_ns)

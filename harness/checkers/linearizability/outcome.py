@@ -35,7 +35,7 @@ def to_check_result(
         verdict = Verdict.PASS if result.legal or coverage.unreadable else Verdict.INCONCLUSIVE
         checked = CheckResult(name, verdict, result.sentence, (), stats, about, coverage=coverage)
         return derive_verdict(checked) if coverage.total else checked
-    more: dict[str, Any] = dict(details or {})
+    more: dict[str, Any] = (details or {}) | result.details
     if result.states:
         more["possible_states"] = list(result.states)
     if result.in_flight:
@@ -53,7 +53,7 @@ def to_check_result(
         operations=tuple(op_dict(op) for op in result.ops),
         because=result.because + ((result.mistake,) if result.mistake else ()),
         details=more,
-        anomaly=consistency.anomaly(result.rule) if name == consistency.NAME else "",
+        anomaly=consistency.anomaly(result.rule) if name == consistency.NAME else result.anomaly,
     )
     return CheckResult(name, Verdict.FAIL, result.sentence, (violation,), stats, about, coverage=coverage)
 

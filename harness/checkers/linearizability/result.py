@@ -10,6 +10,8 @@ from harness.checkers.linearizability.history import History, Op, show
 
 SPECIFICATION = "specification"
 """The engine that checks a user's specification, and explains its own results."""
+DIAGNOSIS = "diagnosis"
+"""In the details of its violations: the ``kind`` of mistake that would explain it, and the indexes of the ``blamed`` calls."""
 
 
 class Result(msgspec.Struct):
@@ -34,6 +36,10 @@ class Result(msgspec.Struct):
     Set if the history is legal when failures count as unknown.
     """
     stats: dict[str, Any] = {}
+    anomaly: str = ""
+    """The violation's title, if the engine names it."""
+    details: dict[str, Any] = {}
+    """These are added to the violation's."""
 
     @staticmethod
     def linearizable(history: History, engine: str) -> Result:

@@ -32,8 +32,10 @@ from harness.checkers.linearizability.own.readings import with_literal_results
 from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.shrink import shrink_result
+from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
+from harness.checkers.recording import Recording
 from harness.errors import UserError
 from harness.own_files import is_own_file
 from harness.runs.record.excuses import Excuse, in_one_run
@@ -110,6 +112,8 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
         model = adapted(model, history)
     began_ns = case.started_ns
     _subtract_from_times(history, began_ns)
+    if isinstance(model, SpecifiedModel):  # its diagnosis weighs the faults between the calls
+        history.faults = [(fault.start_ns, fault.end_ns, fault.kind) for fault in Recording(case).faults]
     result = check_linearizable(history, model, steps=STEPS)
     if result.legal is not False:
         return to_check_result(result, history, model)

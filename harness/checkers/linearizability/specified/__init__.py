@@ -8,5 +8,6 @@ witness.py      looks for a legal order, in about linear time
 repairs.py      the changes to an order that it tries at a dead end
 proof.py        the exhaustive search, for a history in which it found none
 invariants.py   runs the ``@invariant`` methods
+diagnosis/      which mistake of the service would explain a violation
 verdicts.py     puts the outcome into words
 """

@@ -1,13 +1,15 @@
 """The model of a user's specification."""
 
 from collections import Counter
-from collections.abc import Container, Sequence
+from collections.abc import Container, Iterable, Sequence
+from contextlib import suppress
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER, History, Op
 from harness.checkers.linearizability.result import SPECIFICATION, Result
 from harness.checkers.linearizability.sequential import Model
 from harness.checkers.linearizability.specified import verdicts
+from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Violation
 from harness.checkers.linearizability.specified.invariants import Broken, KeyHistory, first_broken
 from harness.checkers.linearizability.specified.invocations import Invocation, by_object
 from harness.checkers.linearizability.specified.proof import decide
@@ -24,6 +26,8 @@ EFFORTS = ((3_000, 30_000), (100_000, 200_000))
 """In units of ``Runner.work``: how much one dead end may cost, and then how much the exhaustive search may."""
 MAX_UNDECIDED_KEYS = 3
 """After this many, a key gets only the first effort."""
+MAX_FURTHER_VIOLATIONS = 6
+WORK_AFTER_VIOLATION = 30_000
 CALLS_TO_FIND_QUERIES = 1000
 SAMPLES_PER_OUTCOME = 10
 STATES_CHECKED = 1000
@@ -41,6 +45,7 @@ class SpecifiedModel(Model):
         self._queries = {name for name, operation in description.operations.items() if operation.has_result}
         """The operations that have not been seen to change the state. A wrong guess costs time, never a verdict."""
         self._samples: Counter[tuple[str, Any]] = Counter()
+        self._history = History([])
 
     def check_history(self, history: History) -> Result:
         """Raises UserError."""
@@ -60,17 +65,33 @@ class SpecifiedModel(Model):
         }
         self._sample_calls(list(runners.values()))
         undecided: list[Result] = []
-        for key, runner in runners.items():
+        self._history = history
+        unchecked = iter(runners.items())
+        for key, runner in unchecked:
             efforts = EFFORTS if len(undecided) < MAX_UNDECIDED_KEYS else EFFORTS[:1]
             result = self._check_object(key, runner, efforts)
             if result is not None and result.legal is False:
-                return result
+                return verdicts.clearest([result, *self._further_violations(unchecked)])
             if result is not None:
                 undecided.append(result)
         sentence = f"{len(history.ops)} operations have an order that {self.name} allows"
         result = undecided[0] if undecided else Result(True, sentence, SPECIFICATION)
         result.stats |= {"keys": len(objects), "work": sum(runner.work for runner in runners.values())}
         return result
+
+    def _further_violations(self, runners: Iterable[tuple[str | None, Runner]]) -> list[Result]:
+        """Those that are quick to prove. They help to name the bug."""
+        found = []
+        work = 0
+        for key, runner in runners:
+            with suppress(UserError):  # it would hide a proved violation
+                result = self._check_object(key, runner, EFFORTS[:1])
+                if result is not None and result.legal is False:
+                    found.append(result)
+            work += runner.work
+            if len(found) == MAX_FURTHER_VIOLATIONS or work > WORK_AFTER_VIOLATION:
+                break
+        return found
 
     def _check_history_invariants(
         self, key: str | None, invocations: list[Invocation], final_from: int | None
@@ -135,7 +156,9 @@ class SpecifiedModel(Model):
         order = list(witness.order())
         if not self._repeats(runner, order, witness.dead_end):
             raise _unrepeatable(self.description)
-        return verdicts.illegal(runner, key, order, witness.dead_end)
+        refused = by_object(self.description, self._history.failed).get(key, [])
+        faults = [Fault(*fault) for fault in self._history.faults]
+        return verdicts.illegal(key, Violation(runner, order, witness.dead_end, self._queries, refused, faults))
 
     def _confirm(
         self, key: str | None, runner: Runner, order: list[Step], efforts: Sequence[tuple[int, int]]

@@ -1,34 +1,120 @@
 """Puts the outcome of a check against a specification into words."""
 
+import re
+from collections import Counter
 from collections.abc import Sequence
+from itertools import islice
+from typing import Any
 
 from harness.checkers.linearizability.explain import MAX_OPERATIONS
-from harness.checkers.linearizability.result import SPECIFICATION, Result
+from harness.checkers.linearizability.result import DIAGNOSIS, SPECIFICATION, Result
+from harness.checkers.linearizability.specified.diagnosis.choosing import diagnose
+from harness.checkers.linearizability.specified.diagnosis.mistake import Kind, Mistake
+from harness.checkers.linearizability.specified.diagnosis.timeline import Violation
 from harness.checkers.linearizability.specified.invariants import Broken
 from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
-from harness.checkers.linearizability.specified.runner import Runner
-from harness.workloads.specified.calls import show_result
-from harness.workloads.specified.description import Description
+from harness.checkers.linearizability.specified.repairs import DeadEnd
+from harness.checkers.linearizability.specified.runner import UNSEEN_INTEGER, Runner
+from harness.workloads.specified.calls import MAX_CHARACTERS, show_value
+from harness.workloads.specified.values import atoms, error_of
+
+MAX_BLAMED = 3
+VOTES_OF_EVIDENCE = 10
+_UNSEEN_ID = re.compile(rf"'\(unseen id \d+\)'|'?\b{UNSEEN_INTEGER // 1000}\d{{3}}\b'?")
 
 
-def _mismatch(description: Description, dead_end: DeadEnd) -> str:
-    failed = dead_end.invocation
-    return f"{failed} {failed.outcome}, but {description.name} {show_result(dead_end.expected)}"
+def _mismatch(dead_end: DeadEnd) -> str:
+    wrong = dead_end.invocation
+    if dead_end.size is None:  # the order contradicts real time, so nothing was expected
+        return f"{wrong} {wrong.outcome}, which fits at no point between its start and its end"
+    if error := error_of(dead_end.expected):
+        return f"{wrong} {wrong.outcome}, but the specification expected it to raise {error}"
+    actual, expected = _differing_parts(wrong.result, dead_end.expected)
+    outcome = wrong.outcome if error_of(wrong.result) else f"returned {actual}"
+    return f"{wrong} {outcome}, but the specification expected {_UNSEEN_ID.sub('<a new id>', expected)}"
 
 
-def illegal(runner: Runner, key: str | None, order: Sequence[Step], dead_end: DeadEnd) -> Result:
-    """No order is legal. ``order`` is the longest legal one that was found."""
-    earlier = [step.invocation for step in order][-(MAX_OPERATIONS - 1) :]
+def _differing_parts(actual: Any, expected: Any) -> tuple[str, str]:
+    """Both results in full, or if they are long collections, without what they share."""
+    texts = show_value(actual), show_value(expected)
+    if max(map(len, texts)) <= MAX_CHARACTERS // 2 or type(actual) is not type(expected):
+        return texts
+    if type(actual) is dict:
+        shared = {key for key in actual if key in expected and actual[key] == expected[key]}
+        parts = [{key: one[key] for key in one if key not in shared} for one in (actual, expected)]
+    elif type(actual) is list:
+        parts = _without_shared_items(actual, expected)
+    else:
+        return texts
+    if len(parts[0]) == len(actual):
+        return texts
+    return _with_ellipsis(parts[0]), _with_ellipsis(parts[1])
+
+
+def _without_shared_items(actual: list[Any], expected: list[Any]) -> list[Any]:
+    """If only the order differs, both from the first difference on."""
+    counts = Counter(map(repr, actual))
+    counts.subtract(map(repr, expected))
+    if any(counts.values()):
+        return [[item for item in one if counts[repr(item)]] for one in (actual, expected)]
+    first = next((at for at, (one, other) in enumerate(zip(actual, expected, strict=True)) if one != other), 0)
+    return [actual[first:], expected[first:]]
+
+
+def _with_ellipsis(part: Any) -> str:
+    text = show_value(part)
+    return f"{text[0]}…{', ' if part else ''}{text[1:]}"
+
+
+def illegal(key: str | None, violation: Violation) -> Result:
+    """No order is legal."""
+    wrong = violation.dead_end.invocation
+    details: dict[str, Any] = {}
+    try:
+        mistake = diagnose(violation)
+    except Exception as error:  # a user's class may fail in a state that no real order has, but the verdict stands
+        mistake = Mistake(Kind.UNEXPLAINED, (), wrong)
+        details["not_explained"] = f"{type(error).__name__}: {error}"
+    blamed = mistake.blamed[:MAX_BLAMED]
+    details[DIAGNOSIS] = {
+        "kind": mistake.kind.value,
+        "blamed": [one.op.index for one in blamed],
+        "is_evident": mistake.is_evident,
+    }
+    shown = dict.fromkeys(one for one in (wrong, *blamed, mistake.witness, *_context(violation, mistake)) if one)
     return Result(
         legal=False,
-        sentence=_mismatch(runner.description, dead_end),
+        sentence=f"{_mismatch(violation.dead_end)}. {mistake.sentence}",
         engine=SPECIFICATION,
         rule="no-state-left",
         key=key,
-        ops=tuple(invocation.op for invocation in (dead_end.invocation, *earlier)),
-        because=tuple(f"{invocation} {invocation.outcome}" for invocation in earlier),
+        ops=tuple(invocation.op for invocation in shown)[:MAX_OPERATIONS],
+        anomaly=mistake.title,
+        details=details,
     )
+
+
+def _context(violation: Violation, mistake: Mistake) -> list[Invocation]:
+    """The changes that have brought in the values of the mismatch. Without a diagnosis, also the latest ones."""
+    dead_end = violation.dead_end
+    changes = [one for one, *_ in violation.order if one.operation.name not in violation.queries]
+    origins = []
+    for hint in dead_end.hints:
+        having = (one for one in changes if type(hint) is str and hint in atoms(list(one.arguments.values())))
+        origins += islice(having, 1)
+    if mistake.kind is Kind.UNEXPLAINED:
+        return [*origins[:2], *reversed(changes[-MAX_OPERATIONS:])]
+    return origins[:1]
+
+
+def clearest(results: Sequence[Result]) -> Result:
+    """One bug often damages several keys, and some of them show it better. Returns the first with the usual title."""
+    votes: Counter[str] = Counter()
+    for result in results:
+        diagnosis = result.details.get(DIAGNOSIS, {})
+        if diagnosis.get("kind") != Kind.UNEXPLAINED:
+            votes[result.anomaly] += VOTES_OF_EVIDENCE if diagnosis.get("is_evident") else 1
+    return max(results, key=lambda result: votes[result.anomaly])
 
 
 def too_large(runner: Runner, key: str | None, dead_end: DeadEnd, queries: set[str], limit: int) -> Result:
@@ -43,8 +129,8 @@ def too_large(runner: Runner, key: str | None, dead_end: DeadEnd, queries: set[s
     else:
         advice = "use fewer clients, or keep less in the state"
     sentence = (
-        f"the check reached its limit of {limit:,} steps after {len(before):,} calls, of which {unanswered} changes got "
-        f"no answer. In the best order that it found, {_mismatch(description, dead_end)}, so this may be a bug. "
+        f"this may be a bug: {_mismatch(dead_end)}. That is the best order that the check found before it reached its "
+        f"limit of {limit:,} steps, among {len(before):,} calls, of which {unanswered} changes got no answer. "
         f"To split the check, {advice}"
     )
     stats = {"suspect": dead_end.invocation.operation.name, "suspect_ns": dead_end.deadline}
@@ -54,13 +140,14 @@ def too_large(runner: Runner, key: str | None, dead_end: DeadEnd, queries: set[s
 def broken_invariant(key: str | None, broken: Broken, invocations: Sequence[Invocation]) -> Result:
     """``invocations``: the calls that show it, the decisive one last."""
     shown = invocations[-MAX_OPERATIONS:]
-    after = f", after {shown[-1]} {shown[-1].outcome}" if shown else ""
+    where = "" if key is None else f" for the key {key}"
+    after = f" after {shown[-1]} {shown[-1].outcome}" if shown else where
     return Result(
         legal=False,
-        sentence=f"the invariant {broken.name} is broken ({broken.reason}){after}",
+        sentence=f"it does not hold{after} ({broken.reason})",
         engine=SPECIFICATION,
         rule="broken-invariant",
         key=key,
         ops=tuple(invocation.op for invocation in reversed(shown)),
-        because=tuple(f"{invocation} {invocation.outcome}" for invocation in shown[:-1]),
+        anomaly=f"Broken invariant `{broken.name}`",
     )

@@ -29,7 +29,7 @@ def history_of(*calls):
     return History(ops)
 
 
-def simulate(class_, seed, calls, *, unanswered=0.02, lost_at=None, gap=300):
+def simulate(class_, seed, calls, *, unanswered=0.02, lost_at=None, gap=300, service_class=None):
     """A call takes effect between its start and its end. An unanswered one does so at once, much later or never.
 
     The first change from call number ``lost_at`` on that is answered is forgotten.
@@ -37,7 +37,7 @@ def simulate(class_, seed, calls, *, unanswered=0.02, lost_at=None, gap=300):
     description = describe(class_)
     rng = random.Random(seed)
     workload = workload_of(description, "")(rng.random, "v", 8)
-    service = _Service(description, workload, rng, lost_at)
+    service = (service_class or Service)(description, workload, rng, lost_at)
     events = []
     serials = itertools.count()
     ops = []
@@ -66,6 +66,7 @@ def simulate(class_, seed, calls, *, unanswered=0.02, lost_at=None, gap=300):
             later(effect + rng.choice([0, 0, 0, 10_000]), apply, request, None)
 
     def apply(time, request, op):
+        service.time = time
         result = service.apply(request, op)
         if op is not None:
             later(time + int(rng.expovariate(1 / 100)), end, request, op, "ok", result)
@@ -91,7 +92,7 @@ def _final_reads(workload, service, first_index, time):
         yield Op(index, 0, request.function, key, freeze(request.value), result, time, time + 1)
 
 
-class _Service:
+class Service:
     def __init__(self, description, workload, rng, lost_at):
         self.description = description
         self.queries = workload.queries
@@ -99,6 +100,7 @@ class _Service:
         self.chooser = InventingChooser(rng.random)
         self.instances = {}
         self.lost_at = lost_at
+        self.time = 0
 
     def apply(self, request, op):
 

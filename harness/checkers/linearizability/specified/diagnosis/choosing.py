@@ -1,0 +1,199 @@
+"""Tries the hypotheses, and chooses the one that explains the most."""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import NamedTuple
+
+from harness.checkers.linearizability.history import NEVER
+from harness.checkers.linearizability.specified.diagnosis import traces
+from harness.checkers.linearizability.specified.diagnosis.hypotheses import Hypothesis, hypotheses
+from harness.checkers.linearizability.specified.diagnosis.mistake import (
+    LEAVES_STATE_ALONE,
+    LOSES_DATA,
+    RESTARTS,
+    Kind,
+    Mistake,
+)
+from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Timeline, Violation
+from harness.checkers.linearizability.specified.invocations import Invocation
+
+WORK_TO_REPLAY = 20_000
+"""This and the next two are in units of ``Runner.work``. This one is for all hypotheses together."""
+WORK_TO_COMPARE = 20_000
+WORK_PER_DEAD_END = 300
+MAX_COMPARED = 16
+MAX_RACERS = 12
+BREAKS_CONNECTIONS = frozenset({"reset", "sever", "client_reset", "client_partition"})
+
+
+class _Candidate(NamedTuple):
+    mistake: Mistake
+    misfit: Invocation | None
+    """The first later call that it does not explain."""
+    cost: float
+    has_cause: bool
+    """Whether a fault or an overlap came at the right moment for it."""
+
+    @property
+    def rank(self) -> tuple[bool, bool, int, float]:
+        """A race leaves a state that no replay can reach, so it is not blamed for the calls after it."""
+        reach = NEVER if self.misfit is None or self.mistake.kind is Kind.RACE else self.misfit.ret
+        return self.misfit is None, self.has_cause, reach, -self.cost
+
+
+def diagnose(violation: Violation) -> Mistake:
+    """Raises UserError if the specification cannot be run."""
+    timeline = Timeline(violation)
+    candidates = [*_races(timeline), *_replayed(timeline)]
+    if not any(one.has_cause or one.misfit is None for one in candidates):
+        candidates += _reordered(timeline)
+    best = max(candidates, key=lambda one: one.rank, default=None)
+    twice = traces.listed_twice(timeline)
+    is_explained = best is not None and best.misfit is None
+    if twice and not (is_explained and best and (twice.witness or best.mistake.title != twice.title)):
+        return twice
+    if best is None:
+        return _from_traces(timeline)
+    if best.mistake.kind is Kind.LOST:
+        return _stale(timeline, best, candidates) or _lost_update(timeline, best) or best.mistake
+    return best.mistake
+
+
+def _replayed(timeline: Timeline) -> list[_Candidate]:
+    """The hypotheses that make the wrong result right, in the order as it is."""
+    runner = timeline.runner
+    fitting = []
+    for hypothesis in hypotheses(timeline):
+        if runner.work > WORK_TO_REPLAY:
+            break
+        replay = timeline.replay(hypothesis.instance(timeline), hypothesis.steps(timeline))
+        if timeline.fits(replay.saved):
+            fitting.append((_candidate(timeline, hypothesis, replay.contradicted), hypothesis, replay.saved))
+    fitting.sort(key=lambda one: (not one[0].has_cause, one[0].cost))
+    limit = runner.work + WORK_TO_COMPARE
+    compared = []
+    for candidate, hypothesis, saved in fitting[:MAX_COMPARED]:
+        if runner.work <= limit:
+            calls = [one for one in timeline.unplaced if not (one.is_pending and one in hypothesis.blamed)]
+            compared.append(candidate._replace(misfit=timeline.first_misfit(saved, calls, WORK_PER_DEAD_END)))
+    return compared
+
+
+def _reordered(timeline: Timeline) -> list[_Candidate]:
+    """The hypotheses that make it right once concurrent and unanswered calls are placed anew."""
+    runner = timeline.runner
+    limit = runner.work + WORK_TO_COMPARE
+    found = []
+    for hypothesis in hypotheses(timeline):
+        if runner.work > limit:
+            break
+        unplaced = (one for one in timeline.unplaced if one not in hypothesis.removed)
+        calls = [*(step.invocation for step in hypothesis.steps(timeline)), *unplaced]
+        misfit = timeline.first_misfit(runner.save(hypothesis.instance(timeline)), calls, WORK_PER_DEAD_END)
+        if misfit is None or misfit.ret > timeline.wrong.ret:
+            found.append(_candidate(timeline, hypothesis, [])._replace(misfit=misfit))
+    return found
+
+
+def _faults_between(timeline: Timeline, since: int, until: int) -> list[Fault]:
+    harmful = (fault for fault in timeline.faults if fault.kind not in LEAVES_STATE_ALONE)
+    overlapping = (fault for fault in harmful if fault.start <= until and fault.end >= since)
+    return [fault for fault in overlapping if fault.kind not in RESTARTS or fault.start >= since]
+
+
+def _candidate(timeline: Timeline, hypothesis: Hypothesis, contradicted: Sequence[Invocation]) -> _Candidate:
+    """The calls that contradict a mistake show that the state was still right, so the mistake came after them."""
+    last = hypothesis.blamed[-1]
+    since = max(one.call for one in (*hypothesis.blamed, *contradicted))
+    kinds = {fault.kind for fault in _faults_between(timeline, since, timeline.wrong.ret)}
+    cost = hypothesis.cost + sum(map(timeline.may_change, contradicted))
+    has_cause = not kinds.isdisjoint(RESTARTS)
+    if hypothesis.kind is Kind.LOST:
+        has_cause = bool(kinds - BREAKS_CONNECTIONS)
+        if kinds.isdisjoint(LOSES_DATA):
+            cost += 0.8 if kinds & RESTARTS else 1.6
+    elif hypothesis.kind in (Kind.TWICE, Kind.REFUSED, Kind.PARTIAL) and not contradicted:
+        has_cause |= hypothesis.kind is Kind.REFUSED or "duplicate" in kinds
+        if not last.is_pending and _faults_between(timeline, last.call, last.ret):  # it may have been retried
+            has_cause = True
+            cost -= 1.5
+    witness = contradicted[-1] if contradicted and hypothesis.kind is Kind.LOST else None
+    mistake = Mistake(hypothesis.kind, hypothesis.blamed, timeline.wrong, witness, hypothesis.value)
+    return _Candidate(mistake, timeline.wrong, cost, has_cause)
+
+
+def _overlap(timeline: Timeline, one: Invocation, other: Invocation) -> bool:
+    """A restart ends an unanswered call."""
+    first, second = sorted((one, other), key=lambda call: call.call)
+    is_ended = any(fault.kind in RESTARTS and first.call < fault.start < second.call for fault in timeline.faults)
+    return one is not other and second.call <= first.ret and not is_ended
+
+
+def _rivals(timeline: Timeline, call: Invocation) -> list[Invocation]:
+    """The changes of the order that overlap the call. The answered and the latest ones come first."""
+    changes = [change.invocation for change in timeline.changes]
+    changes += [step.invocation for step in timeline.concurrent if timeline.may_change(step.invocation)]
+    overlapping = [one for one in reversed(changes) if _overlap(timeline, call, one)]
+    return sorted(overlapping, key=lambda one: one.is_pending)[:MAX_RACERS]
+
+
+def _races(timeline: Timeline) -> Iterator[_Candidate]:
+    """The wrong call is a change that would be right without an overlapping one."""
+    wrong = timeline.wrong
+    positions = {change.invocation: change.position for change in timeline.changes}
+    for rival in _rivals(timeline, wrong) if timeline.may_change(wrong) else ():
+        start = positions.get(rival, len(timeline.past))
+        replay = timeline.replay(timeline.state_at(start), timeline.past[start + 1 :])
+        if timeline.fits(replay.saved, without=rival):
+            calls = [one for one in timeline.unplaced if one is not rival]
+            misfit = timeline.first_misfit(replay.saved, calls, WORK_PER_DEAD_END)
+            kinds = {fault.kind for fault in _faults_between(timeline, rival.call, wrong.ret)}
+            yield _Candidate(Mistake(Kind.RACE, (rival, wrong), wrong), misfit, 0.5, kinds.isdisjoint(RESTARTS))
+            return
+
+
+def _stale(timeline: Timeline, best: _Candidate, candidates: Sequence[_Candidate]) -> Mistake | None:
+    """A query has missed the latest changes, and they were seen again, or nothing could have destroyed them."""
+    wrong = timeline.wrong
+    if timeline.may_change(wrong):
+        return None
+    missed = (at for at in reversed(range(len(timeline.changes))) if _fits_before(timeline, at))
+    first = next(missed, None)
+    if first is None:
+        return None
+    blamed = tuple(change.invocation for change in timeline.changes[first:])
+    saved = timeline.runner.save(timeline.state_at(len(timeline.past)))
+    until = wrong.ret + 1 if best.misfit is None else best.misfit.ret
+    others = [one for one in timeline.unplaced if timeline.may_change(one) or one.ret >= until]
+    misfit = timeline.first_misfit(saved, others, WORK_PER_DEAD_END)
+    if best.misfit is not None and (misfit is None or misfit.ret > best.misfit.ret):
+        return Mistake(Kind.STALE, blamed, wrong, best.misfit)
+    is_only_wrong_result = misfit is None and not any(one.has_cause for one in candidates)
+    if is_only_wrong_result and _lost_update(timeline, best) is None:
+        return Mistake(Kind.STALE, blamed, wrong)
+    return None
+
+
+def _fits_before(timeline: Timeline, index: int) -> bool:
+    instance = timeline.state_at(timeline.changes[index].position)
+    return timeline.runner.apply(instance, timeline.wrong).is_legal
+
+
+def _lost_update(timeline: Timeline, lost: _Candidate) -> Mistake | None:
+    """Without a fault, a change is usually lost because an overlapping one has overwritten it."""
+    call, *others = lost.mistake.blamed
+    if others or lost.has_cause or lost.mistake.witness or not (rivals := _rivals(timeline, call)):
+        return None
+    return Mistake(Kind.RACE, (call, rivals[0]), timeline.wrong)
+
+
+def _from_traces(timeline: Timeline) -> Mistake:
+    wrong = timeline.wrong
+    placed = {step.invocation for step in (*timeline.past, *timeline.concurrent)}
+    for call in islice(traces.without_effect(timeline), MAX_RACERS):
+        if call in placed and not call.is_pending:
+            return Mistake(Kind.REFUSED, (call,), wrong)
+        for rival in _rivals(timeline, call):
+            if traces.would_show(timeline, call, without=rival):
+                return Mistake(Kind.RACE, (rival, call), wrong)
+    return Mistake(Kind.UNEXPLAINED, (), wrong)

@@ -1,0 +1,220 @@
+"""The longest legal order of one object's calls, and replays of it with a mistake."""
+
+import copy
+from collections.abc import Collection, Iterable, Sequence, Set
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from harness.checkers.linearizability.history import NEVER, UNKNOWN
+from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.checkers.linearizability.specified.matching import matches
+from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
+from harness.checkers.linearizability.specified.runner import Applied, Choices, Runner
+from harness.checkers.linearizability.specified.witness import Witness
+from harness.workloads.specified.declarations import Unique
+from harness.workloads.specified.execution import plain_result
+from harness.workloads.specified.states import Copier, fingerprint
+from harness.workloads.specified.values import atoms
+
+RECENT_CHANGES = 32
+MENTIONING_CHANGES = 8
+CHANGES_BEFORE_FAULT = 4
+RECENT_FAULTS = 4
+LATER_CALLS = 60
+UNANSWERED_CALLS = 12
+TWIN_MARK = "\0"
+"""The end of a *twin*: a second copy of a unique value, which a set or a dict keeps apart from the first."""
+
+
+class Fault(NamedTuple):
+    start: int
+    end: int
+    kind: str
+
+
+@dataclass(frozen=True)
+class Violation:
+    """What is known about an object whose calls have no legal order."""
+
+    runner: Runner
+    order: Sequence[Step]
+    dead_end: DeadEnd
+    queries: Collection[str]
+    refused: Sequence[Invocation] = ()
+    faults: Sequence[Fault] = ()
+
+
+class Change(NamedTuple):
+    """A step of the order that has changed the state."""
+
+    position: int
+    invocation: Invocation
+
+
+class Replay(NamedTuple):
+    saved: bytes
+    """The state at its end."""
+    contradicted: list[Invocation]
+    """The calls that would have had another result."""
+
+
+class Timeline:
+    """``past`` is the part of the order that must precede the wrong call. ``concurrent`` is the rest of it."""
+
+    def __init__(self, violation: Violation) -> None:
+        description = violation.runner.description
+        self.runner = _TwinRunner(description, Copier(description), violation.runner.invocations)
+        self.dead_end = violation.dead_end
+        self.wrong = violation.dead_end.invocation
+        self.queries = violation.queries
+        self.refused = [one for one in violation.refused if one.call <= self.wrong.ret and self.may_change(one)]
+        self.faults = [fault for fault in violation.faults if fault.start <= self.wrong.ret]
+        order = list(violation.order)
+        cut = max((at + 1 for at, step in enumerate(order) if step.invocation.ret < self.wrong.call), default=0)
+        self.past = order[:cut]
+        self.concurrent = order[cut:]
+        self._states: dict[int, bytes] = {}
+        self.changes = self._find_changes()
+        """The suspects among the changes of the past, in its order."""
+
+    def may_change(self, invocation: Invocation) -> bool:
+        return invocation.operation.name not in self.queries
+
+    def mentions_difference(self, invocation: Invocation) -> bool:
+        """Whether the call has a value in which the wrong result differs from the expected one."""
+        values = [*atoms(list(invocation.arguments.values())), *atoms(invocation.result)]
+        return not set(self.dead_end.hints).isdisjoint(values)
+
+    def _suspect_positions(self) -> set[int]:
+        changes = [Change(at, step.invocation) for at, step in enumerate(self.past) if self.may_change(step.invocation)]
+        suspects = changes[-RECENT_CHANGES:]
+        suspects += [one for one in changes if self.mentions_difference(one.invocation)][-MENTIONING_CHANGES:]
+        for fault in self.faults[-RECENT_FAULTS:]:
+            suspects += [one for one in changes if one.invocation.call < fault.start][-CHANGES_BEFORE_FAULT:]
+        return {one.position for one in suspects}
+
+    def _find_changes(self) -> list[Change]:
+        """Also keeps the states before and after each."""
+        runner = self.runner
+        suspects = self._suspect_positions()
+        instance = runner.description.new_instance()
+        self._states[0] = runner.save(instance)
+        changes = []
+        for position, step in enumerate(self.past):
+            if position not in suspects:
+                runner.apply(instance, step.invocation, step.chosen)
+                continue
+            self._states[position] = runner.save(instance)
+            before = fingerprint(instance, skips_defaults=True)
+            runner.apply(instance, step.invocation, step.chosen)
+            self._states[position + 1] = runner.save(instance)
+            if fingerprint(instance, skips_defaults=True) != before:
+                changes.append(Change(position, step.invocation))
+        self._states[len(self.past)] = runner.save(instance)
+        runner.work = 0
+        return changes
+
+    def state_at(self, position: int) -> Any:
+        """A new instance after this many steps of the past."""
+        saved_at = max(at for at in self._states if at <= position)
+        instance = self.runner.load(self._states[saved_at])
+        for step in self.past[saved_at:position]:
+            self.runner.apply(instance, step.invocation, step.chosen, checks=False)
+        return instance
+
+    def position_at(self, time: int) -> int:
+        """The position after the calls that had been answered by then."""
+        return max((at + 1 for at, step in enumerate(self.past) if step.invocation.ret <= time), default=0)
+
+    @cached_property
+    def unplaced(self) -> list[Invocation]:
+        """The calls outside the past: the latest unanswered ones, the wrong one, and those around and after it."""
+        placed = {step.invocation for step in self.past}
+        others = sorted((one for one in self.runner.invocations if one not in placed), key=lambda one: one.call)
+        earlier = [one for one in others if one.call <= self.wrong.ret]
+        unanswered = [one for one in earlier if one.is_pending and self.may_change(one)]
+        mentioning = [one for one in unanswered if self.mentions_difference(one)]
+        kept = {*unanswered[-UNANSWERED_CALLS:], *mentioning[-MENTIONING_CHANGES:]}
+        return [one for one in earlier if not one.is_pending or one in kept] + others[len(earlier) :]
+
+    @cached_property
+    def in_flight(self) -> list[Invocation]:
+        """The changes outside the past that may have come before the wrong result, the latest first."""
+        return [one for one in reversed(self.unplaced) if one.call <= self.wrong.ret and self.may_change(one)]
+
+    @cached_property
+    def horizon(self) -> int:
+        """Later results are not compared."""
+        answers = sorted(one.ret for one in self.unplaced if self.wrong.ret < one.ret < NEVER)
+        return answers[LATER_CALLS] if len(answers) > LATER_CALLS else NEVER
+
+    def replay(self, instance: Any, steps: Iterable[Step]) -> Replay:
+        outcomes = [(step.invocation, self.runner.apply(instance, step.invocation, step.chosen)) for step in steps]
+        contradicted = [invocation for invocation, applied in outcomes if not applied.is_legal]
+        return Replay(self.runner.save(instance), contradicted)
+
+    def fits(self, saved: bytes, without: Invocation | None = None) -> bool:
+        """Whether the wrong result is right in this state, or after some of the concurrent changes."""
+        runner = self.runner
+        instance = runner.load(saved)
+        for step in self.concurrent:
+            if self.may_change(step.invocation) and step.invocation is not without:
+                if runner.apply(runner.load(saved), self.wrong).is_legal:
+                    return True
+                runner.apply(instance, step.invocation, step.chosen, checks=False)
+                saved = runner.save(instance)
+        return runner.apply(instance, self.wrong).is_legal
+
+    def first_misfit(self, saved: bytes, calls: Iterable[Invocation], work: int) -> Invocation | None:
+        """Order the calls, starting from this state. Returns the first one that finds no place, up to the horizon."""
+        continuation = copy.copy(self.runner)
+        continuation.description = replace(self.runner.description, create=lambda: self.runner.load(saved))
+        continuation.invocations = [one for one in calls if one.call <= self.horizon]
+        witness = Witness(continuation, self.queries)
+        witness.search(work, until=self.horizon)
+        self.runner.work = continuation.work + len(continuation.invocations) // 4
+        dead_end = witness.dead_end
+        return dead_end.invocation if dead_end is not None and dead_end.deadline < self.horizon else None
+
+
+def unanswered_copy(invocation: Invocation) -> Invocation:
+    """The same call again, with any result."""
+    return replace(invocation, result=UNKNOWN, ret=NEVER, is_pending=True)
+
+
+def unique_values(invocation: Invocation) -> dict[str, str]:
+    """By the name of the parameter: the strings that this call has brought into the history."""
+    names = (parameter.name for parameter in invocation.operation.parameters if isinstance(parameter.source, Unique))
+    return {name: invocation.arguments[name] for name in names if type(invocation.arguments[name]) is str}
+
+
+def twin_of(invocation: Invocation) -> Invocation | None:
+    """The same call again, for a service that keeps a list where the specification has a set."""
+    twins = {name: value + TWIN_MARK for name, value in unique_values(invocation).items()}
+    return replace(unanswered_copy(invocation), arguments=invocation.arguments | twins) if twins else None
+
+
+class _TwinRunner(Runner):
+    """In a result, a twin counts as the value that it copies."""
+
+    def apply(self, instance: Any, invocation: Invocation, choices: Choices = (), *, checks: bool = True) -> Applied:
+        applied = super().apply(instance, invocation, choices, checks=checks)
+        if applied.is_legal or applied.expected is None:
+            return applied
+        expected = plain_result(invocation.operation, applied.expected)
+        original = _without_twins(expected)
+        if original == expected:
+            return applied
+        actual = invocation.result
+        if isinstance(applied.expected, Set) and type(actual) is list:
+            original, actual = sorted(original, key=repr), sorted(actual, key=repr)
+        return applied._replace(is_legal=matches(original, actual))
+
+
+def _without_twins(value: Any) -> Any:
+    if type(value) is list:
+        return [_without_twins(item) for item in value]
+    if type(value) is dict:
+        return {key: _without_twins(item) for key, item in value.items()}
+    return value.removesuffix(TWIN_MARK) if type(value) is str else value
