@@ -33,7 +33,9 @@ from harness.runs.execute import execute
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
 from harness.systems.find import parse_settings
-from harness.systems.resolve import named_system
+from harness.systems.resolve import named_system, system_used
+from harness.workloads.catalogue import likely_workload
+from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.plan import Plan, scaled
 
 RUNS = 100
@@ -108,7 +110,9 @@ def run(
             raise UserError(f"{flag} needs --runs or --for")
     make_task = task_maker(start.system, given, listener, backend=backend, campaign=not single)
     if single:
-        return _single(make_task(given.get("seed")), backend, Path(store), listener)
+        task = make_task(given.get("seed"))
+        _preflight(task.make_plan(), given, backend, Path(store), listener)
+        return _single(task, backend, Path(store), listener)
     seed = given["seed"] if "seed" in given else make_task(None).seed
     chosen = named_backend(make_task(seed).make_plan(), backend)
     return _campaign(
@@ -200,6 +204,19 @@ def _shrink_s(shrink_for: Duration | None) -> float | None:
     return nanoseconds("shrink_for", shrink_for) / 1e9
 
 
+def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> None:
+    """Find the mistakes in a specification before the first fault. A stored plan runs as it is. Raises UserError."""
+    if "plan" in given or plan.system is None:
+        return
+    workload = likely_workload(system_used(plan).workload)
+    if workload is None or not issubclass(workload, SpecifiedWorkload):
+        return
+    from harness.runs.preflight.check import check_specification  # few runs need it
+
+    listener.busy(f"trying {workload.description.name} with one client")
+    check_specification(workload.description, plan, named_backend(plan, backend), store, listener.note)
+
+
 def _single(task: Task, backend: str | None, store: Path, listener: Listener) -> RunResult:
     plan = task.make_plan()
     backend = named_backend(plan, backend)
@@ -252,6 +269,7 @@ def _campaign(
     if memory.search.name not in ("", name):
         raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name}")
     memory.search.name = name
+    _preflight(first, start.given, backend, store, listener)
     warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)
 

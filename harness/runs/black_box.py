@@ -28,7 +28,7 @@ from harness.runs.start_order import ServiceHost, StartOrder
 from harness.systems import declared
 from harness.systems.container import image_digests
 from harness.systems.extras import with_extras
-from harness.systems.hooks import has_hook, images_of, undoing_actions
+from harness.systems.hooks import has_hook, images_of, specifications_of, undoing_actions
 from harness.systems.requirements import check_server_version, check_workload_settings
 from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
@@ -157,7 +157,8 @@ class BlackBoxProcedure:
         forming = Forming(self._run, self._backend, self._set_up)
         forming.inject_faults()
         hooks = (has_hook(self._system, name) for name in ("setup", "client_command"))
-        if any(hooks) and self._backend.nodes_listen:  # so that the first call is likely to work
+        calls_at_once = any(hooks) or bool(specifications_of(self._system))
+        if calls_at_once and self._backend.nodes_listen:  # so that the first call is likely to work
             self._run.wait_until(self._set_up.all_listen, LISTEN_NS)
         self._backend.start_probe()
         limit_ns = int(self._system.start_timeout_s * SECOND)

@@ -7,6 +7,7 @@ calls, or a list ``roles``. To keep such files working, a member counts only if 
 
 import inspect
 import os
+import sys
 from collections.abc import Iterator, Mapping
 from types import CodeType
 from typing import Any
@@ -17,6 +18,7 @@ from harness.systems.references import all_names, own_attributes
 from harness.systems.service import Service
 from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import workload_name
+from harness.workloads.specified.declarations import Specification
 from harness.workloads.specified.loading import WORKLOAD_BASES
 
 MAX_NODES = 15
@@ -87,11 +89,33 @@ def default_workload(system: System, directory: str = "") -> str:
     is_unused_class = isinstance(named, type) and "workload" not in referenced_names(type(system))
     if is_unused_class or isinstance(named, WORKLOAD_BASES) or set(WORKLOAD_BASES) & set(getattr(named, "__mro__", ())):
         return workload_name(named, directory)
+    if not named and (specification := _only_specification(system)):
+        return workload_name(specification, directory)
     if has_hook(system, "client_command"):
         return str(named or "plain-register")
     if isinstance(named, str) and "workload" not in referenced_names(type(system)):  # else it has another purpose
         return named
     return ""
+
+
+def specifications_of(system: System) -> list[type]:
+    """The specification that the system names, or else those that its file defines or imports."""
+    module = sys.modules.get(type(system).__module__)
+    values = [system.workload] if system.workload or module is None else vars(module).values()
+    classes = {value for value in values if isinstance(value, type)}
+    return [class_ for class_ in classes if issubclass(class_, Specification) and class_ is not Specification]
+
+
+def _only_specification(system: System) -> type | None:
+    """Raises UserError if there are several."""
+    found = specifications_of(system)
+    if len(found) > 1:
+        names = sorted(class_.__name__ for class_ in found)
+        raise UserError(
+            f"{type(system).__name__} does not say which of {', '.join(names)} specifies it; "
+            f"add a line such as workload = {names[0]} to the class"
+        )
+    return found[0] if found else None
 
 
 def default_nodes(system: System) -> int:

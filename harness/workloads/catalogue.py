@@ -23,7 +23,9 @@ from harness.workloads.log import Logs
 from harness.workloads.queue import FirstInFirstOut, Queueing
 from harness.workloads.register import PlainRegisters, Registers
 from harness.workloads.sets import Broadcast, Sets
+from harness.workloads.specified.description import Description
 from harness.workloads.specified.loading import WORKLOAD_BASES, is_state_machine, load_workload
+from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
 from harness.workloads.versions import Revisions, Tags, Versions
@@ -134,7 +136,10 @@ def choose_workload(asked: str, offered: Collection[str], system: str, checks_it
     name, at, options = asked.partition("@")
     methods = ", ".join(sorted(offered)) or "no method"
     if name:
-        missing = [method for method in find_workload(asked).needs if method not in offered]
+        workload = find_workload(asked)
+        missing = [method for method in workload.needs if method not in offered]
+        if missing and issubclass(workload, SpecifiedWorkload):
+            raise _missing_method(workload.description, missing[0], offered)
         if missing:
             raise UserError(
                 f"workload {name} needs {', '.join(missing)}, and the clients of {system} offer {methods} only; "
@@ -155,6 +160,16 @@ def choose_workload(asked: str, offered: Collection[str], system: str, checks_it
             return candidate
     find_workload(fitting[0])  # raises the reason why the options do not fit
     return fitting[0]
+
+
+def _missing_method(description: Description, name: str, offered: Collection[str]) -> UserError:
+    operation = description.operations[name]
+    hint = did_you_mean(name, [method for method in offered if method not in description.operations])
+    parameters = ", ".join(["self", *(parameter.name for parameter in operation.parameters)])
+    return UserError(
+        f"{operation.place}: the client has no method {name!r}{hint}; it has {', '.join(sorted(offered)) or 'none'}. "
+        f"Add {name}({parameters}) to the object that connect() returns"
+    )
 
 
 def with_options(name: str, keys: int | None, mix: str | None) -> str:

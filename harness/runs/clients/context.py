@@ -5,13 +5,16 @@ This module also loads the user's system there.
 
 import importlib
 from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple
 
+from harness.runs.clients.caller import close
 from harness.runs.clients.external import ClientPrograms
-from harness.systems.hooks import has_hook
+from harness.systems.awaiting import awaited
+from harness.systems.hooks import has_hook, specifications_of
 from harness.systems.resolve import system_of, system_used
 from harness.systems.state import restore
-from harness.systems.system import System
+from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import find_workload
 from nemesis.plan import Plan, decode_plan
 from paxos_impl.ipc.seq_queue import SeqQueue
@@ -35,6 +38,12 @@ def call_in_context(channel: SeqQueue, context: Context, function: Callable[...,
     function(channel, *arguments)
 
 
+def _can_connect(system: System, node: Node, cluster: Cluster) -> bool:
+    """The default ``ready`` would call the client's ``read``, which in a specification may mean anything."""
+    close(awaited(system.connect(node, cluster)))
+    return True
+
+
 def open_system(plan_text: bytes) -> tuple[Plan, System, ClientPrograms | None]:
     """Load the system. If it has ``client_command``, its ``connect`` is replaced by one that starts that program."""
     plan = decode_plan(plan_text)
@@ -43,6 +52,8 @@ def open_system(plan_text: bytes) -> tuple[Plan, System, ClientPrograms | None]:
         importlib.import_module(package)
     restore(system, _context.state, classes=True)
     if not has_hook(system, "client_command"):
+        if type(system).ready is System.ready and specifications_of(system):
+            vars(system)["ready"] = partial(_can_connect, system)
         return plan, system, None
     workload = find_workload(system_used(plan).workload)
     timeout_s = plan.timing.operation_timeout_ns / 1e9

@@ -30,6 +30,7 @@ from harness.systems.find import SystemMistake
 from harness.systems.incarnation import client_command
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.version_replies import WATCH
 from harness.workloads.watch import STREAM_KEY
 from harness.workloads.workload import Workload
@@ -69,6 +70,7 @@ class ClientPrograms:
         self, system: System, workload: type[Workload], timeout_s: float, folder: str, environment: dict[str, str]
     ) -> None:
         self.workload = workload
+        self._is_specified = issubclass(workload, SpecifiedWorkload)
         self.timeout_s = timeout_s
         self._system = system
         self._folder = folder
@@ -101,7 +103,7 @@ class ClientPrograms:
         client: Any = self.connect(node, cluster)
         try:
             function = next((method for method in self.workload.needs if method in PROBES), None)
-            if function is not None:
+            if function is not None and not self._is_specified:
                 getattr(client, function)(*PROBES[function])
         finally:
             client.close()
@@ -124,10 +126,14 @@ class ClientPrograms:
         if self._log_bytes_left > 0:
             self._log_bytes_left -= os.write(sys.stderr.fileno(), output)
 
-    def ask(self, process: ClientProcess, function: str, *arguments: Any) -> Any:
-        """Perform one operation, and return its value. Raises Refused for ``fail``, and other errors for ``info``."""
+    def ask(self, process: ClientProcess, function: str, /, *arguments: Any, **named: Any) -> Any:
+        """Perform one operation, and return its value. Raises Refused for ``fail``, and other errors for ``info``.
+
+        For ``raised``, it raises a class of the given name, which is how a specification recognizes its errors.
+        """
+        arguments += tuple(named.values())
         try:
-            answer = process.exchange(function, arguments, self.timeout_s)
+            answer = process.exchange(function, arguments, self.timeout_s, is_specified=self._is_specified)
             self._any_has_answered = True
         except ProtocolError as error:
             self._record_error(error, process)
@@ -149,6 +155,8 @@ class ClientPrograms:
         process.reusable = answer.type != "info" and process.failures < limit
         if answer.type == "info":
             raise ClientError(text)
+        if answer.type == "raised":
+            raise type(text, (Exception,), {})()
         if answer.type == "fail":
             raise NotConnected(text) if NOT_CONNECTED.search(text) else Refused(text)
         return answer.value

@@ -41,7 +41,7 @@ HARMLESS_FIELDS = frozenset({"type", "error", "f", "args", "key", "node", "time"
 
 
 class Answer(msgspec.Struct):
-    type: Literal["ok", "fail", "info"]
+    type: Literal["ok", "fail", "info", "raised"]
     value: Any = None
     error: Any = None
 
@@ -89,8 +89,13 @@ class ClientProcess:
         self._output = bytearray()
         self._has_answered = False
 
-    def exchange(self, function: str, arguments: tuple[Any, ...], timeout_s: float) -> Answer:
-        """Send one request and return its answer. On a protocol error, kills the process and raises ProtocolError."""
+    def exchange(
+        self, function: str, arguments: tuple[Any, ...], timeout_s: float, *, is_specified: bool = False
+    ) -> Answer:
+        """Send one request and return its answer. On a protocol error, kills the process and raises ProtocolError.
+
+        ``is_specified``: the function is the user's own, even if a bundled workload has one of that name.
+        """
         if self._popen.returncode is not None:
             raise ClientError("the client program has been stopped")
         self.reusable = False
@@ -100,7 +105,7 @@ class ClientProcess:
                 raise self._bad_output(" before a request")
             self._send(msgspec.json.encode({"f": function, "args": arguments}) + b"\n")
             self._await_line(function, timeout_s)
-            return self._answer(function)
+            return self._answer(function, is_specified)
         except ProtocolError:
             self.end(grace_s=0)
             raise
@@ -126,15 +131,17 @@ class ClientProcess:
         unread = fcntl.ioctl(self._stdin, termios.FIONREAD, bytes(4))
         return int.from_bytes(unread, sys.byteorder) > 0
 
-    def _answer(self, function: str) -> Answer:
+    def _answer(self, function: str, is_specified: bool) -> Answer:
         try:
             answer = msgspec.json.decode(self._output, type=Answer)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise self._bad_output(f" to {function} ({error!s:.100})") from None
+        if answer.type == "raised" and not (is_specified and str(answer.error).isidentifier() and answer.error):
+            raise self._bad_output(f' to {function} ("raised" needs a specification, and a class name in "error")')
         applied = answer.value[0] if isinstance(answer.value, list) and answer.value else answer.value
-        if function == "cas" and answer.type == "ok" and not isinstance(applied, bool):
+        if function == "cas" and not is_specified and answer.type == "ok" and not isinstance(applied, bool):
             raise self._bad_output(" to cas (its value must be true, false or [false, found])")
-        if answer.type == "ok" and answer.value is None and function not in WITHOUT_VALUE:
+        if answer.type == "ok" and answer.value is None and (is_specified or function not in WITHOUT_VALUE):
             self._expect_no_misnamed_value(function)
         self._output.clear()
         self._stderr_excerpt = b""

@@ -12,6 +12,8 @@ follow_ups.py    finds the earlier calls whose values make a rejected operation 
 keys.py          chooses the key of each call
 requests.py      chooses each call
 dry_run.py       runs the specification without a service
+mistakes.py      finds the mistakes that show in such a run
+repeatability.py finds out why it is not deterministic
 workload.py      the ``Workload``
 machines.py      reads a state machine of the library as its own specification
 loading.py       finds a specification by its name

@@ -96,7 +96,7 @@ class Description:
             raise UserError(f"{place}: {self.name}() raised {type(error).__name__}: {error}") from error
 
 
-def _shown_path(file: str) -> str:
+def shown_path(file: str) -> str:
     path = Path(file)
     return str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path)
 
@@ -104,22 +104,25 @@ def _shown_path(file: str) -> str:
 def place_of(function: Callable[..., Any]) -> str:
     """Such as ``hotel.py, line 12: Hotel.book``."""
     code = inspect.unwrap(function).__code__
-    return f"{_shown_path(code.co_filename)}, line {code.co_firstlineno}: {function.__qualname__}"
+    return f"{shown_path(code.co_filename)}, line {code.co_firstlineno}: {function.__qualname__}"
 
 
 def place_of_class(class_: type) -> str:
-    return _shown_path(inspect.getfile(class_))
+    return shown_path(inspect.getfile(class_))
+
+
+def own_files(description: Description) -> set[str]:
+    return {inspect.unwrap(function).__code__.co_filename for _, function in methods_of(description.class_)}
 
 
 def place_of_error(error: BaseException, description: Description) -> str:
     """The innermost line of the specification's files that the exception passed through, or ""."""
-    functions = [function for _, function in _functions(description.class_)]
-    files = {inspect.unwrap(function).__code__.co_filename for function in functions}
+    files = own_files(description)
     own = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in files]
-    return f"{_shown_path(own[-1].filename)}, line {own[-1].lineno}" if own else ""
+    return f"{shown_path(own[-1].filename)}, line {own[-1].lineno}" if own else ""
 
 
-def _functions(class_: type) -> Iterator[tuple[str, Callable[..., Any]]]:
+def methods_of(class_: type) -> Iterator[tuple[str, Callable[..., Any]]]:
     """The user's methods, in the order of their first definition."""
     bases = [base for base in reversed(class_.__mro__) if base.__module__ != Key.__module__]
     for name in dict.fromkeys(name for base in bases for name in vars(base)):
@@ -145,7 +148,7 @@ def describe(class_: type) -> Description:
 @cache
 def _cached_description(class_: type) -> Description:
     operations = []
-    for name, function in _functions(class_):
+    for name, function in methods_of(class_):
         sources = declared_sources(class_, name)
         if sources is not None:
             operations.append(read_operation(name, function, sources))
@@ -159,7 +162,7 @@ def assemble(class_: type, operations: list[Operation], create: Callable[[], Any
         raise UserError(f"{place} has no operations; put @operation on each method that clients call")
     if not any(operation.weight for operation in operations):
         raise UserError(f"{place}: every operation has the weight 0; give one a positive weight")
-    invariants = [function for _, function in _functions(class_) if hasattr(function, INVARIANT_MARK)]
+    invariants = [function for _, function in methods_of(class_) if hasattr(function, INVARIANT_MARK)]
     for function in invariants:
         if _parameter_count(function) not in (1, 2):
             raise UserError(f"{place_of(function)}: an invariant takes (self) or (self, history)")

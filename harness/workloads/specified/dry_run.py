@@ -1,9 +1,14 @@
 """Runs a specification without a service, with the calls that a single client would send."""
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
+from contextlib import AbstractContextManager, nullcontext
+from inspect import isfunction
 from typing import Any, NamedTuple
 
-from harness.workloads.specified.description import Description
+from harness.errors import UserError
+from harness.workloads.specified.calls import show_call, show_result
+from harness.workloads.specified.declarations import ANY
+from harness.workloads.specified.description import Description, place_of, place_of_class
 from harness.workloads.specified.examples import Examples
 from harness.workloads.specified.execution import execute, plain_result
 from harness.workloads.specified.requests import Requests
@@ -13,12 +18,20 @@ from nemesis.draws import Draw, choice, stream
 
 ROUNDS = 3
 CALLS_PER_ROUND = 60
+UNPREDICTED = "(any value)"
+"""Stands for ``ANY`` in a result, because a later call may take it as an argument."""
+Guard = AbstractContextManager[None]
+UNGUARDED = nullcontext()
 
 
 class DryCall(NamedTuple):
     request: Request
     result: Any
     changed_state: bool
+
+    @property
+    def text(self) -> str:
+        return f"{show_call(self.request.f, self.request.value)} {show_result(self.result)}"
 
 
 class InventingChooser:
@@ -38,8 +51,10 @@ class InventingChooser:
         return choice(self._draw, sorted(options, key=repr))
 
 
-def dry_run(description: Description, examples: Examples, seed: int, calls: int) -> Iterator[DryCall]:
-    """Raises UserError if the specification fails."""
+def dry_run(
+    description: Description, examples: Examples, seed: int, calls: int, guard: Guard = UNGUARDED
+) -> Iterator[DryCall]:
+    """Raises UserError if the specification fails. ``guard`` surrounds the user's code."""
     draw = stream(f"{seed}/dry run")
     requests = Requests(description, examples, queries=(), draw=draw)
     chooser = InventingChooser(draw)
@@ -50,14 +65,48 @@ def dry_run(description: Description, examples: Examples, seed: int, calls: int)
         if request is None:
             return
         creates_key = requests.keys.are_created and request.key is None
-        instance = description.new_instance() if creates_key or request.key not in instances else instances[request.key]
+        is_new = creates_key or request.key not in instances
+        with guard:
+            instance = description.new_instance() if is_new else instances[request.key]
         operation = description.operations[request.f]
-        before = fingerprint(instance, skips_defaults=True)
-        result = plain_result(operation, execute(description, instance, operation, request.value, chooser))
+        before = _content(description, instance)
+        with guard:
+            result = execute(description, instance, operation, request.value, chooser)
+        result = _without_any(plain_result(operation, result))
         requests.sent(request)
         requests.ended(request, "ok", result)
         instances[requests.keys.newest_first()[0] if creates_key and requests.keys.uses else request.key] = instance
-        yield DryCall(request, result, fingerprint(instance, skips_defaults=True) != before)
+        yield DryCall(request, result, _content(description, instance) != before)
+
+
+def _without_any(result: Any) -> Any:
+    if type(result) is list:
+        return [_without_any(item) for item in result]
+    if type(result) is dict:
+        return {key: _without_any(item) for key, item in result.items()}
+    return UNPREDICTED if result is ANY else result
+
+
+def _content(description: Description, instance: Any) -> Hashable:
+    """Raises UserError if the state cannot be copied."""
+    try:
+        return fingerprint(instance, skips_defaults=True)
+    except (TypeError, RecursionError) as error:
+        constructor = getattr(description.class_, "__init__", None)
+        place = place_of(constructor) if isfunction(constructor) else place_of_class(description.class_)
+        name = next((f"self.{name}" for name, value in vars(instance).items() if not _can_copy(value)), "the state")
+        raise UserError(
+            f"{place}: {name} cannot be copied ({error}). Keep only plain data in a specification: "
+            "it never talks to the service, and needs no lock"
+        ) from error
+
+
+def _can_copy(value: Any) -> bool:
+    try:
+        fingerprint(value)
+    except (TypeError, RecursionError):
+        return False
+    return True
 
 
 def find_queries(description: Description, examples: Examples) -> frozenset[str]:

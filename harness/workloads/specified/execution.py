@@ -5,7 +5,7 @@ from typing import Any
 from harness.errors import UserError
 from harness.workloads.specified.calls import show_call
 from harness.workloads.specified.declarations import CHOOSER, Chooser, Specification
-from harness.workloads.specified.description import Description, Operation, place_of_error
+from harness.workloads.specified.description import Description, Operation, methods_of, place_of_error
 from harness.workloads.specified.values import decode, plain, raised
 
 REFUSED = "Refused"
@@ -48,15 +48,21 @@ def execute(
         name = error_name(operation, error)
         if name or type(error).__name__ == REFUSED:
             return raised(name or REFUSED)
-        raise _crash(description, operation, arguments, error) from error
+        raise _crash(description, instance, operation, arguments, error) from error
     finally:
         if can_choose:
             del vars(instance)[CHOOSER]
 
 
-def _crash(description: Description, operation: Operation, arguments: dict[str, Any], error: Exception) -> Crash:
+def _crash(
+    description: Description, instance: Any, operation: Operation, arguments: dict[str, Any], error: Exception
+) -> Crash:
     name = type(error).__name__
     place = place_of_error(error, description) or operation.place
+    attributes = getattr(instance, "__dict__", {})
+    hidden = [method for method, _ in methods_of(description.class_) if method in attributes]
+    if hidden and isinstance(error, TypeError) and "not callable" in str(error):
+        return Crash(f"{place}: the attribute self.{hidden[0]} hides the method {hidden[0]}; rename the attribute")
     return Crash(
         f"{place}: {description.name}.{show_call(operation.name, arguments)} raised {name}: {error}. "
         f"If that is an answer of the service, write @operation(raises={name}), and raise it in the client too; "

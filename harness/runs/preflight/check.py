@@ -1,0 +1,186 @@
+"""Checks a specification alone, and then against the service with one client and no faults."""
+
+import shlex
+import shutil
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.consistency import final_reads_ns
+from harness.checkers.blackbox.facts import note, notes
+from harness.checkers.calls import Call
+from harness.checkers.case import Case
+from harness.checkers.linearizability.specified.invariants import KeyHistory, first_broken
+from harness.errors import UserError
+from harness.runs.preflight import comparison, failed_calls
+from harness.runs.preflight.causes import likely_cause
+from harness.runs.preflight.client import client_places, unmarked_methods
+from harness.runs.preflight.comparison import Step
+from harness.runs.preflight.other_process import check_in_other_process
+from harness.runs.record.rows import RecordedRun
+from harness.runs.record.store import link_latest, new_run_directory
+from harness.runs.run import record_run
+from harness.systems.resolve import system_of, system_used
+from harness.workloads.catalogue import find_workload, with_options
+from harness.workloads.specified.calls import operation_name, show_call, show_result
+from harness.workloads.specified.declarations import Specification
+from harness.workloads.specified.description import Description, Operation
+from harness.workloads.specified.dry_run import find_queries
+from harness.workloads.specified.examples import examples_for
+from harness.workloads.specified.execution import REFUSED, plain_result
+from harness.workloads.specified.mistakes import check_alone, idle_operations
+from harness.workloads.specified.values import error_of
+from nemesis.plan import MILLISECOND, Plan
+
+DURATION_NS = 1500 * MILLISECOND
+RATE = 300.0
+WITHOUT_SURVEY = 1
+"""The generation of the load in which no further clients try each node at the start."""
+Note = Callable[[str], None]
+
+
+def check_specification(description: Description, plan: Plan, backend: str, store: Path, tell: Note) -> None:
+    """Raises UserError. The run stays in the store only if it shows a mistake."""
+    examples = examples_for(description, plan.seed, plan.workload.examples)
+    dry_calls = check_alone(description, examples)
+    if remark := check_in_other_process(system_used(plan).workload, description, examples, dry_calls):
+        tell(remark)
+    for remark in idle_operations(description, dry_calls):
+        tell(remark)
+
+    plan = _with_one_client(description, plan)
+    directory = new_run_directory(store, plan.name, plan.seed)
+    try:
+        outcome = record_run(plan, store, backend=backend, directory=directory)
+        if outcome.interrupted:
+            raise KeyboardInterrupt
+        if not outcome.errors and not outcome.disturbance:  # the real runs will report those
+            _check_record(description, Case(RecordedRun(directory), plan), find_queries(description, examples), tell)
+    except UserError:
+        link_latest(store, directory)
+        raise
+    except KeyboardInterrupt:
+        shutil.rmtree(directory, ignore_errors=True)
+        raise
+    shutil.rmtree(directory, ignore_errors=True)
+
+
+def _with_one_client(description: Description, plan: Plan) -> Plan:
+    rate = min(RATE, system_of(plan).max_rate)
+    load = replace(plan.workload, clients=1, rate=rate, pinned=False, generation=WITHOUT_SURVEY)
+    used = system_used(plan)
+    if not find_workload(used.workload).mix:  # otherwise the seed would make some operations rare
+        mix = ",".join(f"{name}={operation.weight}" for name, operation in description.operations.items())
+        used = replace(used, workload=with_options(used.workload, None, mix))
+    return replace(
+        plan, system=used, faults=(), storm=None, final_power_cut=False, duration_ns=DURATION_NS, workload=load
+    )
+
+
+def _check_record(description: Description, case: Case, queries: frozenset[str], tell: Note) -> None:
+    offered = note(case, "workload").get("offered", ())
+    if issubclass(description.class_, Specification):
+        for remark in unmarked_methods(description, offered):
+            tell(remark)
+    # A crash is a finding, and so is what it causes.
+    first_exit_ns = min((row.time_ns for row in notes(case, "exit")), default=case.ended_ns)
+    calls = [call for call in case.calls if call.call_ns <= first_exit_ns]
+    places = client_places(system_of(case.plan), offered)
+    try:
+        check_calls(description, calls, queries, places, final_reads_ns(case), tell)
+    except UserError as error:
+        plan_file = shlex.quote(str(case.run.directory / "plan.json"))
+        raise UserError(f"{error}\n  To get a report of that run: torture run --plan {plan_file}") from error
+
+
+def check_calls(
+    description: Description,
+    all_calls: Sequence[Call],
+    queries: frozenset[str],
+    places: dict[str, str],
+    final_from_ns: int,
+    tell: Note,
+) -> None:
+    """Check the calls of a run with one client. ``places``: those of the client's methods. Raises UserError."""
+    calls = comparison.sequential_calls(all_calls, queries)
+    steps = comparison.compare(description, calls) if description.linearizable else []
+    disagreements = [step for step in steps if step.call.type == "ok" and not step.applied.is_legal]
+    if disagreements:
+        # Later disagreements may follow from the first, but the same operation often disagrees after fewer calls.
+        first = min(disagreements, key=lambda step: step.call.index)
+        alike = (step for step in disagreements if step.call.f == first.call.f)
+        shortest = min(alike, key=lambda step: (len(step.changes_before), step.call.index))
+        raise _disagreement(shortest, steps, places)
+    for failed in failed_calls.repeated_failures(calls):
+        operation = description.operations[operation_name(failed[0].f)]
+        indexes = {call.index for call in failed}
+        failed_steps = [step for step in steps if step.call.index in indexes]
+        is_intended = any(error_of(step.applied.expected) == REFUSED for step in failed_steps)
+        if failed[0].type == "info" or (not is_intended and failed_calls.are_answers(failed_steps, steps)):
+            step = min(failed_steps, key=lambda step: len(step.changes_before), default=None)
+            raise _failure(operation, failed, step, calls, places)
+        tell(
+            f"{operation.place}: the client raised Refused {len(failed)} times without any fault. Refusals are never "
+            "checked; if this is an answer of the service, return a value, or use raises="
+        )
+    _check_histories(description, all_calls, calls, final_from_ns)
+    if not any(call.type == "ok" for call in calls):
+        tell(f"the service answered no call of a single client, so it was not compared with {description.name}")
+
+
+def _check_histories(
+    description: Description, all_calls: Sequence[Call], sequential: Sequence[Call], final_from_ns: int
+) -> None:
+    """An invariant needs the final reads, but only one that is broken without any concurrency shows a mistake."""
+    if not description.history_invariants or not sequential:
+        return
+    sent = [call for call in all_calls if call.type != "fail"]
+    for invocations in comparison.invocations_by_key(description, sent).values():
+        history = KeyHistory(description, invocations, final_from_ns)
+        broken = first_broken(description, description.history_invariants, description.new_instance(), history)
+        if broken is None:
+            continue
+        shown = sorted(broken.invocations, key=lambda one: one.call) or invocations
+        involved = [sent[one.op.index] for one in shown]
+        is_alone = all(call.index <= sequential[-1].index or call.call_ns >= final_from_ns for call in involved)
+        if is_alone and len({call.node for call in involved}) == 1:
+            raise comparison.broken_invariant(description, broken.name, broken.reason, shown)
+
+
+def _disagreement(step: Step, steps: Sequence[Step], places: dict[str, str]) -> UserError:
+    operation = step.invocation.operation
+    lines = [f"{operation.place} disagrees with the service, with one client and no faults:"]
+    lines += [f"    {line}" for line in (*step.story(), step.invocation)]
+    lines += _both_sides(step, step.invocation.outcome)
+    cause = "" if step.applied.crash else likely_cause(step, steps)
+    return _with_advice(lines, cause, places.get(operation.name))
+
+
+def _failure(
+    operation: Operation, failed: Sequence[Call], step: Step | None, calls: Sequence[Call], places: dict[str, str]
+) -> UserError:
+    call = step.call if step else failed[0]
+    lines = [f"{operation.place} failed {len(failed)} times, with one client and no faults:"]
+    if step is None:
+        lines += [f"    {show_call(call.f, call.value)}", f"      the client raised {call.error}"]
+    else:
+        lines += [f"    {line}" for line in (*step.story(), step.invocation)]
+        lines += _both_sides(step, f"raised {call.error}")
+    return _with_advice(lines, failed_calls.advice_on(operation, failed, step, calls), places.get(operation.name))
+
+
+def _both_sides(step: Step, client_outcome: str) -> list[str]:
+    if step.applied.crash:
+        expected = f"failed: {step.applied.crash}"
+    else:
+        expected = show_result(plain_result(step.invocation.operation, step.applied.expected))
+    return [f"      the client         {client_outcome}", f"      the specification  {expected}"]
+
+
+def _with_advice(lines: list[str], cause: str, client_place: str | None) -> UserError:
+    if cause:
+        lines.append(f"  Likely cause: {cause}")
+    client = f"the client ({client_place})" if client_place else "the client"
+    lines.append(f"  Either side may be wrong: the specification, or the service and {client}.")
+    return UserError("\n".join(lines))
