@@ -24,7 +24,6 @@ from harness.runs.run import record_run
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import find_workload, with_options
 from harness.workloads.specified.calls import operation_name, show_call, show_result
-from harness.workloads.specified.declarations import Specification
 from harness.workloads.specified.description import Description, Operation
 from harness.workloads.specified.dry_run import find_queries
 from harness.workloads.specified.examples import examples_for
@@ -48,6 +47,8 @@ def check_specification(description: Description, plan: Plan, backend: str, stor
         tell(remark)
     for remark in idle_operations(description, dry_calls):
         tell(remark)
+    if description.is_service:
+        return  # the same code is on both sides, so any disagreement is a finding
 
     plan = _with_one_client(description, plan)
     directory = new_run_directory(store, plan.name, plan.seed)
@@ -80,9 +81,8 @@ def _with_one_client(description: Description, plan: Plan) -> Plan:
 
 def _check_record(description: Description, case: Case, queries: frozenset[str], tell: Note) -> None:
     offered = note(case, "workload").get("offered", ())
-    if issubclass(description.class_, Specification):
-        for remark in unmarked_methods(description, offered):
-            tell(remark)
+    for remark in unmarked_methods(description, offered):
+        tell(remark)
     # A crash is a finding, and so is what it causes.
     first_exit_ns = min((row.time_ns for row in notes(case, "exit")), default=case.ended_ns)
     calls = [call for call in case.calls if call.call_ns <= first_exit_ns]

@@ -12,7 +12,6 @@ from harness.checkers.linearizability.specified.invocations import Invocation, b
 from harness.checkers.linearizability.specified.runner import Applied, Runner
 from harness.errors import UserError
 from harness.workloads.specified.calls import operation_name
-from harness.workloads.specified.declarations import Specification
 from harness.workloads.specified.description import Description, place_of
 from harness.workloads.specified.states import Copier, fingerprint
 
@@ -113,8 +112,6 @@ def _content(instance: Any) -> Any:
 
 
 def _check_state(description: Description, instance: Any, changes: Sequence[Invocation]) -> None:
-    if not isinstance(instance, Specification):
-        return  # the class is the service itself, so a broken invariant is a finding
     if broken := first_broken(description, description.state_invariants, instance):
         raise broken_invariant(description, broken.name, broken.reason, changes)
 

@@ -38,9 +38,12 @@ def check_in_other_process(name: str, description: Description, examples: Exampl
     except (subprocess.SubprocessError, msgspec.DecodeError):
         return f"{description.name} could not be run in a second process, to see whether it is deterministic"
     if difference := first_difference(description, calls, again):
+        advice = "Return the set itself, sort it, or let the service choose an item with self.any_of(...)"
+        if description.is_service:
+            advice = "Sort the set before you use it"
         raise UserError(
             f"{difference}\n  That was in two processes, so it probably depends on the order of a set, or on hash(). "
-            "Return the set itself, sort it, or let the service choose an item with self.any_of(...)"
+            + advice
         )
     return ""
 

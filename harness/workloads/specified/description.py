@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UserError
-from harness.workloads.specified.declarations import INVARIANT_MARK, OPERATION_MARK, Earlier, Key, Unique
+from harness.workloads.specified.declarations import INVARIANT_MARK, OPERATION_MARK, Earlier, Key, Specification, Unique
 from nemesis.suggest import did_you_mean
 
 OPTIONS = ("raises", "weight", "query", "stale")
@@ -86,6 +86,11 @@ class Description:
     @property
     def name(self) -> str:
         return self.class_.__name__
+
+    @property
+    def is_service(self) -> bool:
+        """Whether the class is the code under test, as a state machine of the library is."""
+        return not issubclass(self.class_, Specification)
 
     def new_instance(self) -> Any:
         """Raises UserError."""

@@ -61,6 +61,8 @@ def _check_queries(description: Description, calls: Sequence[DryCall]) -> None:
         operation = description.operations[call.request.f]
         if operation.query and call.changed_state:
             option = "stale=True" if operation.stale else "query=True"
+            if description.is_service:
+                option = "@read_only"
             raise UserError(
                 f"{operation.place} has {option}, but changed the state when {call.text}; "
                 f"leave the state as it is, or remove {option}"

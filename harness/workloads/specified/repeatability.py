@@ -27,6 +27,9 @@ RANDOM_ADVICE = (
     "uses a random value, which cannot be the one that the service chose. Use self.new_id() for an id, "
     "self.any_of(options) for another choice, or return ANY"
 )
+MACHINE_ADVICE = (
+    "uses the clock or a random value, so the replicas would differ. Let the client pass that value as an argument"
+)
 
 
 def _advice_on(function: Any) -> str:
@@ -44,6 +47,7 @@ class NoChance:
 
     def __init__(self, description: Description) -> None:
         self._files = own_files(description)
+        self._is_service = description.is_service
         self._found = ""
 
     def __enter__(self) -> None:
@@ -61,6 +65,8 @@ class NoChance:
     def _watch(self, innermost: FrameType, event: str, function: Any) -> None:
         if event != "c_call" or self._found or not (advice := _advice_on(function)):
             return
+        if self._is_service:
+            advice = MACHINE_ADVICE
         frame: FrameType | None = innermost
         while frame is not None and frame is not self._outer_frame:
             if frame.f_globals.get("__name__") == "logging":
