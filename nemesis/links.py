@@ -129,6 +129,10 @@ class Links:
                 rule.tally.dropped_earlier[dropped_by] = rule.tally.dropped_earlier.get(dropped_by, 0) + 1
         return tuple(copies)
 
+    def resets_connection(self, source: int, target: int) -> bool:
+        """Whether TCP data that ``fate`` has not lost must be replaced by a reset of its connection."""
+        return any(rule.resets_connection() for rule in self.by_link.get((source, target), ()))
+
 
 def link_rules(
     fault: int,

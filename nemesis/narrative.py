@@ -44,6 +44,7 @@ PAST_TENSE = {
     "action": "`{action}` was called for {who}",
     "client_pause": "the clients of {who} were paused",
     "client_partition": "{who} {was} cut off from the clients",
+    "client_reset": "replies of {who} were lost to connection resets",
     "surge": "{who} got a surge of requests",
     VERIFY: "{who} {was} checked for recovery",
 }
@@ -61,6 +62,7 @@ _NOUNS = {
     "duplicate": "duplication",
     "reorder": "reordering",
     "reset": "connection reset",
+    "client_reset": "lost reply",
     "hold": "held connection",
     "withhold": "blocked delivery",
     "sever": "broken connection",

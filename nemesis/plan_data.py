@@ -280,6 +280,8 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A campaign lowers the workload's rate if the system has not kept up with it."""
     spares_slow_starts: bool = False
     """If the nodes are slow to start, play one episode, and restart no node. A campaign sets it for its first run."""
+    max_unanswered: int = 0
+    """Play no more episodes once a key that cannot retire has this many changes without an answer; 0: no limit."""
 
 
 class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

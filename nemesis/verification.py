@@ -33,7 +33,7 @@ DEAD_CONNECTIONS = "dead_connections"
 """In the evidence of a verification during a ``withhold``: the targets of that fault."""
 STREAM = "stream"
 """In place of a kind of operation: an open watch has not delivered a change."""
-CLOSES_CONNECTIONS = ("kill", "terminate", "upgrade", "reset", "disk_full", "sync_error", "io_error")
+CLOSES_CONNECTIONS = ("kill", "terminate", "upgrade", "reset", "client_reset", "disk_full", "sync_error", "io_error")
 """These faults can end the connections of their targets' clients."""
 CUTS_SILENTLY = ("power", "corrupt", "wipe", "client_partition")
 """After these faults, a client that only listens may never learn that its connection has ended."""

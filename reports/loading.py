@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 import msgspec
 import numpy as np
 
-from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.availability import kind_of, reads_in
 from harness.runs.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
 from harness.runs.record.rows import (
     NO_NODE,
@@ -80,7 +80,7 @@ def load(directory: Path) -> RunModel:
         times.append(protocol[-1].time_ns)
     duration_ns = max([MIN_DURATION_NS, *times])
 
-    operations = _operations_table(history, started_ns, duration_ns, warnings)
+    operations = _operations_table(history, reads_in(faults), started_ns, duration_ns, warnings)
     learned, values = _learned_table(protocol)
     snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
     operation_ids = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
@@ -166,7 +166,9 @@ def _estimate_start_ns(history: list[Operation], faults: list[FaultEvent], event
     return min(times, default=0)
 
 
-def _operations_table(history: list[Operation], started_ns: int, duration_ns: int, warnings: list[str]) -> pd.DataFrame:
+def _operations_table(
+    history: list[Operation], reads: frozenset[str], started_ns: int, duration_ns: int, warnings: list[str]
+) -> pd.DataFrame:
     """Pair invocations with completions. ``RunModel.operations`` describes the columns."""
     import pandas as pd
 
@@ -201,7 +203,7 @@ def _operations_table(history: list[Operation], started_ns: int, duration_ns: in
             "seen": pd.Series([None if row is None else row.seen for row in ends], dtype=object),
             "node": np.array([NO_NODE if row is None else row.node for row in ends], dtype=np.int64),
             "error": pd.Series([None if row is None else row.error for row in ends], dtype=object),
-            "reads": np.array([kind_of(row.f, row.value) in READS for row in rows], dtype=np.bool_),
+            "reads": np.array([kind_of(row.f, row.value) in reads for row in rows], dtype=np.bool_),
             "intended_ns": intended,
             "invoke_ns": invoke,
             "end_ns": end,

@@ -16,7 +16,7 @@ from nemesis.plan import Plan
 from nemesis.sites import FILE
 from nemesis.storm.effects import STATE_WORDS, never_seen
 from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.memory import Memory
+from nemesis.storm.memory import SHORTENED, Memory
 from reports.wording import count
 
 MIN_EPISODES = 5
@@ -60,6 +60,11 @@ def gaps_of(plan: Plan) -> Gaps:
 
 def advice(gaps: Gaps, memory: Memory) -> str:
     """One sentence, or "" if nothing applies."""
+    if shortened := memory.tried.get(SHORTENED):
+        return (
+            "mark the argument that names an independent object with `key()`, without values, which allows longer runs; "
+            f"{count(shortened, 'run')} ended early, because more unanswered changes would make a bug too hard to prove"
+        )
     if memory.episodes < MIN_EPISODES or not any(gaps):
         return ""
     return next(_applicable(gaps, memory), "")

@@ -20,6 +20,7 @@ from harness.checkers.calls import Call, OperationName, pair
 from harness.checkers.model import EFFECTS, LOCAL_READ
 from harness.checkers.roster import Roster, roster_of
 from harness.plugins.registry import plugin_for
+from harness.runs.record.availability import kind_of, reads_in
 from harness.runs.record.excuses import Excuse, in_one_run
 from harness.runs.record.log_lines import Logs
 from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
@@ -122,6 +123,14 @@ class Case:
         They say nothing about availability: a node may serve a watch without a quorum, and must refuse a taken lease.
         """
         return next((dict(row.evidence.get("side_loads", {})) for row in self.notes("workload")), {})
+
+    @cached_property
+    def reads(self) -> frozenset[str]:
+        """The kinds of operation that change nothing."""
+        return reads_in(self.faults)
+
+    def is_read(self, call: Call) -> bool:
+        return kind_of(call.f, call.value) in self.reads
 
     @cached_property
     def main_operations(self) -> list[Operation]:

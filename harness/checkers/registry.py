@@ -23,6 +23,7 @@ from harness.checkers.blackbox import (
     protocol,
     recovery,
     set_up,
+    specified_durability,
     user_checkers,
 )
 from harness.checkers.case import Case
@@ -69,7 +70,7 @@ def check_black_box(case: Case) -> tuple[CheckResult, ...]:
     maelstrom = [MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else []
     results = run_all([*BLACK_BOX_CHECKS, *maelstrom], case)
     results += user_checkers.check_all(case, taken=[result.name for result in results])
-    return tuple(explain_all(case, results))
+    return tuple(specified_durability.confirmed(explain_all(case, results)))
 
 
 def run_all(checkers: Iterable[tuple[str, str, Check]], case: Case) -> list[CheckResult]:

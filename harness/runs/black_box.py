@@ -33,6 +33,8 @@ from harness.systems.requirements import check_server_version, check_workload_se
 from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
+from harness.workloads.specified.calls import recorded_name
+from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
@@ -228,6 +230,10 @@ class BlackBoxProcedure:
             "failover_s": self._system.failover_s,
             "start_date": getattr(self._backend, "start_date", ""),
         }
+        if issubclass(workload, SpecifiedWorkload):
+            queries = workload.queries_with(self._run.plan.workload.examples)
+            facts["queries"] = sorted(map(recorded_name, queries))
+            facts["checks_results"] = workload.description.linearizable
         if side_loads := side_loads_of(workload):
             facts["side_loads"] = {key: {"model": side.model, "init": side.init} for key, side in side_loads.items()}
         self._run.note("workload", (), facts)

@@ -17,8 +17,9 @@ from harness.runs.record.search_files import SITES, write_json
 from harness.systems.declared import quorums_of
 from harness.systems.hooks import has_hook, images_of, undoing_actions
 from harness.systems.incarnation import commands_of, process_names
-from harness.systems.resolve import system_of
+from harness.systems.resolve import system_of, system_used
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
+from harness.workloads.catalogue import specified_workload
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.children import CHILD, ChildHost, is_child
@@ -128,7 +129,7 @@ def excluded_kinds(system: System) -> tuple[str, ...]:
     if {"sync_error", "disk_full"} & set(excluded):
         excluded += ("io_error",)
     if "reset" in excluded:
-        excluded += ("sever",)
+        excluded += ("sever", "client_reset")
     return excluded
 
 
@@ -141,7 +142,7 @@ def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str])
     if not system.actions:
         why["action"] = "the system declares no `actions`"
     if "drop" in unsupported:
-        why["client_partition"] = unsupported["drop"]
+        why |= dict.fromkeys(("client_partition", "client_reset"), unsupported["drop"])
     return why | dict(unsupported)
 
 
@@ -154,6 +155,7 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         impossible |= dict.fromkeys(("terminate", "upgrade"), "")
     cluster = cast(BlackBoxBackend, backend).cluster
     named = process_names(system, cluster) if isinstance(backend, ProcessHost) else {}
+    is_specified = specified_workload(system_used(plan).workload) is not None
     return Offer(
         processes=tuple((node, name) for node, names in named.items() if len(names) > 1 for name in names),
         kinds=tuple(kind for kind in KINDS if kind not in impossible),
@@ -172,8 +174,9 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         replaces_nodes=replaces_nodes(system) and system.test_first_boot,
         forming_kinds=_forming_kinds(system, cluster) if "stall" not in unsupported else (),
         prepares_nodes=has_hook(system, "prepare"),
-        max_value_bytes=system.max_value_bytes,
+        max_value_bytes=0 if is_specified else system.max_value_bytes,  # a specification chooses its own values
         child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
+        is_specified=is_specified,
     )
 
 

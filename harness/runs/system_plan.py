@@ -20,10 +20,10 @@ from harness.systems.hooks import default_nodes, default_workload, node_roles, o
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, defines_leader, offers, set_planned_load
-from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, with_options
+from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, specified_workload, with_options
 from harness.workloads.extras import drawn_extras
 from harness.workloads.specified.examples import Examples, examples_for
-from harness.workloads.specified.workload import SpecifiedWorkload
+from harness.workloads.specified.keys import PROVABLE_UNANSWERED, keys_retire
 from nemesis import storage
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
@@ -40,6 +40,8 @@ LOAD_GENERATION = 5
 """The ``Workload.generation`` of new plans."""
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
+SHORTEST_NS = SECOND
+"""The length of a run that may end after any episode, because its keys cannot retire."""
 REAL_TIME_EPISODES = 6
 VIRTUAL_EPISODES = 12
 """Without ``--duration``, a run is extended until this many episodes are over."""
@@ -136,10 +138,13 @@ def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
 
 
 def _examples(plan: Plan, seed: int) -> Examples:
-    workload = likely_workload(resolve.system_used(plan).workload)
-    if workload is None or not issubclass(workload, SpecifiedWorkload):
-        return {}
-    return examples_for(workload.description, seed)
+    workload = specified_workload(resolve.system_used(plan).workload)
+    return examples_for(workload.description, seed) if workload else {}
+
+
+def _has_lasting_keys(plan: Plan) -> bool:
+    workload = specified_workload(resolve.system_used(plan).workload)
+    return workload is not None and workload.description.linearizable and not keys_retire(workload.description)
 
 
 def _extra_recovery_s(spec: str) -> float:
@@ -245,6 +250,8 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
     load = replace(plan.workload, clients=asked.clients or varied.clients, rate=rate)
     surges_would_be_idle = not asked.kinds and not _has_surges(plan, asked)
     usual_episodes = VIRTUAL_EPISODES if asked.virtual else REAL_TIME_EPISODES
+    usual_ns = VIRTUAL_NS if asked.virtual else plan.duration_ns
+    stays_provable = asked.virtual and not asked.duration_ns and _has_lasting_keys(plan)
     return replace(
         plan,
         storm=replace(
@@ -253,9 +260,10 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
             scenarios=1 if asked.duration_ns else usual_episodes,
             without=("surge",) if load_is_fixed or surges_would_be_idle else (),
             fits_rate=asked.rate is None,
+            max_unanswered=PROVABLE_UNANSWERED if stays_provable else 0,
         ),
         workload=load,
-        duration_ns=asked.duration_ns or (VIRTUAL_NS if asked.virtual else plan.duration_ns),
+        duration_ns=asked.duration_ns or (SHORTEST_NS if stays_provable else usual_ns),
         final_power_cut=plan.final_power_cut if asked.kinds is None else "power" in asked.kinds,
     )
 

@@ -127,6 +127,12 @@ def likely_workload(spec: str) -> type[Workload] | None:
     return None
 
 
+def specified_workload(spec: str) -> type[SpecifiedWorkload] | None:
+    """The workload that ``spec`` names, if it is that of a specification. Raises UserError."""
+    workload = likely_workload(spec)
+    return workload if workload is not None and issubclass(workload, SpecifiedWorkload) else None
+
+
 def choose_workload(asked: str, offered: Collection[str], system: str, checks_itself: bool = False) -> str:
     """The full name of the workload for clients that offer these methods. Raises UserError.
 

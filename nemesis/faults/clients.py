@@ -22,6 +22,8 @@ CODE_ERRORS = ("NameError", "ImportError", "ModuleNotFoundError")
 MAX_VALUE_BYTES = 1 << 22
 READ_BACK = "value_read_back"
 """In the evidence of a surge with ``trial``: whether a value of its size was written and read back."""
+UNANSWERED = "unanswered"
+"""In the clients' report, if their keys cannot retire: the most changes without an answer that one key has."""
 
 
 @runtime_checkable
@@ -34,7 +36,7 @@ class ClientHost(Protocol):
         """The latest report of the process that runs the clients."""
 
 
-def _host(nodes: Nodes) -> ClientHost:
+def client_host(nodes: Nodes) -> ClientHost:
     if not isinstance(nodes.backend, ClientHost):
         raise NotSupported("this fault needs the clients of a system file; use --system")
     return nodes.backend
@@ -47,7 +49,7 @@ def action_key(fault: int, node: int) -> str:
 
 class RunAction(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        host = _host(nodes)
+        host = client_host(nodes)
         for node in active.targets:
             host.send_to_clients(f"act {action_key(active.index, node)} {active.params['name']} {node}")
         return {}
@@ -55,7 +57,7 @@ class RunAction(Steps):
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if "unsupported" in active.evidence:
             return {}
-        reported = _host(nodes).client_report().get("actions", {})
+        reported = client_host(nodes).client_report().get("actions", {})
         outcomes = {
             name: reported.get(action_key(active.index, node), RUNNING)
             for node, name in zip(active.targets, active.names, strict=True)
@@ -73,7 +75,7 @@ class PauseClients(Steps):
     effect_key = "clients_paused"
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        host = _host(nodes)
+        host = client_host(nodes)
         for node in active.targets:
             host.send_to_clients(f"pause {node}")
         return {"paused_before": host.client_report().get("paused", 0)}
@@ -81,7 +83,7 @@ class PauseClients(Steps):
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if "paused_before" not in active.evidence:
             return {}
-        host = _host(nodes)
+        host = client_host(nodes)
         for node in active.targets:
             host.send_to_clients(f"resume {node}")
         return {"clients_paused": host.client_report().get("paused", 0) - active.evidence["paused_before"]}
@@ -91,7 +93,7 @@ class Surge(Steps):
     effect_key = "operations"
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        host = _host(nodes)
+        host = client_host(nodes)
         for node in active.targets:
             host.send_to_clients(_surge_command(active.index, node, active.params))
         return {}
@@ -99,7 +101,7 @@ class Surge(Steps):
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if "unsupported" in active.evidence:
             return {}
-        host = _host(nodes)
+        host = client_host(nodes)
         host.send_to_clients(f"end_surge {active.index}")
         report = host.client_report()
         evidence = {"operations": report.get("surges", {}).get(str(active.index), 0)}
@@ -119,7 +121,7 @@ class CutClients(Steps):
     effect_key = "dropped"
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        _host(nodes)  # raises unless the backend has such clients
+        client_host(nodes)  # raises unless the backend has such clients
         links = [link for node in active.targets for link in ((CLIENTS, node), (node, CLIENTS))]
         drop_all: dict[str, Parameter] = {"probability": 1.0, "limit": 0}
         return nodes.backend.add_links([LinkRule(active.index, "drop", *link, drop_all, active.key) for link in links])

@@ -12,6 +12,8 @@ from nemesis.faults.kind import Kind
 from nemesis.port import Parameter
 
 CALL = "call:"
+WAKE = CALL + "wake"
+"""The return from a futex call that has woken another thread, as when a contended lock is released."""
 WATCHING = 2
 """The fault holds nothing for so many times ``longest_ns``. A place that waits this long for a visit is rare."""
 HOLDS = "holds"

@@ -102,6 +102,10 @@ class OnMessages:
         """Return the extra delay in ns of each remaining copy. An empty list means that the message is lost."""
         raise NotImplementedError
 
+    def resets_connection(self) -> bool:
+        """Whether the TCP data that ``apply`` has just let through is replaced by a reset."""
+        return False
+
     @classmethod
     def whole_cluster(cls, params: Mapping[str, Parameter]) -> bool:
         """Whether the fault affects the whole cluster, and ignores its target."""

@@ -13,6 +13,7 @@ from nemesis.storm import (
     member_changes,
     pairs,
     repeated_action,
+    requests,
     snapshots,
     stale_candidate,
     stimuli,
@@ -39,6 +40,7 @@ STIMULI: dict[str, Stimulus] = declared_in(
     snapshots,
     stale_candidate,
     unfinished,
+    requests,
 )
 
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from msgspec.structs import replace
 
 from nemesis.draws import Draw
-from nemesis.storm.kinds import ACTION, ERRORS, INTERLEAVE, SEVER, STALL, WIPE, WITHHOLD
+from nemesis.storm.kinds import ACTION, CLIENT_RESET, ERRORS, INTERLEAVE, SEVER, STALL, WIPE, WITHHOLD
 from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.tuning import RARELY, USUALLY
@@ -22,7 +22,7 @@ FEATURES: dict[str, tuple[str, ...]] = {
     "replaced members": (WIPE,),
     "disk errors": ERRORS,
     "wrong clocks": ("clock_jump", "clock_drift"),
-    "late and broken messages": (WITHHOLD, SEVER),
+    "late and broken messages": (WITHHOLD, SEVER, CLIENT_RESET),
     "held threads": (STALL, INTERLEAVE),
     POWER_CUTS: ("power",),
     LARGE_VALUES: (),

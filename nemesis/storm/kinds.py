@@ -6,6 +6,7 @@ ACTION = "action"
 WITHHOLD = "withhold"
 SEVER = "sever"
 WIPE = "wipe"
+CLIENT_RESET = "client_reset"
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
 """These make a node unavailable to the other nodes."""
@@ -13,4 +14,5 @@ ERRORS = ("io_error", "sync_error", "disk_full")
 DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
 DESTRUCTIVE = ("corrupt", WIPE)
 """These destroy acknowledged data, which few systems claim to survive."""
-ONLY_ON_REQUEST = frozenset({*DESTRUCTIVE, "upgrade"})
+ONLY_ON_REQUEST = frozenset({*DESTRUCTIVE, "upgrade", CLIENT_RESET})
+"""The search leaves these out, except that it resets the clients of a specification."""

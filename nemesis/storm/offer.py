@@ -49,6 +49,8 @@ class Offer(msgspec.Struct, frozen=True):
     """The time to live of the leases that they hold; 0 if they hold none."""
     forming_kinds: tuple[str, ...] = ()
     """The kinds that may strike while the cluster first forms."""
+    is_specified: bool = False
+    """Whether the clients call the operations of a specification."""
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

@@ -116,6 +116,8 @@ class Trait(StrEnum):
     """Clients keep streams open."""
     LEASED = "leased"
     """Clients hold leases."""
+    SPECIFIED = "specified"
+    """Clients call the operations of a specification."""
     JUST_BOOTED = "just booted"
     """A power cut can still lose the files of the cluster's first start."""
 

@@ -21,7 +21,7 @@ from nemesis.damage import may_reorder, minority_of, substitute_victim, was_repl
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
 from nemesis.faults import Fault
-from nemesis.faults.clients import READ_BACK, RUNNING, ClientHost, action_key
+from nemesis.faults.clients import READ_BACK, RUNNING, UNANSWERED, ClientHost, action_key
 from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.faults.interleave import places_held
 from nemesis.plan import Plan, Storm
@@ -37,10 +37,20 @@ from nemesis.storm.episode import STIMULUS, STRIKE, Episode
 from nemesis.storm.features import POWER_CUTS, avoided_features, offer_without, omitted_features
 from nemesis.storm.fitting import Throughput, note_load, note_saturation, starts_slowly
 from nemesis.storm.forming import forming_faults
-from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, ONLY_ON_REQUEST, OUTAGES, WIPE
+from nemesis.storm.kinds import (
+    ACTION,
+    CLIENT_RESET,
+    CRASHES,
+    DESTRUCTIVE,
+    ERRORS,
+    INTERLEAVE,
+    ONLY_ON_REQUEST,
+    OUTAGES,
+    WIPE,
+)
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, Memory, Tally
+from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, SHORTENED, Memory, Tally
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.parts import Trait
@@ -305,6 +315,13 @@ class StormScheduler(LivePlan):
                 break
             yield from self._search(scene.having(Trait.JUST_BOOTED) if has_just_booted else scene)
             has_just_booted = False
+            if self._has_too_many_unanswered():
+                self._knowledge.note(SHORTENED)
+                break
+
+    def _has_too_many_unanswered(self) -> bool:
+        """A later bug could no longer be proved, so the time is better spent on a new run."""
+        return 0 < self._storm.max_unanswered <= self.totals().get(UNANSWERED, 0)
 
     def _warm_up(self) -> Steps:
         """Record the sites that are reached without faults, and then measure the failover time."""
@@ -575,5 +592,6 @@ def _enabled_kinds(storm: Storm, offer: Offer) -> dict[str, float]:
     if storm.kinds:
         requested = [kind for kind in storm.kinds if kind in offer.kinds and kind != "upgrade"]
         return {kind: max(NORMAL, KIND_WEIGHTS.get(kind, NORMAL)) for kind in requested}
-    unwanted = {*ONLY_ON_REQUEST, *offer.excluded, *storm.without}
+    unusual = ONLY_ON_REQUEST - {CLIENT_RESET} if offer.is_specified else ONLY_ON_REQUEST
+    unwanted = {*unusual, *offer.excluded, *storm.without}
     return {kind: KIND_WEIGHTS.get(kind, MARGINAL) for kind in offer.kinds if kind not in unwanted}

@@ -28,7 +28,7 @@ from nemesis.storm.scheduler import StormScheduler
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
-OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade", "verify"))
+OFFERED = tuple(kind for kind in KINDS if kind not in ("members", "rot", "upgrade", "client_reset", "verify"))
 ACTIONS = ("compact", "remove", "add")
 TICK_NS = 20 * MILLISECOND
 
@@ -256,6 +256,9 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
         "failed snapshot",  # this model's action takes no snapshot
         "interrupted snapshot",
         "tail behind a snapshot",
+        "lost replies",  # this model has no specification
+        "overdue replies",
+        "contention",
     }
 
 

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from harness.backends.boxes.resets import carries_tcp_data, resets_for
 from harness.backends.isolation.network import CLIENTS_ADDRESS, MTU_BYTES
 from harness.backends.link_proxy import LinkProxy, answer_frames
 from nemesis.faults.messages import CLIENTS
@@ -97,9 +98,15 @@ class Switch:
             return
 
     def _decide(self, link: tuple[int, int], packet: bytes) -> None:
-        """Drop, delay or duplicate the packet as the link's faults decide."""
+        """Drop, delay or duplicate the packet, or reset its connection, as the link's faults decide."""
         now_ns = time.monotonic_ns()
-        for extra_ns in self.links.fate(*link, now_ns):
+        copies = self.links.fate(*link, now_ns)
+        _, receiver = link
+        if copies and receiver == CLIENTS and carries_tcp_data(packet) and self.links.resets_connection(*link):
+            for reset in resets_for(packet):
+                self._send(reset)
+            return
+        for extra_ns in copies:
             if extra_ns:
                 self._proxy.delay(packet, now_ns + extra_ns)
             else:

@@ -58,7 +58,7 @@ UNSUPPORTED = {
     kind.name: NO_DEVICE_FAULTS
     for kind in KINDS.values()
     if kind.device in ("disk", "clock", "memory", "members", "lifecycle", "simulation") or kind.name == "power"
-}
+} | {"client_reset": "Maelstrom's clients have no connections"}
 NO_BUSY_LOOPS = "in virtual time, a busy loop would stop the whole run; use stutter, or run in real time"
 SILENT = "it has not answered init with init_ok"
 """A node's first state in ``clients.nodes``. It changes to "ready", or to the reason why the node cannot get ready."""

@@ -58,7 +58,8 @@ def _check_workload(case: Case, workload: dict[str, Any], history: History) -> C
     if result.verdict is Verdict.FAIL:
         return result
     must_converge = workload.get("must_converge", workload.get("level") in WEAK)
-    violations = list(divergences(case)) if must_converge else []
+    # A specification that checks results knows which final answers may differ, such as those with ``ANY``.
+    violations = list(divergences(case)) if must_converge and not workload.get("checks_results") else []
     if violations:
         return conclude(
             result.name, result.about, case, ("history", "end"), violations, "", result.stats, result.coverage

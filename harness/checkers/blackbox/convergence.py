@@ -16,7 +16,6 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.model import shown
 from harness.checkers.recording import Recording, seconds
-from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.results import Violation
 from harness.workloads.answers import comparable
 
@@ -52,7 +51,7 @@ def _in_series(case: Case, starts_ns: list[int], end_ns: int) -> Iterator[Violat
 def _rounds(case: Case, starts_ns: list[int], end_ns: int) -> list[Round]:
     rounds: list[Round] = [{} for _ in starts_ns]
     for call in case.calls:
-        if call.type == "ok" and starts_ns[0] <= call.call_ns <= end_ns and kind_of(call.f, call.value) in READS:
+        if call.type == "ok" and starts_ns[0] <= call.call_ns <= end_ns and case.is_read(call):
             reads = rounds[bisect_right(starts_ns, call.call_ns) - 1]
             reads.setdefault((call.key, repr(call.value)), {})[call.node] = call
     return rounds

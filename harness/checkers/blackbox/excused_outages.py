@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.facts import declared, notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording, seconds
-from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.excuses import Excuse
 from harness.runs.record.rows import FaultEvent
 from nemesis.halted_nodes import NEEDS_RESTART
@@ -45,7 +44,7 @@ def _read_only(case: Case) -> Iterator[Excuse]:
     if cause is None or case.healed_ns is None:
         return
     served = (call for call in case.calls if call.type == "ok" and call.call_ns >= case.healed_ns)
-    if all(kind_of(call.f, call.value) in READS for call in served):
+    if all(map(case.is_read, served)):
         yield Excuse(
             "outage/read-only", f"no write succeeded after the final heal; {cause} at {seconds(cause.start_ns)}"
         )

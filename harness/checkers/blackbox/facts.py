@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.checkers.case import Case
-from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.periods import Period
 from harness.runs.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
@@ -122,7 +121,7 @@ def first_write_ns(case: Case, node: str, since_ns: float) -> float:
     """When the node got the first write since then that it served; infinite if there is none."""
     number = case.roster.names.index(node) if node in case.roster.names else None
     served = (call for call in case.calls if call.node == number and call.type == "ok" and call.call_ns > since_ns)
-    return next((call.call_ns for call in served if kind_of(call.f, call.value) not in READS), math.inf)
+    return next((call.call_ns for call in served if not case.is_read(call)), math.inf)
 
 
 def lacks_child(case: Case, name: str, time_ns: int) -> bool:

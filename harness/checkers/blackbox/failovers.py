@@ -74,7 +74,7 @@ def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> 
 
 def _without_leader(case: Case) -> CheckResult:
     """Infer the failovers from the writes that the other nodes served while one was away."""
-    outages = partial_outages(Recording(case))
+    outages = partial_outages(Recording(case), case.reads)
     expects_none = expects_no_failover(case)
     resumed_ns = [outage.resumed_after_ns for outage in outages if outage.resumed_after_ns is not None]
     times_ns = [] if expects_none else resumed_ns

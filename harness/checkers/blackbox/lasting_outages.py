@@ -15,7 +15,6 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
 from harness.failures.findings.masking import masked
-from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.excuses import Excuse, notable
 from harness.runs.record.majority import without_majority
 from harness.runs.record.periods import Period, merged, split
@@ -40,7 +39,7 @@ class _Trouble(NamedTuple):
 def lasting_outages(case: Case) -> Iterator[Excuse]:
     if note(case, "workload").get("contended"):
         return  # a lock that is taken looks like an outage
-    writes = [call for call in case.calls if kind_of(call.f, call.value) not in READS]
+    writes = [call for call in case.calls if not case.is_read(call)]
     of_cluster = list(_of_cluster(case, writes))
     for period in of_cluster:
         advice = FIXED_LEADER_ADVICE if _may_have_fixed_leader(case, period) else ""

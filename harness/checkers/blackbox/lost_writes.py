@@ -26,7 +26,13 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
-from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers, lost_versions
+from harness.checkers.blackbox import (
+    lost_from_queues,
+    lost_transactions,
+    lost_transfers,
+    lost_versions,
+    specified_durability,
+)
 from harness.checkers.blackbox.facts import final_fault, final_rounds_ns, last_reads, note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
@@ -58,6 +64,9 @@ def check(case: Case) -> CheckResult | None:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)
     functions = {call.f for call in case.calls}
     final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
+    if note(case, "workload").get("checks_results"):
+        summary, coverage = specified_durability.compare(case, final_ops, since_ns)
+        return _result(case, [], summary, coverage, len(final_ops))
     if _has_own_operations(case):
         return _result(case, [], BY_MODEL, Coverage(0, 0, UNIT, why=BY_MODEL), len(final_ops))
     if "enqueue" in functions:

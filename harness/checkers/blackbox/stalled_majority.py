@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Op, Recording, seconds
-from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.availability import kind_of
 from harness.runs.record.results import CheckResult, Verdict, Violation
 from nemesis.plan import SECOND
 
@@ -45,7 +45,7 @@ def _is_only_fault(run: Recording, fault: InjectedFault) -> bool:
 
 def _stall(case: Case, run: Recording, fault: InjectedFault, limit_ns: int) -> Iterator[Violation]:
     during = (op for op in run.history if fault.start_ns < op.start_ns < fault.end_ns)
-    writes = [op for op in during if kind_of(op.f, op.value) not in READS]
+    writes = [op for op in during if kind_of(op.f, op.value) not in case.reads]
     served = [op for op in writes if op.type == "ok" and op.time_ns < fault.end_ns]
     if sum(not fault.hit(op.node) for op in served) < LEAST_WRITES:
         return

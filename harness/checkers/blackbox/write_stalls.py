@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from harness.checkers.recording import InjectedFault, Op, Recording
-from harness.runs.record.availability import READS, kind_of
+from harness.runs.record.availability import kind_of
 from harness.runs.record.rows import UNPLANNED
 
 OUTAGES = ("kill", "power", "pause", "partition", "terminate")
@@ -25,9 +25,9 @@ class Outage(NamedTuple):
     """The time from the start of the fault to the end of a stall. None if writes never stalled or never resumed."""
 
 
-def partial_outages(run: Recording) -> list[Outage]:
+def partial_outages(run: Recording, reads: frozenset[str]) -> list[Outage]:
     """One for each fault of the plan that took some nodes away, but not all."""
-    writes = [op for op in run.history if kind_of(op.f, op.value) not in READS]
+    writes = [op for op in run.history if kind_of(op.f, op.value) not in reads]
     planned = [fault for fault in run.faults if fault.kind in OUTAGES and fault.index != UNPLANNED]
     return [_outage(run, fault, writes) for fault in planned if not all(map(fault.hit, run.nodes))]
 

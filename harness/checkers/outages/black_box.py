@@ -11,7 +11,6 @@ from harness.checkers.blackbox.facts import notes, restarts
 from harness.checkers.blackbox.failovers import logged_leaders
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.fault_reach import Obstacle
 from harness.runs.record.majority import ConditionsOverTime
 from harness.runs.record.outage_causes import Cause
@@ -30,7 +29,7 @@ class BlackBoxWitness:
         self._given_up_ns = {(row.process, row.seq): row.time_ns for row in case.operations if row.type == "info"}
         self._leaders = _leaders(case)
         self._named_ns = [time_ns for time_ns, _ in self._leaders]
-        writes = sorted((self._end_ns(call), call.call_ns) for call in case.calls if _is_successful_write(call))
+        writes = sorted((self._end_ns(call), call.call_ns) for call in case.calls if _is_successful_write(case, call))
         self._written_ns = [end_ns for end_ns, _ in writes]
         self._worked_ns = list(accumulate((call_ns for _, call_ns in writes), max))
         """For each successful write, the latest time at or after which the system is known to have worked."""
@@ -130,8 +129,8 @@ def _leaders(case: Case) -> list[tuple[int, str]]:
     return leaders or logged
 
 
-def _is_successful_write(call: Call) -> bool:
-    return call.type == "ok" and kind_of(call.f, call.value) not in READS
+def _is_successful_write(case: Case, call: Call) -> bool:
+    return call.type == "ok" and not case.is_read(call)
 
 
 def _last_refusal_ns(calls: list[Call], default_ns: int) -> int:

@@ -53,7 +53,7 @@ def availability_of(case: Case) -> Availability:
 def _without_causes(case: Case) -> ServiceLevel:
     zero_ns = case.started_ns
     return service_level(
-        attempts_in(case.main_operations, zero_ns, case.ended_ns),
+        attempts_in(case.main_operations, zero_ns, case.ended_ns, case.reads),
         duration_ns=case.ended_ns - zero_ns,
         healed_ns=None if case.healed_ns is None else case.healed_ns - zero_ns,
         unstarted=count_unstarted(case.faults, case.healed_ns),

@@ -42,7 +42,7 @@ _ARMED = ("sync_error", "io_error")
 _REMOVING = (*STOPPING, "pause", "partition")
 """These take a node away from the others, so they act on all nodes."""
 _AT_A_PLACE = (*STOPPING, "pause", "stall", "interleave")
-_DELAYING = ("partition", "delay", "drop", "reorder", "throttle", "hold", "withhold", "reset", "sever")
+_DELAYING = ("partition", "delay", "drop", "reorder", "throttle", "hold", "withhold", "reset", "sever", "client_reset")
 _MILD = ("surge", "hog", "slow_sync", "duplicate", "client_pause", "client_partition", *_DISK_ERRORS)
 """These matter only through an effect that was observed, or if a rerun needs them."""
 

@@ -39,6 +39,7 @@ from harness.workloads.extras import side_loads_of
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request, Workload
 from nemesis.draws import Draw, stream
+from nemesis.faults.clients import UNANSWERED
 from nemesis.plan import Plan
 
 REPORT_NS = 100_000_000
@@ -262,7 +263,13 @@ class BlackBoxClients:
             "paused": self.paused,
             "surges": dict(self.surges.operations),
             **self._consumers(),
+            **self._unanswered(),
         }
+
+    def _unanswered(self) -> dict[str, int]:
+        if not isinstance(self.workload, SpecifiedWorkload) or self.workload.requests.keys.retire:
+            return {}
+        return {UNANSWERED: self.workload.requests.keys.most_unanswered()}
 
     def _consumers(self) -> dict[str, Any]:
         """After ``mark``: the consumers that have not reached the end, and how much they lack."""

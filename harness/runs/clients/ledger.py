@@ -12,9 +12,10 @@ from harness.runs.clients.caller import describe_exception
 from harness.runs.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.runs.clients.service import Service
 from harness.runs.clients.shards import Shards
-from harness.runs.record.availability import kind_of
+from harness.runs.record.availability import READS, kind_of
 from harness.runs.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request, Workload
 
@@ -27,6 +28,12 @@ def observes(workload: Workload, request: Request) -> bool:
     if isinstance(workload, SpecifiedWorkload):
         return request.f in workload.queries
     return request.function in OBSERVING
+
+
+def _reads_of(workload: Workload) -> frozenset[str]:
+    if isinstance(workload, SpecifiedWorkload):
+        return frozenset(map(recorded_name, workload.queries))
+    return READS
 
 
 class Ledger:
@@ -51,7 +58,7 @@ class Ledger:
         """Successes per roaming client. Only these must make progress: a pinned client's node may serve nobody."""
         self._ok_counts_at_mark = list(self.ok_counts)
         self.mean_latency_ns = 0.0
-        self.service = Service(len(node_numbers))
+        self.service = Service(len(node_numbers), _reads_of(workload))
         self.shards = Shards()
         self.methods: dict[str, str] = {}
         """Kind of operation -> the method of the client."""

@@ -35,8 +35,10 @@ class _Streak(msgspec.Struct):
 
 
 class Service:
-    def __init__(self, nodes: int) -> None:
+    def __init__(self, nodes: int, reads: frozenset[str] = READS) -> None:
         self._node_count = nodes
+        self.reads = reads
+        """The kinds of operation that change nothing."""
         self._first_served_ns: dict[Pair, int] = {}
         self._first_declined_ns: dict[Pair, int] = {}
         self._first_in_role_ns: dict[Pair, int] = {}
@@ -67,7 +69,7 @@ class Service:
                 self._first_declined_ns.setdefault(pair, end_ns)
                 self._last_declined_ns[pair] = max(start_ns, self._last_declined_ns.get(pair, 0))
             return
-        if kind not in READS:
+        if kind not in self.reads:
             self._last_write_ns[node] = max(start_ns, self.last_write_ns(node))
         self._first_served_ns.setdefault(pair, end_ns)
         self._last_served_ns[pair] = max(start_ns, self._last_served_ns.get(pair, 0))
@@ -81,7 +83,7 @@ class Service:
 
     def kinds(self) -> list[str]:
         """Return the kinds of operation that have succeeded, reads first."""
-        return sorted(self._max_concurrent, key=lambda kind: (kind not in READS, kind))
+        return sorted(self._max_concurrent, key=lambda kind: (kind not in self.reads, kind))
 
     def last_write_ns(self, node: int) -> int:
         return self._last_write_ns.get(node, _NEVER)
@@ -151,24 +153,23 @@ class Service:
 
     def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
         """Whether some node only ever declined such operations before the first fault."""
-        declined = _nodes_before(self._first_declined_ns, kind, healthy_until_ns)
-        return bool(declined - _nodes_before(self._first_served_ns, kind, healthy_until_ns))
+        declined = self._nodes_before(self._first_declined_ns, kind, healthy_until_ns)
+        return bool(declined - self._nodes_before(self._first_served_ns, kind, healthy_until_ns))
 
     def _was_served_by_all_ready(self, kind: str, healthy_until_ns: int) -> bool:
         """Whether several nodes served such operations before the first fault, and all others were not ready yet."""
-        served = _nodes_before(self._first_served_ns, kind, healthy_until_ns)
+        served = self._nodes_before(self._first_served_ns, kind, healthy_until_ns)
         if len(served) < 2 or self._max_concurrent[kind] < 2:
             return False
-        if _nodes_before(self._first_in_role_ns, kind, healthy_until_ns):
+        if self._nodes_before(self._first_in_role_ns, kind, healthy_until_ns):
             return False
-        unready = _nodes_before(self._first_unready_ns, kind, healthy_until_ns)
+        unready = self._nodes_before(self._first_unready_ns, kind, healthy_until_ns)
         return len(served | unready) == self._node_count
 
-
-def _nodes_before(times_ns: dict[Pair, int], kind: str, until_ns: int) -> set[int]:
-    """The nodes with an earlier time for any operation of this kind's class: reads, or updates."""
-    early = (pair for pair, time_ns in times_ns.items() if time_ns < until_ns)
-    return {node for other_kind, node in early if (other_kind in READS) == (kind in READS)}
+    def _nodes_before(self, times_ns: dict[Pair, int], kind: str, until_ns: int) -> set[int]:
+        """The nodes with an earlier time for any operation of this kind's class: reads, or updates."""
+        early = (pair for pair, time_ns in times_ns.items() if time_ns < until_ns)
+        return {node for other_kind, node in early if (other_kind in self.reads) == (kind in self.reads)}
 
 
 def _most_at_once(streaks: Collection[_Streak]) -> int:

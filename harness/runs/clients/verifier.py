@@ -23,7 +23,6 @@ from harness.runs.clients.digests import DigestComparison
 from harness.runs.clients.retries import PATIENCE_NS
 from harness.runs.clients.service import ANYWHERE, Pair
 from harness.runs.clients.streams import Streams
-from harness.runs.record.availability import READS
 from harness.systems.declared import declared_by
 from nemesis.plan import SECOND
 from nemesis.verification import STREAM, Order, Report
@@ -90,7 +89,7 @@ class Verifier:
         if weights:
             kinds = [kind for kind in kinds if weights.get(clients.ledger.methods[kind])]
         if self._read_only_nodes():
-            kinds = [kind for kind in kinds if kind in READS]
+            kinds = [kind for kind in kinds if kind in clients.ledger.service.reads]
         return kinds
 
     def _read_only_nodes(self) -> set[int]:
@@ -264,7 +263,9 @@ class Verifier:
         Some followers learn that an entry is committed only from the next entry.
         """
         clients = self._clients
-        reads = [kind for kind in self._served_again_ns if kind in READS and clients.workload.weights]
+        reads = [
+            kind for kind in self._served_again_ns if kind in clients.ledger.service.reads and clients.workload.weights
+        ]
         if reads and clients.workload.can_probe():
             for position in range(len(clients.numbers)):
                 probe = clients.probe_client(position)

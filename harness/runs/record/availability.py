@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from harness.runs.record.periods import Period, total_ns
+from harness.runs.record.rows import FaultEvent
 
 Attempt = tuple[int, int, bool, bool]
 """An operation: when it was due, when it ended, whether it succeeded, and whether it is a read."""
@@ -37,6 +38,12 @@ def kind_of(function: str, value: Any) -> str:
             return READ_ONLY_TXN
         return function
     return "watch" if function == "final-watch" else function
+
+
+def reads_in(faults: Iterable[FaultEvent]) -> frozenset[str]:
+    """The kinds of operation that change nothing in the run with this fault log, with the queries of its specification."""
+    notes = (row for row in faults if row.kind == "workload" and not row.is_planned)
+    return READS.union(*(row.evidence.get("queries", ()) for row in notes))
 
 
 def window_width_ns(duration_ns: int) -> int:

@@ -1,7 +1,7 @@
 """How well a run served its clients: the operations that were due, the outages, and their causes."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -138,7 +138,9 @@ def service_level(
     )
 
 
-def attempts_in(history: Iterable[Operation], zero_ns: int, end_ns: int) -> list[Attempt]:
+def attempts_in(
+    history: Iterable[Operation], zero_ns: int, end_ns: int, reads: Container[str] = READS
+) -> list[Attempt]:
     """The operations of a history, with times since ``zero_ns``. One without a completion waits until ``end_ns``."""
     invocations = {}
     completions = {}
@@ -153,5 +155,5 @@ def attempts_in(history: Iterable[Operation], zero_ns: int, end_ns: int) -> list
         due_ns = min(invocation.intended_ns or invocation.time_ns, invocation.time_ns)
         ended_ns = end_ns if completion is None else completion.time_ns
         ok = completion is not None and completion.type == "ok"
-        attempts.append((due_ns - zero_ns, ended_ns - zero_ns, ok, kind_of(invocation.f, invocation.value) in READS))
+        attempts.append((due_ns - zero_ns, ended_ns - zero_ns, ok, kind_of(invocation.f, invocation.value) in reads))
     return attempts

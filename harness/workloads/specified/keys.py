@@ -12,12 +12,21 @@ from harness.workloads.specified.description import Description
 from nemesis.draws import Draw, choice
 
 IN_FLIGHT_MAX = 4
+RACING_PAIR = 2
 UNANSWERED_MAX = 2
 CHANGES_PER_KEY = (3, 6, 6, 12, 12, 24, 24, 60)
 KEYS_PER_GROWTH_STEP = 200
 """The changes per key grow each time this many keys have been used, which limits the number of final reads."""
 STUCK_AFTER = 60
 """A change that this many later calls have overtaken no longer keeps others from its key."""
+PROVABLE_UNANSWERED = 4
+"""A key that cannot retire can have about this many unanswered changes, before a violation gets too hard to prove."""
+CONTENDING_SHARE = 0.6
+"""How often a change goes to a key that has another in flight, if there is one."""
+
+
+def keys_retire(description: Description) -> bool:
+    return description.key is not None and not description.key.values
 
 
 @dataclass
@@ -30,8 +39,16 @@ class KeyUse:
 
     @property
     def is_spent(self) -> bool:
-        is_crowded = len(self.in_flight) + self.unanswered >= IN_FLIGHT_MAX
-        return is_crowded or self.changes_left <= 0 or self.unanswered >= UNANSWERED_MAX
+        return self.changes_left <= 0 or self.unanswered >= UNANSWERED_MAX
+
+    @property
+    def is_crowded(self) -> bool:
+        return len(self.in_flight) + self.unanswered >= IN_FLIGHT_MAX
+
+    def has_room(self, serial: int) -> bool:
+        """For a key that cannot retire. A crash leaves all changes in flight unanswered, so it allows ever fewer."""
+        recent = sum(serial - sent < STUCK_AFTER for sent in self.in_flight)
+        return recent < max(RACING_PAIR, IN_FLIGHT_MAX - self.unanswered)
 
 
 class KeyChooser:
@@ -40,7 +57,7 @@ class KeyChooser:
         self._draw = draw
         self._live_count = live_count
         self.are_created = key is not None and key.created is not None
-        self.retire = key is not None and not key.values
+        self.retire = keys_retire(description)
         parameters = [operation.key for operation in description.operations.values()]
         self._are_integers = any(parameter is not None and parameter.annotation is int for parameter in parameters)
         self.uses: dict[str, KeyUse] = {}
@@ -68,14 +85,23 @@ class KeyChooser:
     def for_change(self, serial: int) -> KeyUse | None:
         """None if no key can take another change now."""
         if not self.retire:
-            use = choice(self._draw, self._live)
-            recent = sum(serial - sent < STUCK_AFTER for sent in use.in_flight)
-            return use if recent < IN_FLIGHT_MAX else None
+            return self._one_of([use for use in self._live if use.has_room(serial)])
         self._live = [use for use in self._live if not use.is_spent]
-        while len(self._live) < self._live_count and not self.are_created:
-            number = len(self._all) + 1
-            self.add(number if self._are_integers else f"k{number:03}")
-        return choice(self._draw, self._live) if self._live else None
+        if not self.are_created:
+            while len(self._live) < self._live_count or all(use.is_crowded for use in self._live):
+                number = len(self._all) + 1
+                self.add(number if self._are_integers else f"k{number:03}")
+        return self._one_of([use for use in self._live if not use.is_crowded][: self._live_count])
+
+    def _one_of(self, uses: list[KeyUse]) -> KeyUse | None:
+        """Prefer a key with a change in flight, because only changes of one key can race."""
+        busy = [use for use in uses if use.in_flight]
+        if busy and self._draw() < CONTENDING_SHARE:
+            return choice(self._draw, busy)
+        return choice(self._draw, uses) if uses else None
+
+    def most_unanswered(self) -> int:
+        return max((use.unanswered for use in self._live), default=0)
 
     def for_query(self) -> KeyUse | None:
         """A key in use, the last changed one (to expose a stale node), or an old one (to expose lost data)."""

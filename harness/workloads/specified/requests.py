@@ -14,6 +14,8 @@ from harness.workloads.workload import Request
 from nemesis.draws import Draw, weighted
 
 LIVE_KEYS = 3
+KEYS_TRIED = 3
+"""An operation may need an earlier call that only some keys have had."""
 FINAL_READS_MAX = 600
 """About this many, or one for each key and query if that is more."""
 
@@ -50,9 +52,9 @@ class Requests:
         weights = {name: weight for name, weight in weights.items() if weight > 0}
         while weights:
             name = weighted(self._draw, weights)
-            request = self._call_of(self._description.operations[name])
-            if request is not None:
-                return request
+            for _ in range(KEYS_TRIED):
+                if request := self._call_of(self._description.operations[name]):
+                    return request
             del weights[name]
         return None
 

@@ -18,6 +18,8 @@ SPECIFICATION_ATTRIBUTE = ".specification"
 """The model of a specification is named ``FILE.py:Class.specification``."""
 EMPHASES = (0.4, 1.0, 1.0, 2.5)
 """Each run multiplies each operation's weight by one of these, so that a queue fills in one run and drains in another."""
+DELEGATED_SHARE = 0.5
+"""The share of the queries that goes to the readers, each of which is pinned to one node."""
 
 
 class SpecifiedWorkload(Workload):
@@ -44,7 +46,11 @@ class SpecifiedWorkload(Workload):
 
     @cached_property
     def queries(self) -> frozenset[str]:
-        return find_queries(self.description, self._examples)
+        return self.queries_with(self.stored_examples)
+
+    @classmethod
+    def queries_with(cls, stored_examples: Examples | None) -> frozenset[str]:
+        return find_queries(cls.description, examples_for(cls.description, seed=0, stored=stored_examples))
 
     @cached_property
     def requests(self) -> Requests:
@@ -67,6 +73,13 @@ class SpecifiedWorkload(Workload):
         requests = self.requests
         is_burdened = requests.unanswered_changes > 0 and not requests.keys.retire
         return is_burdened and client not in self._connected and not self.is_verifying
+
+    def delegate_reads(self) -> float:
+        total = sum(self.weights.values())
+        delegated = {name: DELEGATED_SHARE * weight for name, weight in self.weights.items() if name in self.queries}
+        for name, weight in delegated.items():
+            self.weights[name] -= weight
+        return sum(delegated.values()) / total if total else 0.0
 
     def probe(self, node: int) -> Request | None:
         return self.requests.choose({name: weight for name, weight in self.weights.items() if name in self.queries})

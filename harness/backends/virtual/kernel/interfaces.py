@@ -61,7 +61,9 @@ class InterleavingInterface(Protocol):
 
     def at_line(self, thread: Thread, site: str, key: Hashable, rearm: Callable[[], None]) -> Waiting: ...
 
-    def at_call(self, thread: Thread, number: int, first_argument: int, *, returns: bool) -> Waiting: ...
+    def at_call(
+        self, thread: Thread, number: int, first_argument: int, *, returns: bool, result: int = 0
+    ) -> Waiting: ...
 
 
 class ObserverInterface(Protocol):

@@ -9,7 +9,7 @@ from typing import Protocol
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.network.links import CLOSE, Network
 from harness.backends.virtual.network.severing import Severing
-from harness.backends.virtual.network.tcp_segments import FIN, Segment
+from harness.backends.virtual.network.tcp_segments import FIN, RESET, Segment
 from nemesis.faults.messages import CLIENTS
 
 FIRST_RETRY_NS = 200_000_000
@@ -103,11 +103,18 @@ class Transmitter:
                 segment = self._part_before_break(segment)
                 if not segment:
                     continue
+            if network.links.by_link and type(segment) is bytes and self._is_reset_by_fault():
+                segment = RESET
+                scheduler.at(scheduler.now, self.lose_connection)  # the sender's call must return first
             arrives_ns = scheduler.now + min(delays)
             if self._withheld or (network.withholdings and self._joins_withholding(segment)):
                 self._withheld.append((sent_ns, arrives_ns, segment))
             else:
                 self._deliver(sent_ns, arrives_ns, segment)
+
+    def _is_reset_by_fault(self) -> bool:
+        sock = self._socket
+        return sock.network.links.resets_connection(sock.machine.number, sock.target.number)
 
     def _part_before_break(self, data: bytes) -> bytes:
         """The bytes that the fault ``sever`` lets through. If those are not all, it breaks the connection."""

@@ -9,6 +9,8 @@ Some places run a thousand times a second, and others once. A rate limit keeps t
   each time that it is passed over.
 * After a visit, a busy place is ignored for a while (it *rests*). With more places, rests are longer. A resting line has
   no breakpoint.
+
+The place ``call:wake`` is used only if the fault names it, and has no rate limit.
 """
 
 from collections.abc import Callable, Hashable, Mapping
@@ -20,7 +22,7 @@ from harness.backends.virtual.kernel.tracee import Thread, Waiting
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.tracer.breakpoints import Breakpoints, Sites
 from harness.backends.virtual.tracer.faults import Injection
-from nemesis.faults.interleave import CALL, HOLDS, PLACES, WATCHING, named_places
+from nemesis.faults.interleave import CALL, HOLDS, PLACES, WAKE, WATCHING, named_places
 from nemesis.port import Evidence, Parameter
 
 SHORTEST_SHARE = 1 / 30
@@ -111,8 +113,11 @@ class Interleaving:
         if length_ns:
             yield from self._hold(thread, length_ns)
 
-    def at_call(self, thread: Thread, number: int, first_argument: int, *, returns: bool) -> Waiting:
+    def at_call(self, thread: Thread, number: int, first_argument: int, *, returns: bool, result: int = 0) -> Waiting:
         """The thread begins a system call, or else ``returns`` from it."""
+        if number == _FUTEX and result > 0 and WAKE in self._only:
+            yield from self._after_wake(thread)
+            return
         name = _CALLS.get(number)
         if name is None or (number == _FUTEX and self._skips_futexes):
             return
@@ -133,6 +138,13 @@ class Interleaving:
             return
         if length_ns := self._visit(place, most_held=len(self._machine.threads()) - 1):
             yield from self._hold(thread, length_ns)
+
+    def _after_wake(self, thread: Thread) -> Waiting:
+        """Let the woken thread run first, as Linux often does. Otherwise it would rarely get the lock just released."""
+        if self._random.random() < self._share:
+            self._holds += 1
+            self._longest_wait_ns[WAKE] = 0
+            yield from self._hold(thread, int(self._longest_ns * SHORTEST_SHARE ** self._random.random()))
 
     def end(self) -> Evidence:
         """Release all threads. The evidence names the rarest places first."""

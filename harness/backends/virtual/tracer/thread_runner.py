@@ -217,7 +217,7 @@ class ThreadRunner:
                 scheduler.suspended = thread
                 yield
             if machine.interleaving is not None and result is not None and result >= 0:  # the call is complete
-                yield from machine.interleaving.at_call(thread, number, a, returns=True)
+                yield from machine.interleaving.at_call(thread, number, a, returns=True, result=result)
 
     def _answer_at_once(self, thread: Thread, number: int, *arguments: int) -> int | None:
         try:
