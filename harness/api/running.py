@@ -91,8 +91,9 @@ def run(
 ) -> RunResult | CampaignResult:
     """Run a system under faults, check what its clients saw, and write a report. Returns a ``RunResult``.
 
-    ``system`` is a ``System`` object or class, a system file, or the name of a bundled system; None is the built-in
-    Paxos. ``backend`` defaults to real time. Results are stored below ``store``.
+    ``system`` is a ``System`` object or class, a ``paxos_impl.StateMachine`` class, a file with either, or the name of
+    a bundled system; None is the built-in Paxos.
+    ``backend`` defaults to real time. Results are stored below ``store``.
 
     With ``runs`` or ``time_limit`` it runs a campaign over consecutive seeds and returns a ``CampaignResult``: ``jobs``
     runs at a time (default 1), or on the Dask scheduler at the address ``cluster``. ``resume`` is the directory of an

@@ -140,7 +140,7 @@ comparisons_option = click.option(
 system_option = click.option(
     "--system",
     metavar="NAME|FILE.py",
-    help="The system to test: your own file (`torture init` writes one) "
+    help="The system to test: your own file (`torture init` writes one), a file with a `paxos_impl` state machine, "
     "or a name from `torture list systems`. Further words "
     "inside the quotes are passed to every node.  [default: the built-in Paxos]",
 )

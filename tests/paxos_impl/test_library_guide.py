@@ -61,9 +61,16 @@ def test_users_machine_passes_under_torture(folder):
 
 @pytest.mark.slow
 @needs_virtual_time
+def test_guides_test_passes(folder):
+    printed, _ = follow("$ python -m pytest -q test_ledger.py\n", folder)
+    assert "1 passed" in printed, printed
+
+
+@pytest.mark.slow
+@needs_virtual_time
 def test_torture_finds_a_restore_that_forgets_the_state(folder):
-    source = (folder / "counter.py").read_text()
-    (folder / "counter.py").write_text(source + "\n    def restore(self, snapshot): ...\n")
+    source = (folder / "ledger.py").read_text()
+    (folder / "ledger.py").write_text(source + "\n    def restore(self, snapshot): ...\n")
     options = "--backend virtual --duration 2s --rate 30 --faults power --set snapshot_every=20 --seed 1"
-    printed, _ = follow(f"$ torture run --system torture_counter.py {options}\n", folder)
+    printed, _ = follow(f"$ torture run --system ledger.py {options}\n", folder)
     assert printed.startswith("✘ FAIL"), printed

@@ -3,6 +3,8 @@
 import inspect
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import update_wrapper
+from types import FunctionType
 from typing import Any, ClassVar, Final, Protocol, TypeVar, overload
 
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -125,10 +127,18 @@ def operation(function: Any = None, /, **sources: Any) -> Any:
     def mark(method: Any) -> Any:
         if not inspect.isfunction(method):
             raise TypeError("@operation goes on a plain method, and takes only keywords: @operation(guest=unique())")
-        setattr(method, OPERATION_MARK, sources)
-        return method
+        marked = _copy_of(method)  # a subclass may mark a method of its base
+        setattr(marked, OPERATION_MARK, sources)
+        return marked
 
     return mark if function is None else mark(function)
+
+
+def _copy_of(function: FunctionType) -> FunctionType:
+    copy = FunctionType(function.__code__, function.__globals__, None, function.__defaults__, function.__closure__)
+    copy.__kwdefaults__ = function.__kwdefaults__
+    update_wrapper(copy, function)
+    return copy
 
 
 def invariant(function: Function) -> Function:

@@ -105,7 +105,8 @@ def _generated_signature(method: Method) -> inspect.Signature:
     parameters = []
     can_drop_default = True
     for parameter in signature.parameters.values():
-        parameter = parameter.replace(annotation=hints.get(parameter.name, parameter.empty))
+        hint = hints.get(parameter.name, Any)
+        parameter = parameter.replace(annotation=Any if hint is object else hint)
         if parameter.default is not parameter.empty:
             can_drop_default = can_drop_default and not Annotation(parameter.annotation, parameter.name).is_vague
             parameter = parameter.replace(default=parameter.empty if can_drop_default else parameter.default)

@@ -3,6 +3,7 @@
 import io
 import pickle
 import sys
+import threading
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Hashable
 from enum import Enum
@@ -13,10 +14,11 @@ from harness.errors import UserError
 from harness.workloads.specified.description import Description, place_of_class
 
 _SCALARS = frozenset({type(None), int, str, bytes})
+_NEVER_COPIED = (type, FunctionType, type(threading.Lock()), type(threading.RLock()))
 
 
 class Copier:
-    """Saves instances as bytes. Classes and functions, even lambdas, are shared between the copies."""
+    """Saves instances as bytes. Classes, functions and locks are shared between the copies."""
 
     def __init__(self, description: Description) -> None:
         self._description = description
@@ -57,7 +59,7 @@ class _Pickler(pickle.Pickler):
         self._number_of = number_of
 
     def reducer_override(self, value: Any) -> Any:
-        if isinstance(value, type | FunctionType) and value is not _shared:
+        if isinstance(value, _NEVER_COPIED) and value is not _shared:
             return _shared, (self._number_of(value),)
         return NotImplemented
 
@@ -110,7 +112,8 @@ def fingerprint(instance: Any, *, ordered: bool = False, skips_defaults: bool = 
             return tuple(pairs) if ordered or isinstance(value, OrderedDict) else frozenset(pairs)
         reduce: object = type(value).__reduce__
         if hasattr(value, "__dict__") and reduce is object.__reduce__:
-            return frozenset([(name, content(item)) for name, item in vars(value).items()])
+            transient = getattr(type(value), "transient_attributes", ())  # as a state machine declares them
+            return frozenset([(name, content(item)) for name, item in vars(value).items() if name not in transient])
         reduced = value.__reduce_ex__(pickle.HIGHEST_PROTOCOL - 1)
         return reduced if isinstance(reduced, str) else content(reduced[1:3])
 

@@ -1,0 +1,202 @@
+"""A state machine of the library is its own specification."""
+
+import textwrap
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.checkers.linearizability.specified.model import SpecifiedModel
+from harness.errors import UserError
+from harness.systems.find import load, named
+from harness.systems.hooks import default_workload
+from harness.workloads.catalogue import find_workload
+from harness.workloads.specified.dry_run import dry_run
+from harness.workloads.specified.examples import examples_for
+from harness.workloads.specified.states import Copier
+from harness.workloads.specified.values import error_of, raised
+from harness.workloads.workload import Request
+from paxos_impl import CommandFailed, OutcomeUnknown
+from paxos_impl.library.methods import commands_of
+from tests.harness.workloads.specified.simulated import history_of
+
+JOB_QUEUE = f"{Path(harness.__file__).parent}/examples/job_queue.py:JobQueue"
+IMPORTS = "from decimal import Decimal; from harness import *; from paxos_impl import StateMachine, read_only"
+COUNTER = """
+class Machine(StateMachine):
+    total: int = 0
+
+    def add(self, amount: int) -> int:
+        self.total += amount
+        return self.total
+"""
+
+
+@pytest.fixture
+def write(tmp_path):
+    def write_file(text):
+        (tmp_path / "machine.py").write_text(IMPORTS + textwrap.dedent(text))
+        return str(tmp_path / "machine.py")
+
+    return write_file
+
+
+def workload_for(system):
+    return find_workload(default_workload(load(named(system))))
+
+
+def calls_of(description, calls=100):
+    return list(dry_run(description, examples_for(description, 0), 0, calls))
+
+
+def is_legal(description, *calls):
+    """Each call is (operation, arguments, result), and ends before the next begins."""
+    timed = [(2 * index, 2 * index + 1, *call) for index, call in enumerate(calls)]
+    return SpecifiedModel(description).check_history(history_of(*timed)).legal
+
+
+def test_public_methods_are_operations_and_read_only_ones_are_queries():
+    operations = workload_for(JOB_QUEUE).description.operations
+    assert set(operations) == {"submit", "claim", "finish", "fail", "job", "backlog"}
+    assert {name for name, operation in operations.items() if operation.query} == {"job", "backlog"}
+
+
+def test_command_that_ran_twice_is_illegal():
+    description = workload_for(JOB_QUEUE).description
+    submit = ("submit", {"task": "a"}, 1)
+    assert is_legal(description, submit, ("backlog", {}, 1)) is True
+    assert is_legal(description, submit, ("backlog", {}, 2)) is False
+
+
+def test_every_exception_of_a_command_is_an_answer():
+    workload = workload_for(JOB_QUEUE)
+    finish = ("finish", {"job_id": 7, "worker": "w"})
+    assert is_legal(workload.description, (*finish, raised("UnknownJob"))) is True
+    assert is_legal(workload.description, (*finish, raised("NotYourJob"))) is False
+    assert is_legal(workload.description, (*finish, None)) is False
+
+    failed = CommandFailed("JobQueue.finish raised UnknownJob")
+    failed.exception_name = "UnknownJob"
+    running = workload(lambda: 0.0, "v", 1)
+    assert running.answer_of_error(Request("finish", None), failed) == raised("UnknownJob")
+    assert running.answer_of_error(Request("finish", None), OutcomeUnknown()) is None
+
+
+def test_guessed_arguments_follow_the_call_that_makes_them_succeed():
+    calls = calls_of(workload_for(JOB_QUEUE).description, calls=1000)
+    outcomes = Counter(error_of(call.result) for call in calls if call.request.f in ("finish", "fail"))
+    assert outcomes[""] > outcomes.total() / 5
+    assert outcomes["NotYourJob"] > 0
+
+
+def test_values_are_converted_as_the_library_converts_them(write):
+    file = write("""
+        class Machine(StateMachine):
+            @operation(amount=["1.5"])
+            def double(self, amount: Decimal, /) -> Decimal:
+                return amount * 2
+
+            def letters(self) -> set[str]:
+                return ["b", "a", "b"]
+    """)
+    results = {call.request.f: call.result for call in calls_of(workload_for(file).description)}
+    assert results == {"double": "3.0", "letters": ["a", "b"]}
+
+
+def test_parameter_with_a_default_gets_values_if_its_type_says_which(write):
+    file = write("""
+        class Machine(StateMachine):
+            def close(self, urgent: bool = False, note: object = None) -> bool:
+                return urgent
+    """)
+    calls = calls_of(workload_for(file).description)
+    assert {call.result for call in calls} == {False, True}
+    assert {name for call in calls for name in call.request.value} == {"urgent"}
+
+
+def test_transient_attributes_are_not_state(write):
+    file = write("""
+        import threading
+
+        class Machine(StateMachine):
+            transient_attributes = ("lock", "reads")
+
+            def __init__(self):
+                self.lock = threading.Lock()
+                self.reads = 0
+
+            @read_only
+            def read(self) -> int:
+                self.reads += 1
+                return 1
+    """)
+    description = workload_for(file).description
+    assert not any(call.changed_state for call in calls_of(description))
+    copier = Copier(description)
+    assert copier.load(copier.save(description.new_instance())).read() == 1
+
+
+def test_subclass_adds_sources_and_invariants_without_changing_its_base(write):
+    tested = """
+class Tested(Machine):
+    add = operation(amount=[40])(Machine.add)
+
+    @invariant
+    def stays_small(self):
+        assert self.total < 100
+
+    @invariant
+    def takes_history(self, history): ...
+"""
+    file = write(COUNTER + tested)
+    description = workload_for(file).description
+    assert list(commands_of(description.class_)) == ["add"]
+    assert {call.request.value["amount"] for call in calls_of(description)} == {40}
+    additions = [("add", {"amount": 40}, total) for total in (40, 80, 120)]
+    assert is_legal(description, *additions[:2]) is True
+    assert is_legal(description, *additions) is False
+    base = workload_for(f"{file}:Machine").description
+    assert {call.request.value["amount"] for call in calls_of(base)} != {40}
+
+
+@pytest.mark.parametrize(
+    ("method", "message"),
+    [
+        ("def put(self, value): ...", r"line 9: Machine.put needs an annotation for 'value'"),
+        ("def put(self, *values: int): ...", r"line 9: Machine.put takes \*values.*weight=0"),
+        ("def put(self, value: object): ...", r"line 9: Machine.put: nothing says which values value takes.*weight=0"),
+        ("def get(self) -> int: return 'one'", r"line 9: Machine.get returns what no client can receive"),
+        ("@operation(to=['one'])\n    def put(self, to: int): ...", r"line 9: Machine.put: .*does not fit"),
+        ("def apply(self, operation, *args): ...", r"Machine has its own apply"),
+        ("cache = {}", r"Machine.cache would not be saved"),
+    ],
+)
+def test_mistake_is_reported_with_its_place(write, method, message):
+    file = write(f"{COUNTER}\n    {method}\n")
+    with pytest.raises(UserError, match=message):
+        calls_of(workload_for(file).description)
+
+
+def test_weight_zero_leaves_a_command_out(write):
+    file = write(f"{COUNTER}\n    @operation(weight=0)\n    def put(self, *values: int): ...\n")
+    assert workload_for(file).needs == ("add",)
+
+
+@pytest.mark.parametrize(
+    ("member", "expected"),
+    [("", "machine.py:Machine"), ("workload = 'counter'", "counter"), ("def connect(self, node, cluster): ...", "")],
+)
+def test_server_uses_its_machine_unless_it_has_a_workload_or_a_client(write, tmp_path, member, expected):
+    server = f"""
+from harness.systems.paxos_server import PaxosServer
+
+class Server(PaxosServer):
+    machine = Machine
+    {member}
+"""
+    assert default_workload(load(named(write(COUNTER + server))), str(tmp_path)) == expected
+
+
+def test_key_value_store_keeps_the_bundled_workloads():
+    assert default_workload(load(named("paxos_server"))) == ""
