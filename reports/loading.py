@@ -27,6 +27,7 @@ from harness.runs.record.rows import (
     read_rows,
     with_final_restart,
 )
+from harness.workloads.specified.calls import is_call
 from nemesis.evidence import took_effect
 from reports.model import OUTCOMES, ProtocolEvent, RunModel
 from reports.wording import joined, shown
@@ -216,7 +217,9 @@ def _operations_table(
 
 
 def _shown_value(asked: Any, end: Operation | None) -> Any:
-    """The value that was read, or else the operation's argument."""
+    """The value that was read, or else the operation's argument. An answered call of a specification has both."""
+    if end is not None and end.type == "ok" and is_call(end.f):
+        return asked, end.value
     if end is not None and end.type == "ok" and end.f == "read":
         return end.value
     return asked

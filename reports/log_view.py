@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from harness.runs.record.log_lines import LogLine
 from harness.runs.record.results import Violation
+from harness.workloads.specified.calls import is_call
 from reports.model import RunModel
 from reports.operations import operation_rows
 
@@ -108,6 +109,9 @@ def value_pattern(model: RunModel, violation: Violation) -> re.Pattern[str]:
     for row in operation_rows(model, violation):
         value = model.operations["value"][row]
         parts = value[-2:] if isinstance(value, list | tuple) else [value]
+        if is_call(model.operations["f"][row]):  # its arguments, but not the key, which most lines have
+            arguments = value[0] if isinstance(value, tuple) else value
+            parts = [argument for argument in arguments.values() if argument != model.operations["key"][row]]
         words |= {part for part in parts if isinstance(part, str) and part}
     if not words:
         return re.compile("(?!)")  # matches nothing

@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.files import write_atomically
 from harness.runs.record.results import Results
 from harness.runs.record.rows import NO_NODE, RecordedRun
+from harness.workloads.specified.calls import is_call, show_call, show_result
 from nemesis.plan import load_plan, members
 from reports.templating import asset, json_for_page
 from reports.wording import shown
@@ -84,14 +86,22 @@ def _between_nodes(case: Case, lanes: list[str]) -> Iterator[_Message]:
                 )
 
 
+def _labels(call: Call) -> tuple[str, str]:
+    """For the request and for its answer."""
+    if is_call(call.f):
+        return show_call(call.f, call.value), show_result(call.result)
+    value = "" if call.value is None else f" {shown(call.value)}"
+    return f"{call.f}{value}", f"{call.f}_ok"
+
+
 def _client_messages(case: Case) -> Iterator[_Message]:
     """Requests and their answers. The server is known only for requests that succeeded."""
     for call in case.calls:
         if call.type == "ok" and call.ret_ns is not None and call.node != NO_NODE:
             asked = _elapsed_us(case, call.call_ns)
             answered = _elapsed_us(case, call.ret_ns)
-            value = "" if call.value is None else f" {shown(call.value)}"
+            request, reply = _labels(call)
             node_lane = _FIRST_NODE_LANE + call.node
             # Only the client's times are recorded, so these messages are drawn without a delay.
-            yield _Message(asked, asked, _CLIENT_LANE, node_lane, label=f"{call.f}{value}"[:60])
-            yield _Message(answered, answered, node_lane, _CLIENT_LANE, label=f"{call.f}_ok")
+            yield _Message(asked, asked, _CLIENT_LANE, node_lane, label=request[:60])
+            yield _Message(answered, answered, node_lane, _CLIENT_LANE, label=reply[:60])

@@ -9,6 +9,7 @@ from typing import Any
 
 from harness.runs.record.results import Violation
 from harness.runs.record.rows import client_name
+from harness.workloads.specified.calls import is_call, show_answered, show_call
 from reports.lanes import leader_lane
 from reports.model import FaultSpan, RunModel, device, fault_name
 from reports.wording import joined, shown
@@ -156,7 +157,7 @@ def _operation_bar(op: Any, client: str, axis: _TimeAxis, y: float, number: int)
     invoke_ns = int(op["invoke_ns"])
     end_ns = int(op["end_ns"])
     text = operation_text(op["f"], op["key"], op["value"], answered=outcome == "ok")
-    label = shown(text, 60)
+    label = shown(text, 80 if is_call(op["f"]) else 60)
     when = f"{invoke_ns / 1e9:.6f} s to {end_ns / 1e9:.6f} s"
     title = f"{client}, operation {op['seq']}: {text}; {outcome}; {when}"
     left = axis.x(invoke_ns)
@@ -224,8 +225,15 @@ def operation_rows(model: RunModel, violation: Violation) -> dict[int, int]:
     return numbers
 
 
+def _call_text(function: str, value: Any) -> str:
+    """``value``: the arguments, or a tuple of them and the result."""
+    return show_answered(function, *value) if isinstance(value, tuple) else show_call(function, value)
+
+
 def operation_text(f: object, key: object, value: object, answered: bool = True) -> str:
     """``write k1 = v7``, ``read k1 → v7``, ``cas k1: a → b``."""
+    if isinstance(f, str) and is_call(f):
+        return shown(_call_text(f, value), 300)
     name = f"{shown(f, 16)} {shown(key, 24)}" if key != "" else shown(f, 16)
     if f == "read":
         return f"{name} → {shown(value, 32)}" if answered else name

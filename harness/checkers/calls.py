@@ -6,6 +6,7 @@ from typing import Any, Literal
 import msgspec
 
 from harness.runs.record.rows import NO_NODE, Operation, client_name
+from harness.workloads.specified.calls import is_call, show_call
 
 OperationName = tuple[int, int]
 """(process, seq) of an operation, (client, seq) of its command."""
@@ -38,7 +39,8 @@ class Call(msgspec.Struct, gc=False):
 
     @property
     def name(self) -> str:
-        return f"{self.f} {self.key} (client {client_name(self.process)}, operation {self.seq})"
+        what = show_call(self.f, self.value) if is_call(self.f) else f"{self.f} {self.key}"
+        return f"{what} (client {client_name(self.process)}, operation {self.seq})"
 
     def as_dict(self) -> dict[str, Any]:
         value = self.result if self.f == "read" and self.type == "ok" else self.value

@@ -73,8 +73,9 @@ class Op(msgspec.Struct, frozen=True, gc=False):
     def __str__(self) -> str:
         """``write k = v``, ``read k → v``, ``cas k: a → b``, ``book(room='k1') returned True``."""
         if calls.is_call(self.f):
-            outcome = f" {calls.show_result(self.result)}" if self.type == "ok" else ""
-            return calls.show_call(self.f, self.value) + outcome
+            if self.type == "ok":
+                return calls.show_answered(self.f, self.value, self.result)
+            return calls.show_call(self.f, self.value)
         call = f"{self.f} {self.key}".rstrip()
         value = show_value(freeze(self.value))
         result = show_value(freeze(self.result))

@@ -26,7 +26,6 @@ from harness.checkers.linearizability.history import show_value
 from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
 from harness.runs.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
-from harness.workloads.specified.calls import is_call
 from nemesis.verification import PASSED
 
 LOST = "Lost write"
@@ -91,6 +90,7 @@ _WITHOUT_OPERATIONS = {
     "recovery/node-ended": "Crash",
     "durability/lost-transfer": LOST,
 }
+_BROKEN_INVARIANT = "linearizability/broken-invariant"
 _HISTORY_RULES = ("durability/", "linearizability/")
 _FAILOVER_NOTICED_NS = 1_000_000_000
 """How long after a failover the new leader may first be reported."""
@@ -142,13 +142,32 @@ class Explainer:
         ids = ((fields.get("process", -1), fields.get("seq", -1)) for fields in violation.operations)
         calls = map(self._case.call_of.get, ids)
         ops = [self._run.operation(call) for call in calls if call is not None]
+        if (violation.rule == _BROKEN_INVARIANT and violation.anomaly) or DIAGNOSIS in violation.details:
+            return self._add_fault_between(violation, ops)
         if ops and violation.rule.startswith(_HISTORY_RULES) and violation.rule not in _WITHOUT_OPERATIONS:
             return self._rewrite(violation, ops)
         return self._annotate(violation, ops)
 
+    def _add_fault_between(self, violation: Violation, ops: list[Op]) -> Violation:
+        """The check of a specification has named the anomaly. Add the fault that could have led to it."""
+        text = violation.sentence.rstrip(".")
+        if not ops:
+            return replace(violation, sentence=f"{violation.anomaly}: {text}")
+        diagnosis = violation.details.get(DIAGNOSIS, {})
+        blamed = [ops[position] for position in diagnosis.get("blamed", ())]
+        fault = causes.between(self._run.faults, diagnosis["kind"], blamed[-1], ops[0]) if blamed else None
+        if fault is None:
+            return self._reworded(violation, Explanation(violation.anomaly, text, ops))
+        is_during = blamed[-1].end_ns is not None and fault.start_ns < blamed[-1].end_ns
+        text += f". {'During that call' if is_during else 'In between'}, {causes.with_times(fault)}"
+        violation = replace(violation, details=violation.details | {DIAGNOSIS: diagnosis | {"fault": fault.index}})
+        return self._reworded(violation, Explanation(violation.anomaly, text, ops), cited=[fault.index])
+
     def _rewrite(self, violation: Violation, ops: list[Op]) -> Violation:
         """Replace the checker's sentence by one that says what these operations did."""
-        explanation = self._explain_operations(violation, ops)
+        return self._reworded(violation, self._explain_operations(violation, ops))
+
+    def _reworded(self, violation: Violation, explanation: Explanation, cited: Collection[int] = ()) -> Violation:
         violation = replace(
             violation,
             sentence=f"{explanation.anomaly}: {explanation.text}",
@@ -159,7 +178,7 @@ class Explainer:
             because=tuple(map(_in_seconds, violation.because)),
         )
         since_ns = min(op.start_ns for op in explanation.ops)
-        return self._with_faults(violation, [event_of(op) for op in explanation.ops], since_ns)
+        return self._with_faults(violation, [event_of(op) for op in explanation.ops], since_ns, cited)
 
     def _annotate(self, violation: Violation, ops: list[Op]) -> Violation:
         """Keep the checker's sentence, and add the anomaly and the faults where they are known."""
@@ -200,6 +219,8 @@ class Explainer:
             for time_ns, node in self._run.leaders
             if first_ns <= time_ns <= until_ns
         ]
+        if cited and DIAGNOSIS in violation.details:  # the note counts the other faults
+            context = [event for event in context if event["kind"] == "leader"]
         spare = max(0, MAX_EVENTS - len(events))
         events += sorted(context, key=lambda event: event["time_ns"])[:spare]
         if len(context) > spare:
@@ -214,10 +235,6 @@ class Explainer:
 
     def _explain_operations(self, violation: Violation, ops: list[Op]) -> Explanation:
         """Prefer what the rule itself says, then a read that missed a write, and last the checker's own sentence."""
-        if is_call(ops[0].f):  # the check of a specification has named the anomaly
-            return Explanation(
-                violation.anomaly, violation.sentence.rstrip(".") + self._fault_between(violation, ops), ops
-            )
         rule = violation.rule.partition("/")[2]
         if rule in _SELF_EXPLAINING:
             evidence = "; ".join(map(_describe_op, sorted(ops, key=lambda op: op.time_ns)))
@@ -238,20 +255,6 @@ class Explainer:
         reason = (meaning or violation.because[0]).rstrip(".")
         evidence = "; ".join(map(_describe_op, shown))
         return Explanation(anomaly, f"{reason}: {evidence}", ops)
-
-    def _fault_between(self, violation: Violation, ops: list[Op]) -> str:
-        """A sentence about the first fault after the blamed call that could have led to that mistake, or ""."""
-        diagnosis = violation.details.get(DIAGNOSIS, {})
-        blamed = [
-            op
-            for op, fields in zip(ops, violation.operations, strict=True)
-            if fields["index"] in diagnosis.get("blamed", ())
-        ]
-        fault = causes.between(self._run.faults, diagnosis["kind"], blamed[-1], ops[0]) if blamed else None
-        if fault is None:
-            return ""
-        is_during = blamed[-1].end_ns is not None and fault.start_ns < blamed[-1].end_ns
-        return f". {'During that call' if is_during else 'In between'}, {causes.with_times(fault)}"
 
     def _explain_first_miss(self, ops: list[Op], lost_write: Op | None) -> Explanation | None:
         by_start = sorted(ops, key=lambda op: op.start_ns)

@@ -20,6 +20,7 @@ from typing import Any, Final
 import msgspec
 
 from harness.runs.record.rows import client_name
+from harness.workloads.specified.calls import is_call, show_call, show_result
 
 NEVER: Final = 1 << 62
 """``ret`` of a pending operation."""
@@ -113,6 +114,16 @@ def freeze(value: Any) -> Any:
     return Truth(value) if isinstance(value, bool) else value
 
 
+def thaw(value: Any) -> Any:
+    """The plain value that was frozen."""
+    type_ = type(value)
+    if type_ is FrozenMap:
+        return {key: thaw(item) for key, item in value}
+    if type_ is tuple:
+        return [thaw(item) for item in value]
+    return bool(value) if type_ is Truth else value
+
+
 def by_key(ops: Iterable[Op]) -> dict[Any, list[Op]]:
     groups: dict[Any, list[Op]] = {}
     for op in ops:
@@ -126,6 +137,9 @@ def key_prefix(key: Any) -> str:
 
 def show(op: Op) -> str:
     """Format an operation without its times: ``read x -> 3 by client 2``."""
+    if is_call(op.f):
+        outcome = "(no answer)" if op.result is UNKNOWN else show_result(thaw(op.result))
+        return f"{show_call(op.f, thaw(op.value))} {outcome} by client {client_name(op.process)}"
     key = "" if op.key is None else f" {op.key}"
     argument = "" if op.value is None else f" {show_value(op.value)}"
     if op.f == "cas" and isinstance(op.value, tuple) and len(op.value) == 2:

@@ -7,11 +7,12 @@ import msgspec
 from harness.checkers.consistency import check as consistency
 from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.explain import describe_assumptions
-from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
+from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value, thaw
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
 from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.workloads.specified.calls import is_call
 
 NAME = "linearizability"
 ABOUT = "Some order of the operations that respects real time explains every result."
@@ -81,6 +82,8 @@ def _time(result: Result, history: History) -> int:
 
 def op_dict(op: Op) -> dict[str, Any]:
     """An operation for results.json."""
+    if is_call(op.f):  # its arguments and results keep their dicts
+        op = msgspec.structs.replace(op, value=thaw(op.value), result=thaw(op.result))
     return {
         "index": op.index,
         "process": op.process,

@@ -11,7 +11,8 @@ from harness.checkers.linearizability.history import History, Op, show
 SPECIFICATION = "specification"
 """The engine that checks a user's specification, and explains its own results."""
 DIAGNOSIS = "diagnosis"
-"""In the details of its violations: the ``kind`` of mistake that would explain it, and the indexes of the ``blamed`` calls."""
+"""In the details of its violations: the ``kind`` of mistake that would explain the first of the violation's operations,
+the positions of the ``blamed`` ones among them, and in a run the index of the ``fault`` between the two."""
 
 
 class Result(msgspec.Struct):

@@ -26,6 +26,7 @@ These find the roots, on which the violation depends directly:
     replacements.py  a file that was replaced with an outdated or an unsynced copy
     restarts.py      the restarts of a node whose digest differs; digests.py says which node, and since when
     holdups.py       a node that was held up while the others moved on
+    blamed_calls.py  the calls that a specification's diagnosis blames; exchanges.py finds their messages
     trail.py         where a value went, and what destroyed its copies
     differences.py   the keys in which replicas differ
     links.py         what a node that stays behind is no longer sent

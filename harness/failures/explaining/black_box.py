@@ -10,8 +10,9 @@ from msgspec.structs import replace
 from harness.backends.registry import recorded_backend
 from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.anomalies.naming import MAY_BE_LOST
-from harness.checkers.recording import shortened
+from harness.checkers.recording import listed, shortened
 from harness.errors import UserError
+from harness.failures.explaining.blamed_calls import follow_blamed_calls
 from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
@@ -131,8 +132,10 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     scene = Scene(subject, evidence)
     roots = _roots(scene, notes)
     clues = walk(scene, roots)
-    weighted = tested(subject, suspects(subject, clues, [*roots.states, *roots.absences]), replayer)
-    if any(one.weight < SHOWN_WEIGHT and not one.is_harmless for one in weighted):
+    weighted = suspects(subject, clues, [*roots.states, *roots.absences])
+    if not roots.has_mechanism or subject.plan.reproducer is not None:
+        weighted = tested(subject, weighted, replayer)
+    if not roots.has_mechanism and any(one.weight < SHOWN_WEIGHT and not one.is_harmless for one in weighted):
         roots.notes.append("The failure may also need a fault that is left out. `torture shrink` finds out which.")
     clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
@@ -165,7 +168,8 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
         add_restarts(scene, roots)
     add_undone_change(scene, roots)
     is_lost = follow_values(scene, roots)
-    if not is_lost:  # otherwise it does not matter how the answer came about
+    roots.has_mechanism = follow_blamed_calls(scene, roots)
+    if not is_lost and not roots.has_mechanism:  # otherwise it does not matter how the answer came about
         add_states(subject, roots)
         add_triggers(scene, roots)
         if subject.answer is not None and not subject.is_outage:
@@ -184,9 +188,15 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
 def _reason_of_model(subject: Subject) -> list[str]:
     """The headline says only that no order fits, unless the operations show a known anomaly."""
     violation = subject.violation
-    if violation.rule != NO_ORDER or len(subject.operations) > 1:
+    if violation.rule != NO_ORDER or subject.mistake or len(subject.operations) > 1:
         return []
     return [f"By the model, {shortened(reason).rstrip('.')}." for reason in violation.because[:1]]
+
+
+def _settings_note(plan: Plan) -> list[str]:
+    """A bug may need a setting that the plan has drawn, such as frequent checkpoints."""
+    settings = [f"{name}={value}" for name, value in plan.system.settings.items()] if plan.system else []
+    return [f"The system ran with {shortened(listed(settings))}."] if settings else []
 
 
 def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:
@@ -218,7 +228,7 @@ def _assemble(subject: Subject, roots: Clues, selection: Selection, replayer: Re
         rule=subject.violation.rule,
         summary=tuple(roots.summary[:MAX_SUMMARY]),
         events=tuple(clue.event for clue in selection.shown),
-        notes=tuple(roots.notes[:MAX_NOTES]),
+        notes=(*roots.notes[:MAX_NOTES], *_settings_note(subject.plan)),
         exact=exact,
         replays=replayer.count + replayer.trials,
         nodes=subject.run.nodes,

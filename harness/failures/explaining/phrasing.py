@@ -1,5 +1,6 @@
 """Says in one line what was observed. A line never claims more than that."""
 
+import re
 from collections.abc import Sequence
 
 from harness.checkers.recording import Op, event_of, listed, seconds
@@ -22,8 +23,15 @@ def log_event(line: LogLine) -> Event:
 
 
 def operation_event(op: Op) -> Event:
-    answered = "answered " if op.type == "ok" else ""
-    return Event(op.time_ns, op.node or "", answered + event_of(op)["text"], "client", sent_ns=op.start_ns)
+    text = event_of(op)["text"]
+    return Event(
+        op.time_ns, op.node or "", as_answered(text) if op.type == "ok" else text, "client", sent_ns=op.start_ns
+    )
+
+
+def as_answered(operation: str) -> str:
+    """The text of a specification's call already says that it has returned."""
+    return operation if re.match(r"\w+\(", operation) else f"answered {operation}"
 
 
 def is_late(message: Message) -> bool:

@@ -3,6 +3,7 @@
 from harness.failures.explaining.answers import add_answer
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, STRONG, WEAK, Clues, State
 from harness.failures.explaining.evidence import CLIENTS
+from harness.failures.explaining.phrasing import as_answered
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Subject
@@ -19,7 +20,7 @@ def add_proof(subject: Subject, clues: Clues) -> None:
             text = f"logged `{log_text(text)}`"
             line = _logged_line(subject, event["node"], event["time_ns"], event["text"])
         elif event["kind"] == "operation" and not text.rpartition("(")[2].startswith(("failed", "no answer")):
-            text = f"answered {text}"
+            text = as_answered(text)
         lane: Lane = "client" if event["kind"] == "operation" else "node"
         weight = CERTAIN
         if subject.is_outage and lane == "client":  # the headline has the attempts

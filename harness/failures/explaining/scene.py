@@ -17,7 +17,7 @@ class Scene:
     def __init__(self, subject: Subject, evidence: Evidence) -> None:
         self.subject = subject
         self.evidence = evidence
-        self.payloads = Payloads(evidence, tuple(subject.values))
+        self.payloads = Payloads(evidence, tuple(subject.values | subject.blamed_values))
         self.traffic = Traffic(evidence, subject.run.faults, subject.run.nodes)
         self.logs = Logs(subject)
         self._histories: dict[str, FileHistory] = {}

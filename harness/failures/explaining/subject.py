@@ -9,6 +9,8 @@ from typing import Any
 
 from harness.checkers.blackbox.facts import declared
 from harness.checkers.case import Case
+from harness.checkers.linearizability.result import DIAGNOSIS
+from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
 from harness.failures.explaining.digests import Digests, digests_until
@@ -16,6 +18,7 @@ from harness.failures.findings.symptoms import CRASH, OUTAGE, failures_in, is_si
 from harness.runs.record.observations import Moment, Watch
 from harness.runs.record.results import Results, Violation, leading_violation, read_results
 from harness.runs.record.rows import RecordedRun
+from harness.workloads.specified.calls import is_call
 from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
 from nemesis.reproducer import Symptom
 
@@ -103,7 +106,29 @@ class Subject:
     @cached_property
     def writes(self) -> dict[str, Op]:
         """Each unique value -> the operation that wrote it."""
-        return {value: op for op in reversed(self.run.history) if (value := _written_value(op))}
+        return {value: op for op in reversed(self.run.history) for value in _written_values(op)}
+
+    @property
+    def mistake(self) -> str:
+        """The kind of mistake that would explain a result that a specification rejects, or ""."""
+        return str(self.violation.details.get(DIAGNOSIS, {}).get("kind", ""))
+
+    @cached_property
+    def _diagnosed(self) -> list[Op]:
+        """The violation's operations in its own order, which begins with the wrong result."""
+        by_id = {(op.process, op.seq): op for op in self.operations}
+        return [by_id[fields["process"], fields["seq"]] for fields in self.violation.operations] if self.mistake else []
+
+    @cached_property
+    def blamed(self) -> list[Op]:
+        """The calls that the mistake has hit."""
+        return [self._diagnosed[position] for position in self.violation.details.get(DIAGNOSIS, {}).get("blamed", ())]
+
+    @cached_property
+    def blamed_values(self) -> dict[str, Op]:
+        """The unique values that those calls have brought."""
+        own = [(value, op) for op in self.blamed for value in _written_values(op) if self.writes[value] is op]
+        return dict(own[:MAX_VALUES])
 
     @cached_property
     def differences(self) -> list[Difference]:
@@ -131,6 +156,8 @@ class Subject:
             return {word: writes[word] for word in sorted(known, key=lambda word: writes[word].start_ns)[-1:]}
         if self.is_outage:
             return {}
+        if self.mistake:  # a repeated or a racing call is not missing anywhere
+            return {} if self.mistake in (Kind.TWICE, Kind.RACE) else dict(list(self.blamed_values.items())[:1])
         chosen = list(dict.fromkeys(word for word in self._named_values() if word in writes))[:MAX_VALUES]
         return {value: writes[value] for value in sorted(chosen, key=lambda value: -writes[value].start_ns)}
 
@@ -151,6 +178,8 @@ class Subject:
     @cached_property
     def answer(self) -> Op | None:
         """The wrong answer. That is the violation's last one, unless it only shows what an earlier read has missed."""
+        if self.mistake and self._diagnosed[0].node:
+            return self._diagnosed[0]
         answered = sorted((op for op in self.operations if op.type == "ok" and op.node), key=lambda op: op.time_ns)
         if not answered:
             return None
@@ -193,7 +222,7 @@ class Subject:
         times_ns = (self.healthy_ns, self.stuck_ns) if self.is_outage else ()
         moments = tuple(Moment(node, self.zero_ns + time_ns) for time_ns in times_ns for node in self.run.nodes)
         disk = Moment(self.nodes[0], self.zero_ns + self.until_ns) if self.is_crash and self.nodes else None
-        return Watch(tuple(self.values), moments, disk)
+        return Watch(tuple(self.values | self.blamed_values), moments, disk)
 
 
 def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | None:
@@ -211,6 +240,13 @@ def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | Non
                 run.history = [run.operation(call) for call in case.call_of.values()]
             return Subject(violation, own, run, results, plan, tuple(declared(case).log_events.values()))
     return None
+
+
+def _written_values(op: Op) -> list[str]:
+    """For a call of a specification: each of its arguments that may be a unique value."""
+    if not is_call(op.f):
+        return [value] if (value := _written_value(op)) else []
+    return [one for one in op.value.values() if isinstance(one, str) and one != op.key and _WORD.fullmatch(one)]
 
 
 def _written_value(op: Op) -> str:

@@ -47,7 +47,7 @@ def follow_values(scene: Scene, clues: Clues) -> bool:
         else:
             trail.follow()
             is_lost |= subject.answer is not None and trail.is_lost_everywhere()
-    if not subject.values and subject.operations and not (subject.is_crash or subject.is_outage):
+    if not subject.values and subject.operations and not (subject.is_crash or subject.is_outage or subject.blamed):
         clues.notes.append("No value was followed, because the violation does not single one out.")
     return is_lost
 

@@ -68,7 +68,7 @@ def walk(scene: Scene, roots: Clues) -> list[Clue]:
         if identity not in found:
             clue = item if isinstance(item, Clue) else worded.get(identity) or scene.clue(0, item)
             clue = found[identity] = clue._replace(weight=-negative_weight)
-            for strength, fact in _dependences(scene, clue):
+            for strength, fact in () if roots.has_mechanism else _dependences(scene, clue):
                 push(clue.weight * strength, fact)
     return list(found.values())
 

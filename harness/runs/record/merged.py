@@ -7,6 +7,7 @@ import msgspec
 
 from harness.runs.record.log_lines import LogLine, Logs
 from harness.runs.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun, client_name
+from harness.workloads.specified.calls import is_call, show_call, show_result
 
 FAULTS = "faults"
 """The source of fault events."""
@@ -32,15 +33,22 @@ def merged(run: RecordedRun, say_value: Formatter, say_chosen: Formatter) -> lis
 
 
 def _client_events(run: RecordedRun, format_value: Formatter) -> Iterator[Event]:
+    calls: dict[tuple[int, int], str] = {}  # only an invocation has the arguments
     for row in run.history():
-        yield Event(row.time_ns, f"client {client_name(row.process)}", _operation_text(row, format_value), row)
+        if is_call(row.f) and row.type == "invoke":
+            calls[row.process, row.seq] = show_call(row.f, row.value)
+        call = calls.get((row.process, row.seq), row.f) if is_call(row.f) else ""
+        yield Event(row.time_ns, f"client {client_name(row.process)}", _operation_text(row, call, format_value), row)
 
 
-def _operation_text(row: Operation, format_value: Formatter) -> str:
-    text = f"{row.f} {row.key}".strip()
+def _operation_text(row: Operation, call: str, format_value: Formatter) -> str:
+    """``call``: the call with its arguments, if a specification has defined it."""
+    text = call or f"{row.f} {row.key}".strip()
     if row.type not in ("invoke", "ok"):
         outcome = "failed, did not happen" if row.type == "fail" else "unknown, may have happened"
         return f"{outcome}: {text} ({row.error})" if row.error else f"{outcome}: {text}"
+    if call:
+        return f"invokes: {call}" if row.type == "invoke" else f"ok: {call} {show_result(row.value)}"
     is_read_result = row.type == "ok" and row.f == "read"
     if row.value is not None or is_read_result:
         text += f" {format_value(row.value)}"

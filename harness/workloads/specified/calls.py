@@ -31,6 +31,11 @@ def show_call(function: str, arguments: dict[str, Any] | None) -> str:
     return f"{operation_name(function)}({shown})"
 
 
+def show_answered(function: str, arguments: dict[str, Any] | None, result: Any) -> str:
+    """Such as ``cancel(room='red', guest='v0017') returned True``."""
+    return f"{show_call(function, arguments)} {show_result(result)}"
+
+
 def show_result(result: Any) -> str:
     """Such as ``returned True`` or ``raised NotFound``."""
     error = error_of(result)

@@ -4,7 +4,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import Any
 
-from harness.checkers.linearizability.history import UNKNOWN, FrozenMap, Op, Truth
+from harness.checkers.linearizability.history import UNKNOWN, Op, thaw
 from harness.errors import UserError
 from harness.workloads.specified.calls import operation_name, show_call, show_result
 from harness.workloads.specified.description import Description, Operation
@@ -29,15 +29,6 @@ class Invocation:
     @property
     def outcome(self) -> str:
         return "got no answer" if self.result is UNKNOWN else show_result(self.result)
-
-
-def thaw(value: Any) -> Any:
-    type_ = type(value)
-    if type_ is FrozenMap:
-        return {key: thaw(item) for key, item in value}
-    if type_ is tuple:
-        return [thaw(item) for item in value]
-    return bool(value) if type_ is Truth else value
 
 
 def invocation_of(description: Description, op: Op) -> Invocation:

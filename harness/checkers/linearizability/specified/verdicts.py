@@ -76,12 +76,12 @@ def illegal(key: str | None, violation: Violation) -> Result:
         mistake = Mistake(Kind.UNEXPLAINED, (), wrong)
         details["not_explained"] = f"{type(error).__name__}: {error}"
     blamed = mistake.blamed[:MAX_BLAMED]
+    shown = list(dict.fromkeys(one for one in (wrong, *blamed, mistake.witness, *_context(violation, mistake)) if one))
     details[DIAGNOSIS] = {
         "kind": mistake.kind.value,
-        "blamed": [one.op.index for one in blamed],
+        "blamed": [shown.index(one) for one in blamed],
         "is_evident": mistake.is_evident,
     }
-    shown = dict.fromkeys(one for one in (wrong, *blamed, mistake.witness, *_context(violation, mistake)) if one)
     return Result(
         legal=False,
         sentence=f"{_mismatch(violation.dead_end)}. {mistake.sentence}",

@@ -23,6 +23,7 @@ WORK_TO_COMPARE = 20_000
 WORK_PER_DEAD_END = 300
 MAX_COMPARED = 16
 MAX_RACERS = 12
+COST_OF_SIMPLE_MISTAKE = 2.2
 BREAKS_CONNECTIONS = frozenset({"reset", "sever", "client_reset", "client_partition"})
 
 
@@ -33,6 +34,11 @@ class _Candidate(NamedTuple):
     cost: float
     has_cause: bool
     """Whether a fault or an overlap came at the right moment for it."""
+
+    @property
+    def is_convincing(self) -> bool:
+        is_simple = self.mistake.kind is Kind.LOST or self.cost <= COST_OF_SIMPLE_MISTAKE
+        return self.misfit is None and self.has_cause and is_simple
 
     @property
     def rank(self) -> tuple[bool, bool, int, float]:
@@ -49,14 +55,20 @@ def diagnose(violation: Violation) -> Mistake:
         candidates += _reordered(timeline)
     best = max(candidates, key=lambda one: one.rank, default=None)
     twice = traces.listed_twice(timeline)
-    is_explained = best is not None and best.misfit is None
-    if twice and not (is_explained and best and (twice.witness or best.mistake.title != twice.title)):
+    if twice is not None and not _has_better_reading(twice, best):
         return twice
+    if stale := _stale(timeline, best):
+        return stale
     if best is None:
         return _from_traces(timeline)
-    if best.mistake.kind is Kind.LOST:
-        return _stale(timeline, best, candidates) or _lost_update(timeline, best) or best.mistake
-    return best.mistake
+    return _lost_update(timeline, best) or best.mistake
+
+
+def _has_better_reading(twice: Mistake, best: _Candidate | None) -> bool:
+    """A call other than the value's first may have been repeated. A later duplicate may have a cause of its own."""
+    if best is None or best.misfit is not None or best.mistake.title == twice.title:
+        return False
+    return twice.witness is not None or best.mistake.kind is Kind.TWICE
 
 
 def _replayed(timeline: Timeline) -> list[_Candidate]:
@@ -148,30 +160,31 @@ def _races(timeline: Timeline) -> Iterator[_Candidate]:
             calls = [one for one in timeline.unplaced if one is not rival]
             misfit = timeline.first_misfit(replay.saved, calls, WORK_PER_DEAD_END)
             kinds = {fault.kind for fault in _faults_between(timeline, rival.call, wrong.ret)}
-            yield _Candidate(Mistake(Kind.RACE, (rival, wrong), wrong), misfit, 0.5, kinds.isdisjoint(RESTARTS))
+            mistake = Mistake(Kind.RACE, (rival, wrong), wrong)
+            if kinds & RESTARTS:
+                mistake = Mistake(Kind.LOST, (rival,), wrong)
+            yield _Candidate(mistake, misfit, 0.5, has_cause=True)
             return
 
 
-def _stale(timeline: Timeline, best: _Candidate, candidates: Sequence[_Candidate]) -> Mistake | None:
-    """A query has missed the latest changes, and they were seen again, or nothing could have destroyed them."""
+def _stale(timeline: Timeline, best: _Candidate | None) -> Mistake | None:
+    """A query has missed the latest changes, and they were seen again, or no fault could have destroyed them."""
     wrong = timeline.wrong
-    if timeline.may_change(wrong):
+    if timeline.may_change(wrong) or (best is not None and best.is_convincing):
         return None
-    missed = (at for at in reversed(range(len(timeline.changes))) if _fits_before(timeline, at))
-    first = next(missed, None)
+    first = next((at for at in reversed(range(len(timeline.changes))) if _fits_before(timeline, at)), None)
     if first is None:
         return None
-    blamed = tuple(change.invocation for change in timeline.changes[first:])
-    saved = timeline.runner.save(timeline.state_at(len(timeline.past)))
-    until = wrong.ret + 1 if best.misfit is None else best.misfit.ret
+    missed = timeline.changes[first:]
+    save = timeline.runner.save
+    seen_by = timeline.first_misfit(save(timeline.state_at(missed[0].position)), timeline.unplaced, WORK_PER_DEAD_END)
+    until = wrong.ret + 1 if seen_by is None or seen_by is wrong else seen_by.ret
     others = [one for one in timeline.unplaced if timeline.may_change(one) or one.ret >= until]
-    misfit = timeline.first_misfit(saved, others, WORK_PER_DEAD_END)
-    if best.misfit is not None and (misfit is None or misfit.ret > best.misfit.ret):
-        return Mistake(Kind.STALE, blamed, wrong, best.misfit)
-    is_only_wrong_result = misfit is None and not any(one.has_cause for one in candidates)
-    if is_only_wrong_result and _lost_update(timeline, best) is None:
-        return Mistake(Kind.STALE, blamed, wrong)
-    return None
+    misfit = timeline.first_misfit(save(timeline.state_at(len(timeline.past))), others, WORK_PER_DEAD_END)
+    blamed = tuple(change.invocation for change in missed)
+    if seen_by is not None and seen_by is not wrong and (misfit is None or misfit.ret > seen_by.ret):
+        return Mistake(Kind.STALE, blamed, wrong, seen_by)
+    return Mistake(Kind.STALE, blamed, wrong) if misfit is None and not (best and best.has_cause) else None
 
 
 def _fits_before(timeline: Timeline, index: int) -> bool:
@@ -182,9 +195,10 @@ def _fits_before(timeline: Timeline, index: int) -> bool:
 def _lost_update(timeline: Timeline, lost: _Candidate) -> Mistake | None:
     """Without a fault, a change is usually lost because an overlapping one has overwritten it."""
     call, *others = lost.mistake.blamed
-    if others or lost.has_cause or lost.mistake.witness or not (rivals := _rivals(timeline, call)):
+    if lost.mistake.kind is not Kind.LOST or others or lost.has_cause or lost.mistake.witness:
         return None
-    return Mistake(Kind.RACE, (call, rivals[0]), timeline.wrong)
+    rivals = _rivals(timeline, call)
+    return Mistake(Kind.RACE, (call, rivals[0]), timeline.wrong) if rivals else None
 
 
 def _from_traces(timeline: Timeline) -> Mistake:

@@ -175,7 +175,9 @@ class Timeline:
         witness.search(work, until=self.horizon)
         self.runner.work = continuation.work + len(continuation.invocations) // 4
         dead_end = witness.dead_end
-        return dead_end.invocation if dead_end is not None and dead_end.deadline < self.horizon else None
+        if dead_end is None or dead_end.deadline >= self.horizon:
+            return None
+        return self.wrong if dead_end.deadline <= self.wrong.ret else dead_end.invocation
 
 
 def unanswered_copy(invocation: Invocation) -> Invocation:
