@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.recording import InjectedFault, listed, seconds
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, POSSIBLE, STRONG, WEAK, Clue, State
 from harness.failures.explaining.file_history import is_damage
@@ -70,7 +69,7 @@ def suspects(subject: Subject, clues: Sequence[Clue], states: Sequence[State]) -
         effect = max((clue.weight for clue in effects), default=0)
         has_effect = any(map(_is_decisive, effects))
         influence = max((moment.weight * _influence(fault, moment, subject) for moment in moments), default=0)
-        if fault.index == subject.violation.details.get(DIAGNOSIS, {}).get("fault"):  # the headline names it
+        if fault.index == subject.suspected_fault:
             influence = max(influence, STRONG)
         found.append(Suspect(fault, max(effect, influence), has_effect))
     return found

@@ -113,6 +113,12 @@ class Subject:
         """The kind of mistake that would explain a result that a specification rejects, or ""."""
         return str(self.violation.details.get(DIAGNOSIS, {}).get("kind", ""))
 
+    @property
+    def suspected_fault(self) -> int | None:
+        """The index of the fault between the blamed call and the wrong result, which the headline names."""
+        index: int | None = self.violation.details.get(DIAGNOSIS, {}).get("fault")
+        return index
+
     @cached_property
     def _diagnosed(self) -> list[Op]:
         """The violation's operations in its own order, which begins with the wrong result."""

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from harness.failures.findings.finding import KNOWN, NEW, Finding
 from harness.failures.findings.known import Known
 from harness.failures.findings.signature import Cause, Signature
-from harness.failures.findings.symptoms import Failure, is_same, title
+from harness.failures.findings.symptoms import Failure, is_same, is_same_mistake, title
 from nemesis.reproducer import Symptom
 
 MAX_WAITING = 200
@@ -167,7 +167,7 @@ class Grouping(Generic[Run]):
             finding = replace(group.finding)  # a copy, because later groups may be merged into it
             if finding.status == KNOWN:
                 continue
-            same = [one for one in new if _signature(one).has_symptom(finding.symptoms[0])]
+            same = [one for one in new if _may_be_one_bug(one, finding.symptoms[0])]
             has_cause = bool(group.signatures) and finding.variations_failed > 1  # one failure may be luck
             if has_cause:
                 same = [one for one in same if not _are_distinct(one, finding)]
@@ -195,6 +195,10 @@ def is_recurrence(earlier: Finding, finding: Finding) -> bool:
         return False
     have_causes = earlier.variations_failed > 1 and finding.variations_failed > 1
     return not (have_causes and _are_distinct(earlier, finding))
+
+
+def _may_be_one_bug(finding: Finding, symptom: Symptom) -> bool:
+    return _signature(finding).has_symptom(symptom) or is_same_mistake(finding.symptoms[0], symptom)
 
 
 def _signature(finding: Finding) -> Signature:

@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from harness.checkers.linearizability.specified.diagnosis.mistake import shared_kind
 from harness.failures.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.failures.findings.former_spelling import former_crash, former_message, without_random_names
 from harness.failures.findings.masking import collapsed, masked
@@ -198,6 +199,15 @@ def _comparable(message: str) -> str:
 
 def is_same(one: Symptom, other: Symptom, *, wildcards: bool = False) -> bool:
     return is_similar(one, other, wildcards=wildcards) and (one.kind == CRASH or one.anomaly == other.anomaly)
+
+
+def is_same_mistake(one: Symptom, other: Symptom) -> bool:
+    """Whether a service has lost, repeated or missed calls in both, whatever their operations.
+
+    One missing sync loses a booking in one run, and a cancellation in the next.
+    """
+    kind = shared_kind(one.anomaly)
+    return kind is not None and kind == shared_kind(other.anomaly)
 
 
 def is_specific(symptom: Symptom) -> bool:

@@ -1,6 +1,5 @@
 """Puts the outcome of a check against a specification into words."""
 
-import re
 from collections import Counter
 from collections.abc import Sequence
 from itertools import islice
@@ -14,13 +13,18 @@ from harness.checkers.linearizability.specified.diagnosis.timeline import Violat
 from harness.checkers.linearizability.specified.invariants import Broken
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.repairs import DeadEnd
-from harness.checkers.linearizability.specified.runner import UNSEEN_INTEGER, Runner
+from harness.checkers.linearizability.specified.runner import UNSEEN_INTEGER, Choices, Runner
 from harness.workloads.specified.calls import MAX_CHARACTERS, show_value
 from harness.workloads.specified.values import atoms, error_of
 
 MAX_BLAMED = 3
 VOTES_OF_EVIDENCE = 10
-_UNSEEN_ID = re.compile(rf"'\(unseen id \d+\)'|'?\b{UNSEEN_INTEGER // 1000}\d{{3}}\b'?")
+MAX_UNSEEN_IDS = 10_000
+
+
+class _NewId:
+    def __repr__(self) -> str:
+        return "<a new id>"
 
 
 def _mismatch(dead_end: DeadEnd) -> str:
@@ -29,9 +33,20 @@ def _mismatch(dead_end: DeadEnd) -> str:
         return f"{wrong} {wrong.outcome}, which fits at no point between its start and its end"
     if error := error_of(dead_end.expected):
         return f"{wrong} {wrong.outcome}, but the specification expected it to raise {error}"
-    actual, expected = _differing_parts(wrong.result, dead_end.expected)
+    chosen = dead_end.applied.chosen if dead_end.applied else ()
+    actual, expected = _differing_parts(wrong.result, _without_invented_ids(dead_end.expected, chosen))
     outcome = wrong.outcome if error_of(wrong.result) else f"returned {actual}"
-    return f"{wrong} {outcome}, but the specification expected {_UNSEEN_ID.sub('<a new id>', expected)}"
+    return f"{wrong} {outcome}, but the specification expected {expected}"
+
+
+def _without_invented_ids(value: Any, chosen: Choices) -> Any:
+    """The check invents an id if the service has returned none that is new."""
+    if type(value) is list:
+        return [_without_invented_ids(item, chosen) for item in value]
+    if type(value) is dict:
+        return {key: _without_invented_ids(item, chosen) for key, item in value.items()}
+    is_invented = type(value) is int and 0 <= value - UNSEEN_INTEGER < MAX_UNSEEN_IDS
+    return _NewId() if is_invented or (type(value) is str and value in chosen) else value
 
 
 def _differing_parts(actual: Any, expected: Any) -> tuple[str, str]:
@@ -98,7 +113,7 @@ def _context(violation: Violation, mistake: Mistake) -> list[Invocation]:
     """The changes that have brought in the values of the mismatch. Without a diagnosis, also the latest ones."""
     dead_end = violation.dead_end
     changes = [one for one, *_ in violation.order if one.operation.name not in violation.queries]
-    origins = []
+    origins: list[Invocation] = []
     for hint in dead_end.hints:
         having = (one for one in changes if type(hint) is str and hint in atoms(list(one.arguments.values())))
         origins += islice(having, 1)

@@ -55,6 +55,7 @@ def scene_of(observations, logs=(), history=(), faults=(), **fields):
     usual = {"until_ns": 10_000 * MS, "since_ns": 0, "healthy_ns": 0, "nodes": [], "proof": [], "operations": []}
     usual |= {"values": {}, "writes": {}, "older_value": None, "answer": None, "differences": [], "endangered": ()}
     usual |= {"log_events": ("elected",), "is_crash": False, "is_outage": False, "has_only_digests": False}
+    usual |= {"blamed": [], "blamed_values": {}, "suspected_fault": None}
     subject = SimpleNamespace(run=run, **usual | fields)
     return Scene(subject, Evidence(ordered, until_ns=subject.until_ns))
 

@@ -88,6 +88,8 @@ def _replayed(timeline: Timeline) -> list[_Candidate]:
         if runner.work <= limit:
             calls = [one for one in timeline.unplaced if not (one.is_pending and one in hypothesis.blamed)]
             compared.append(candidate._replace(misfit=timeline.first_misfit(saved, calls, WORK_PER_DEAD_END)))
+    if timeline.fits(runner.save(timeline.state_at(len(timeline.past)))):  # it only conflicts with a concurrent call
+        return [candidate for candidate in compared if candidate.misfit is not timeline.wrong]
     return compared
 
 
@@ -142,11 +144,11 @@ def _overlap(timeline: Timeline, one: Invocation, other: Invocation) -> bool:
 
 
 def _rivals(timeline: Timeline, call: Invocation) -> list[Invocation]:
-    """The changes of the order that overlap the call. The answered and the latest ones come first."""
+    """The changes of the order that overlap the call. Answered ones come first, and those of its own operation."""
     changes = [change.invocation for change in timeline.changes]
-    changes += [step.invocation for step in timeline.concurrent if timeline.may_change(step.invocation)]
+    changes += timeline.concurrent_changes
     overlapping = [one for one in reversed(changes) if _overlap(timeline, call, one)]
-    return sorted(overlapping, key=lambda one: one.is_pending)[:MAX_RACERS]
+    return sorted(overlapping, key=lambda one: (one.is_pending, one.operation is not call.operation))[:MAX_RACERS]
 
 
 def _races(timeline: Timeline) -> Iterator[_Candidate]:
@@ -156,7 +158,7 @@ def _races(timeline: Timeline) -> Iterator[_Candidate]:
     for rival in _rivals(timeline, wrong) if timeline.may_change(wrong) else ():
         start = positions.get(rival, len(timeline.past))
         replay = timeline.replay(timeline.state_at(start), timeline.past[start + 1 :])
-        if timeline.fits(replay.saved, without=rival):
+        if timeline.fits_without(replay.saved, rival):
             calls = [one for one in timeline.unplaced if one is not rival]
             misfit = timeline.first_misfit(replay.saved, calls, WORK_PER_DEAD_END)
             kinds = {fault.kind for fault in _faults_between(timeline, rival.call, wrong.ret)}

@@ -154,12 +154,35 @@ class Timeline:
         contradicted = [invocation for invocation, applied in outcomes if not applied.is_legal]
         return Replay(self.runner.save(instance), contradicted)
 
-    def fits(self, saved: bytes, without: Invocation | None = None) -> bool:
+    @cached_property
+    def concurrent_changes(self) -> list[Invocation]:
+        """The concurrent calls that have changed the state."""
+        instance = self.state_at(len(self.past))
+        changes = []
+        for step in (step for step in self.concurrent if self.may_change(step.invocation)):
+            before = fingerprint(instance, skips_defaults=True)
+            self.runner.apply(instance, step.invocation, step.chosen, checks=False)
+            if fingerprint(instance, skips_defaults=True) != before:
+                changes.append(step.invocation)
+        return changes
+
+    def fits_without(self, saved: bytes, rival: Invocation) -> bool:
+        """Whether the wrong result is right in place of the rival, or after all other concurrent changes."""
+        runner = self.runner
+        instance = runner.load(saved)
+        for step in self.concurrent:
+            if step.invocation is not rival:
+                runner.apply(instance, step.invocation, step.chosen, checks=False)
+            elif runner.apply(runner.load(runner.save(instance)), self.wrong).is_legal:
+                return True
+        return runner.apply(instance, self.wrong).is_legal
+
+    def fits(self, saved: bytes) -> bool:
         """Whether the wrong result is right in this state, or after some of the concurrent changes."""
         runner = self.runner
         instance = runner.load(saved)
         for step in self.concurrent:
-            if self.may_change(step.invocation) and step.invocation is not without:
+            if step.invocation in self.concurrent_changes:
                 if runner.apply(runner.load(saved), self.wrong).is_legal:
                     return True
                 runner.apply(instance, step.invocation, step.chosen, checks=False)
