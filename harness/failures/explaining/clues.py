@@ -69,7 +69,7 @@ class Clues:
     knows_copies: bool = False
     """Whether the summary says which disks have the missing value, which the checker could only guess."""
     has_mechanism: bool = False
-    """Whether the summary says how the mistake of a blamed call came about. Then the roots say it all."""
+    """Whether the summary says how the wrong answer came about. Then the roots say it all."""
 
     def add(self, weight: float, event: Event, about: Fact | None = None, likeness: Hashable = None) -> None:
         self.lines.append(Clue(weight, event, about, likeness))

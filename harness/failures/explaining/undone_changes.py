@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 
 from harness.checkers.recording import Op, seconds
-from harness.failures.explaining.clues import DIRECT, Clues
+from harness.failures.explaining.clues import DIRECT, STRONG, Clues
 from harness.failures.explaining.phrasing import operation_event
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Subject
@@ -30,6 +30,9 @@ def add_undone_change(scene: Scene, clues: Clues) -> None:
                 if change not in scene.subject.operations:
                     clues.add(DIRECT, operation_event(change))
                 clues.lines += [scene.clue(DIRECT, write), scene.clue(DIRECT, undone)]
+                if change.f not in DELETES:  # the wrong answer has this very value, so no other needs a trail
+                    clues.add(STRONG, operation_event(scene.subject.values[change.value]))
+                    clues.has_mechanism = True
                 return
 
 

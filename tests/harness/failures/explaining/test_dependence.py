@@ -26,6 +26,7 @@ from harness.failures.explaining.walk import walk
 from harness.runs.record.explanation import Event
 from harness.runs.record.log_lines import LogLine
 from harness.runs.record.observations import Copy, CopyChange, FileCall, FileUndone, Lifecycle, Message
+from harness.runs.record.results import Violation
 from harness.runs.record.rows import FaultEvent
 
 MS = 1_000_000
@@ -141,7 +142,7 @@ def test_wrong_answer_is_the_stale_read_and_not_a_later_one_that_proves_it():
     def answer(*results):
         writes = {"v1": op("write", "n1", 100, "v1"), "v2": op("write", "n1", 200, "v2")}
         reads = [op("read", NODES[place], 300 + 100 * place, result=result) for place, result in enumerate(results)]
-        subject = Subject(None, None, None, None, None)
+        subject = Subject(Violation("linearizability/stale-value", ""), None, None, None, None)
         vars(subject).update(writes=writes, operations=[*writes.values(), *reads])
         return reads.index(subject.answer)
 
