@@ -12,6 +12,7 @@ from typing import Any, TypeVar, get_args, get_type_hints
 
 import msgspec
 
+from nemesis.calls import Call
 from nemesis.clock_range import clock_problems
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.nesting import MAX_DEPTH, Nesting
@@ -35,6 +36,7 @@ _OMITTED_IF_UNUSED = (
     "timing.adaptive",
     "steps",
     "exact_slowdowns",
+    "calls",
 )
 _UNUSED_VALUES = {"cluster.reads": "log", "workload.generation": 1}
 """Any other field is unused while it is empty."""
@@ -153,6 +155,7 @@ def _fields_at(path: str) -> tuple[str, ...]:
     optional = {
         "faults": Fault,
         "steps": Step,
+        "calls": Call,
         "mutant": Plant,
         "system": SystemUsed,
         "costs": Costs,
@@ -206,6 +209,7 @@ def scaled(plan: Plan, factor: float) -> Plan:
         costs=plan.costs and _scaled_costs(plan.costs, factor),
         disk=_scaled_times(plan.disk, factor),
         faults=tuple(_scaled_fault(fault, factor) for fault in plan.faults),
+        calls=tuple(_scaled_times(call, factor) for call in plan.calls),
     )
 
 

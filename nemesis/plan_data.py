@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from nemesis.calls import Call
 from nemesis.faults import Fault
 from nemesis.reproducer import Reproducer
 from nemesis.steps import Step
@@ -416,6 +417,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     `stutter` then pauses the node in each period, and `slow_sync` delays each of the calls that a node makes in a row.
     Otherwise `stutter` makes each message cost time, and such calls share one delay.
     """
+    calls: tuple[Call, ...] = ()
+    """With a specification: the clients make these calls and no others, instead of the load that `workload` describes."""
 
     @property
     def built_in(self) -> bool:

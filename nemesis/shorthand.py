@@ -10,6 +10,7 @@
 from collections.abc import Collection
 from typing import Any
 
+from nemesis.calls import Call
 from nemesis.durations import parse_duration, parse_offset
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.fault import UNTIL_THE_END
@@ -38,7 +39,13 @@ def expand(written: Any, defaults: Any) -> Any:
             plan[name] = _with_times(part, fields, f"{name}.")
     if isinstance(plan.get("faults"), list):
         plan["faults"] = [_fault(fault, f"faults[{index}].") for index, fault in enumerate(plan["faults"])]
+    if isinstance(plan.get("calls"), list):
+        plan["calls"] = [_call(call, f"calls[{index}].") for index, call in enumerate(plan["calls"])]
     return plan
+
+
+def _call(written: Any, where: str) -> Any:
+    return _with_times(written, Call.__struct_fields__, where) if isinstance(written, dict) else written
 
 
 def _fault(written: Any, where: str) -> Any:

@@ -8,6 +8,7 @@ from msgspec.structs import asdict
 
 from harness.plugins.registry import plugin_for
 from nemesis.aliases import aliases_in_order, bind_aliases
+from nemesis.calls import KINDS_WITH_OWN_LOAD, call_problems
 from nemesis.children import is_child, selector_problem
 from nemesis.dates import date_ns
 from nemesis.describe import human_ns
@@ -106,6 +107,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
     yield from _membership_changes(plan)
     yield from _storm(plan)
     yield from _steps(plan, members)
+    yield from _calls(plan, members)
     for index, fault in enumerate(plan.faults):
         where = f"faults[{index}]"
         with_names = _without_aliases(fault, members)
@@ -204,6 +206,19 @@ def _steps(plan: Plan, members: Members) -> Iterator[str]:
     if not plan.client_links_faulty and any(step.do == "repeat" and CLIENTS in step.peers for step in plan.steps):
         yield "steps: a step repeats messages of the clients; set client_links_faulty to true"
     yield from step_problems(plan.steps, [name for name, _ in members])
+
+
+def _calls(plan: Plan, members: Members) -> Iterator[str]:
+    if not plan.calls:
+        return
+    if plan.cluster.deployment != "system":
+        yield "calls: a script needs a system with a specification; name one with --system, or remove the calls"
+    if plan.storm is not None:
+        yield "calls: generated faults need a generated load; list the faults in the plan, or remove the calls"
+    for index, fault in enumerate(plan.faults):
+        if fault.kind in KINDS_WITH_OWN_LOAD:
+            yield f"faults[{index}]: {fault.kind} needs a generated load, but the plan has calls; remove this fault"
+    yield from call_problems(plan.calls, [name for name, _ in members])
 
 
 def _without_aliases(fault: Fault, members: Members) -> Fault:

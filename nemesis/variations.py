@@ -31,9 +31,11 @@ def vary(faults: Sequence[Fault], draw: random.Random, strength: float = 1.0) ->
 def variation(plan: Plan, number: int, strength: float = 1.0) -> Plan:
     """Return the plan with varied faults, under the seed ``plan.seed + number``.
 
-    The load lasts as long as the faults need.
+    The load lasts as long as the faults need. A plan with a script gets only the new seed, and so other speeds and schedules.
     """
     seed = plan.seed + number
+    if plan.calls:  # the faults must keep their places between the calls
+        return replace(plan, seed=seed)
     faults = vary(plan.faults, random.Random(f"{seed}/variation"), strength)
     delays_ns = [_end_ns(new) - _end_ns(old) for old, new in zip(plan.faults, faults, strict=True)]
     steps = tuple(replace(step, seed=step.seed + number) for step in plan.steps)

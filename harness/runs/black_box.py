@@ -34,12 +34,14 @@ from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from harness.workloads.specified.calls import recorded_name
+from harness.workloads.specified.scripted import mismatches
 from harness.workloads.specified.workload import SpecifiedWorkload
+from nemesis.calls import SKIPPED_CALLS
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
 from nemesis.halted_nodes import NEEDS_RESTART
-from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, Workload
+from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, PlanError, Workload
 from nemesis.port import UNPLANNED, Evidence
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
@@ -178,6 +180,7 @@ class BlackBoxProcedure:
     def _start_clients(self) -> None:
         offered = set(self._backend.clients.offered)
         workload = self._choose_workload(offered)
+        self._check_script(workload)
         self._adopt_workload(workload, offered)
         self._backend.start_clients(workload)
         if not self._run.wait_until(self._backend.clients.has_reported, CLIENTS_START_NS):
@@ -201,6 +204,22 @@ class BlackBoxProcedure:
         checks_itself = any((*invariants, declarations.digest, system.checkers))
         chosen = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
         return with_extras(chosen, load.extras, system, offered)
+
+    def _check_script(self, name: str) -> None:
+        plan = self._run.plan
+        if not plan.calls:
+            return
+        workload = find_workload(name)
+        if not issubclass(workload, SpecifiedWorkload):
+            raise UserError(f"calls: a script needs a specification, but the workload is {name}; remove the calls")
+        problems = list(mismatches(workload.description, plan.calls))
+        problems += [
+            f"calls[{index}].at_ns: {call.at_ns} is not before the end of the plan; raise duration_ns ({plan.duration_ns})"
+            for index, call in enumerate(plan.calls)
+            if call.at_ns >= plan.duration_ns
+        ]
+        if problems:
+            raise UserError(str(PlanError("the plan", problems)))
 
     def _adopt_workload(self, name: str, offered: set[str]) -> None:
         """Set the time that the workload's final reads get to converge, and record what the checkers need to know."""
@@ -283,6 +302,8 @@ class BlackBoxProcedure:
         Runs before the final power cut, which would hide a stuck node, and again after it.
         """
         run, verification = self._run, self._run.scheduler.verification
+        if run.plan.calls:  # probes would add calls to the script's
+            return True
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
             self._let_excuses_end()
             verification.start(range(len(run.names)))
@@ -358,7 +379,7 @@ class BlackBoxProcedure:
         evidence |= self._final_reads.read(self._convergence_s)
         run.record("end", UNPLANNED, self._final_fault, run.names, evidence)
         is_back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)  # a damaged node need not answer
-        if is_back and self.verify() and isinstance(run.backend, ClientHost):
+        if is_back and not run.plan.calls and self.verify() and isinstance(run.backend, ClientHost):
             # The verification made writes, so read again: the history must end with complete reads.
             self._final_reads.read(self._convergence_s, only_probed_keys=not self._convergence_s)
 
@@ -367,6 +388,8 @@ class BlackBoxProcedure:
         self._run.note("disks", self._run.names, self._set_up.disks())
         if unstarted := self._client_report().get(UNSTARTED):
             self._run.note(UNSTARTED, (), unstarted)
+        if skipped := self._client_report().get(SKIPPED_CALLS):
+            self._run.note(SKIPPED_CALLS, (), {"calls": skipped})
         if remarks := self._client_report().get("remarks"):
             self._run.note("client_remarks", (), {"remarks": remarks})
         if floods := self._set_up.nodes_with_truncated_logs():

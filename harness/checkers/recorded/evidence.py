@@ -25,6 +25,7 @@ from harness.runs.record.excuses import Excuse, in_one_run
 from harness.runs.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.runs.record.rows import UNPLANNED
 from nemesis.aliases import uses_aliases
+from nemesis.calls import SKIPPED_CALLS
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 
@@ -94,6 +95,9 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     }
     if not plugin_for(case.plan).traces_protocol:
         stats["by_role"] = _by_role(case, faults)
+    if skipped := _skipped_calls(case):
+        why = f"calls[{skipped[0]}] of the plan was not made: its client did not connect, or a result that it needs is missing"
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
     never_triggered = [one for one in faults if one.begin_ns is None and _needs_a_bug(case.plan.faults[one.index])]
     faults = tuple(fault for fault in faults if fault not in never_triggered)
     if not faults:
@@ -108,6 +112,10 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     coverage = Coverage(stats["landed"], len(faults), "faults")
     excused = in_one_run(_excuses(faults))
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage, excused=excused)
+
+
+def _skipped_calls(case: Case) -> list[int]:
+    return [index for row in case.faults if row.kind == SKIPPED_CALLS for index in row.evidence["calls"]]
 
 
 def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
@@ -128,7 +136,7 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
             return f"fault {fault.index} ({fault.kind}): {weakened}"
     is_cluster = len(case.roster.names) > 1  # a single node cannot serve while it is down
     had_load = not faults or not all(case.plan.faults[fault.index].while_forming for fault in faults)
-    if is_cluster and had_load and not any(fault.operations_ok_inside for fault in faults):
+    if is_cluster and had_load and not case.plan.calls and not any(fault.operations_ok_inside for fault in faults):
         return "no operation succeeded while a fault was active"
     return ""
 

@@ -61,7 +61,7 @@ class Pack(NamedTuple):
 
 
 def can_pack(plan: Plan, backend: str) -> bool:
-    if backend != BACKEND or plan.storm is not None:
+    if backend != BACKEND or plan.storm is not None or plan.calls:
         return False
     system = system_of(plan)
     kinds = {fault.kind for fault in plan.faults}

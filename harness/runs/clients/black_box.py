@@ -120,10 +120,14 @@ class BlackBoxClients:
 
     # -- the load -----------------------------------------------------------------------------------------------------
 
-    def start(self) -> None:
+    def start_without_load(self) -> None:
+        """For ``script.py``, which brings its own clients."""
         threading.stack_size(STACK_BYTES)
         self.running = True
         self.started_ns = time.monotonic_ns()
+
+    def start(self) -> None:
+        self.start_without_load()
         self._schedule.restart(self.started_ns)
         roaming = self._roaming_count
         for index in range(roaming):

@@ -66,12 +66,14 @@ def _plan_reads(clients: BlackBoxClients, keys: Collection[Any] | None) -> list[
 
 
 class FinalReads:
-    def __init__(self, clients: BlackBoxClients, keys: Collection[Any] | None = None) -> None:
-        """Start a thread for each node. If ``keys`` is given, read only those."""
+    def __init__(
+        self, clients: BlackBoxClients, keys: Collection[Any] | None = None, scripted: list[Request] | None = None
+    ) -> None:
+        """Start a thread for each node. If ``keys`` is given, read only those. ``scripted`` replaces the workload's reads."""
         self.clients = clients
         system = clients.system
         workload = clients.workload
-        self._reads = _plan_reads(clients, keys)
+        self._reads = _plan_reads(clients, keys) if scripted is None else [_Read(one, repeats=1) for one in scripted]
         names = [WHOLE_CLUSTER] if has_cluster_client(system) else [node.name for node in clients.nodes]
         self._states = dict.fromkeys(names, NO_REPLY)
         self._answers: dict[str, dict[int, Any]] = {name: {} for name in names}

@@ -20,6 +20,7 @@ from harness.runs.clients.final_reads import FinalReads
 from harness.runs.clients.finale import FINALE_IS_OVER, Finale
 from harness.runs.clients.operator_hooks import Actions, Restarts
 from harness.runs.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
+from harness.runs.clients.script import Script
 from harness.runs.clients.side_loads import start_side_loads
 from harness.runs.clients.size_trials import SizeTrials
 from harness.runs.clients.streams import start_streams
@@ -74,9 +75,12 @@ class _Load:
         self._finale = Finale(self._clients)
         self._size_trials = SizeTrials(self._clients)
         self._final_reads: FinalReads | None = None
+        self._script = Script(self._clients) if plan.calls else None
 
     def execute(self, command: str) -> None:
         match command.split():
+            case ["start"] if self._script is not None:
+                self._script.start()
             case ["start"]:
                 self._clients.start()
                 start_survey(self._clients)
@@ -93,11 +97,15 @@ class _Load:
             case ["end_verify"]:
                 self._verifier.end()
             case ["read_back", *only_probed_keys]:
-                if self._final_reads is not None:
-                    self._final_reads.cancel()
-                self._final_reads = FinalReads(self._clients, self._verifier.keys if only_probed_keys else None)
+                self._read_back(self._verifier.keys if only_probed_keys else None)
             case words:
                 self._execute_fault_command(words)
+
+    def _read_back(self, keys: set[Any] | None) -> None:
+        if self._final_reads is not None:
+            self._final_reads.cancel()
+        scripted = None if self._script is None else self._script.final_reads()
+        self._final_reads = FinalReads(self._clients, keys, scripted)
 
     def _execute_fault_command(self, words: list[str]) -> None:
         match words:
@@ -122,6 +130,8 @@ class _Load:
     def poll(self) -> None:
         self._clients.poll()
         self._verifier.poll()
+        if self._script is not None:
+            self._script.poll()
         count = len(self._unwritten)  # a client may append meanwhile, so only what was written is removed
         if count:
             _write(self._writer, self._unwritten[:count])
@@ -133,6 +143,7 @@ class _Load:
             reads = {"read_back": self._final_reads.states(), "whole": self._final_reads.is_complete()}
         return {
             **self._clients.progress(),
+            **(self._script.report() if self._script else {}),
             **reads,
             **self._size_trials.report(),
             **({FINALE_IS_OVER: True} if self._finale.is_over else {}),
