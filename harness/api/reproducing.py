@@ -271,6 +271,8 @@ def _faults(plan: Plan) -> str:
 
 
 def _length(plan: Plan) -> str:
+    if plan.calls:
+        return f", {count(len(plan.calls), 'call')}"
     return "" if plan.steps else f", {plan.duration_ns / 1e9:.3g} s"
 
 

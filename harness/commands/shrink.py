@@ -26,7 +26,7 @@ from harness.commands.options import (
 from harness.commands.output import MAX_SENTENCE, emit, print_styled, print_warnings
 from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
-from harness.commands.wrapping import wrapped
+from harness.commands.wrapping import wrapped, wrapped_step
 from harness.failures.reproducing.plan_size import unit_of
 from harness.runs.record.explanation import Explanation, read_explanation
 from harness.runs.record.results import EXIT_INTERRUPTED
@@ -108,6 +108,9 @@ def _summary(result: ShrinkResult) -> dict[str, Any]:
         "variations_failed": result.variations_failed,
         "evidence": list(result.evidence),
         "faults": list(result.sentences),
+        "steps": list(result.steps),
+        "operations_before": result.operations_before,
+        "operations_after": result.operations_after,
         "plan": result.plan_file,
         "test": result.test_file,
         "report": _report(result),
@@ -130,20 +133,31 @@ def _print_failure(result: ShrinkResult, explanation: Explanation | None) -> Non
         print_explanation(explanation, indent="  ")
 
 
+def _print_plan(result: ShrinkResult) -> None:
+    effort = f"{count(result.replays, 'run')}, {result.wall_s:.1f} s"
+    faults = f"from {result.faults_before} to {count(result.faults_after, unit_of(result.plan))}"
+    if result.steps:
+        operations = f"from {result.operations_before:,} to {count(result.operations_after, 'operation')}"
+        _print_line(f"{faults} and {operations} in {effort}")
+        for step in result.steps:
+            click.echo(wrapped_step("  ", shown(step, MAX_SENTENCE)))
+        return
+    if result.summary:
+        _print_line(result.summary)
+    _print_line(f"{faults} in {effort}")
+    for sentence in result.sentences or ["no fault is needed during the load"]:
+        _print_line(sentence, indent="  ")
+    if result.plan.final_power_cut:
+        _print_line("at the end: all nodes lose power", indent="  ")
+
+
 def _print(result: ShrinkResult, warnings: list[str]) -> None:
     from harness.failures.reproducing.runner import runner_for
     from reports.failure import explain_command
 
     explanation = _explanation(result)
     _print_failure(result, explanation)
-    if result.summary:
-        _print_line(result.summary)
-    effort = f"{count(result.replays, 'run')}, {result.wall_s:.1f} s"
-    _print_line(f"from {result.faults_before} to {count(result.faults_after, unit_of(result.plan))} in {effort}")
-    for sentence in result.sentences or ["no fault is needed during the load"]:
-        _print_line(sentence, indent="  ")
-    if result.plan.final_power_cut:
-        _print_line("at the end: all nodes lose power", indent="  ")
+    _print_plan(result)
     for sentence in result.evidence:
         _print_line(sentence)
     if result.share_runs:

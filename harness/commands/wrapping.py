@@ -36,6 +36,13 @@ def wrapped(label: str, text: str, *, hang: int = 0) -> str:
     return wrapped_to(columns, label, text, hang=hang)
 
 
+def wrapped_step(indent: str, step: str) -> str:
+    """A numbered step of a shrunk plan. Further lines leave the columns of its number and its client free."""
+    label = re.match(r" *\d+\. (client \d+( at \S+)?)? +", step)
+    width = label.end() if label else 0
+    return wrapped(indent + step[:width], step[width:], hang=2)
+
+
 def wrapped_to(columns: int, label: str, text: str, *, hang: int = 0) -> str:
     """As ``wrapped``, for a given width."""
     from rich.cells import cell_len  # slow to import, and `--help` does not need it

@@ -21,6 +21,7 @@ from harness.devtools.markdown import markdown_table
 from harness.paxos.checkers.registry import CHECKERS
 from harness.runs.record.excuses import RULES, Rule
 from harness.workloads.catalogue import WORKLOADS
+from nemesis.calls import Call
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
@@ -99,6 +100,8 @@ def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:
             parts.append((field.name, Costs))
         if field.name == "steps":
             parts.append((field.name, Step))
+        if field.name == "calls":
+            parts.append((field.name, Call))
         yield f"`{prefix}{field.name}`", _value(default), about.get(field.name, "")
     for name, part in parts:
         yield from _fields(part, f"{name}.")

@@ -28,6 +28,7 @@ from harness.runs.opened_files import opened_in
 from harness.runs.record.results import Results, Verdict, Violation, times_ns
 from harness.runs.record.rows import FaultEvent, RecordedRun
 from harness.temporary import TemporaryDirectory
+from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.plan import Plan, load_plan
 from nemesis.port import UNPLANNED
@@ -153,6 +154,7 @@ class RecordedRunner:
             refused_calls=results.refused_calls,
             programs=opened_in(results.environment),
             lines=msgspec.convert(results.environment.get("source_lines", ()), tuple[SourceLine, ...]),
+            specification=_specification(rows),
         )
 
     def symptoms(self, violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
@@ -211,6 +213,11 @@ def _begun(results: Results, rows: Sequence[FaultEvent], trail: Trail | None) ->
             places=tuple(places_held(fault.targets, fault.evidence)) if fault.kind == INTERLEAVE.name else (),
         )
     return begun
+
+
+def _specification(rows: Sequence[FaultEvent]) -> str:
+    workloads = (row.evidence for row in rows if row.kind == "workload")
+    return next((one["name"] for one in workloads if str(one.get("model")).endswith(SPECIFICATION_ATTRIBUTE)), "")
 
 
 def _unchecked(results: Results) -> str:

@@ -108,6 +108,8 @@ class Attempt(msgspec.Struct, frozen=True):
     refused_calls: tuple[str, ...] = ()
     slots: int = 0
     """In how many slots of a replicated log the nodes were compared; 0 if that is unknown."""
+    specification: str = ""
+    """The name of the workload, if the run has failed and that is a specification."""
 
     @property
     def failures(self) -> tuple[Failure, ...]:
@@ -185,6 +187,8 @@ class Best(Protocol):
     replays: int
     older_findings: Sequence[Signature]
     """In a campaign, the findings that the failure may turn out to belong to."""
+    remark: str
+    """Why the plan still has a generated load, although its workload is a specification."""
 
     @property
     def jobs(self) -> int:
@@ -202,6 +206,9 @@ class Best(Protocol):
 
     def failing(self, plans: Sequence[Plan]) -> list[tuple[Plan, Attempt]]:
         """Run the plans, and return those that fail in the same way. The best plan stays as it is."""
+
+    def ensure_record(self) -> bool:
+        """Run the best plan again unless ``last`` has a record. Returns whether it has one now."""
 
     def adopt(self, plan: Plan, attempt: Attempt) -> None:
         """Make a plan that has failed the best one."""

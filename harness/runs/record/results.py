@@ -228,6 +228,8 @@ class ShrinkFacts(msgspec.Struct, frozen=True):
     """For a plan that was shrunk in virtual time: how often it failed in real time."""
     summary: str = ""
     """What the remaining faults did, in one sentence."""
+    steps: tuple[str, ...] = ()
+    """If the plan has a script: its calls with their results, and the faults between them, as numbered lines."""
 
 
 def write_results(directory: Path, results: Results) -> None:

@@ -16,7 +16,7 @@ def added_amplifiers(plan: Plan, original: Plan) -> dict[str, Plan]:
     if any(map(is_slow_disk, plan.faults)) and not any(map(is_slow_disk, original.faults)):
         added[SLOW_DISKS] = replace(plan, faults=tuple(fault for fault in plan.faults if not is_slow_disk(fault)))
     load, usual = plan.workload, original.workload
-    if load.rate > usual.rate or load.clients > usual.clients:
+    if not plan.calls and (load.rate > usual.rate or load.clients > usual.clients):
         added[MORE_LOAD] = replace(plan, workload=replace(load, rate=usual.rate, clients=usual.clients))
     return added
 

@@ -94,6 +94,7 @@ def _size(plan: Plan) -> tuple[float, ...]:
         len(plan.steps),
         sum(map(_weight, plan.steps)),
         len(faults),
+        len(plan.calls) or math.inf,
         sum(fault.target == "all" for fault in faults),
         sum(harshness(fault.kind) for fault in faults),
         sum(len(named_places(fault.params)) or math.inf for fault in faults if fault.kind == INTERLEAVE.name),

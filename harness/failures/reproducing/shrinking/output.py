@@ -48,12 +48,14 @@ def write_shrink_facts(result: ShrinkResult, run: Path) -> None:
         f"{result.shown} of {result.share_runs}" if result.share_runs else "",
         result.confirmation,
         result.summary,
+        result.steps,
     )
     (run / SHRINK_FACTS).write_bytes(msgspec.json.format(msgspec.json.encode(facts), indent=2))
 
 
 def regression_test(result: ShrinkResult, plan_name: str) -> str:
     faults = "\n".join(f"    * {sentence}" for sentence in result.sentences) or "    * no fault is needed"
+    faults = "\n".join(f"    {step}" for step in result.steps) or faults
     return f'''"""Fails as long as a variation of this plan breaks {_in_docstring(result.rule or "")}.
 
 {_in_docstring(result.sentence)}

@@ -34,6 +34,8 @@ from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.failures.reproducing.shrinking.kept_plan import KeptPlan
 from harness.failures.reproducing.shrinking.moves import in_order
 from harness.failures.reproducing.shrinking.rate_comparison import LOOKS, Outcome
+from harness.failures.reproducing.shrinking.scripting.reducer import NO_SCRIPT
+from harness.failures.reproducing.shrinking.scripting.steps import Steps, steps_of
 from harness.failures.reproducing.trials import Trials, missed_faults
 from harness.runs.record.results import Verdict
 from harness.temporary import TemporaryDirectory
@@ -104,6 +106,11 @@ class ShrinkResult(msgspec.Struct, frozen=True):
     """How many of them failed in the same way."""
     evidence: tuple[str, ...] = ()
     """Why the plan has slow disks or more load than the original, or why such a plan was not kept."""
+    steps: tuple[str, ...] = ()
+    """With a specification: the remaining calls with their results, and the faults between them, as numbered lines."""
+    operations_before: int = 0
+    operations_after: int = 0
+    """If there are ``steps``: how many operations the original run had, and how many they have."""
 
     @property
     def exit_code(self) -> int:
@@ -160,6 +167,8 @@ class Shrinker:
         self.rule = ""
         """The rule that the plan breaks; empty until the failure has been reproduced."""
         self.last = Attempt("", "")
+        self.remark = ""
+        self._operations_before = 0
         self.runner = runner or runner_for(search_backend(plan))
         self._tactics = tactics or self.runner.tactics(as_recorded=as_recorded)
         self._jobs = jobs
@@ -261,6 +270,7 @@ class Shrinker:
             reproducer = self._earlier_measurement() or reproducer
         if self._should_measure and self.rule:
             reproducer = replace(reproducer, build=build_of(self.plan, self.last.programs))
+        steps = steps_of(self.plan, self.last) if self.plan.calls and self.last.directory else Steps((), 0)
         return ShrinkResult(
             plan=replace(self.plan, reproducer=reproducer) if self._should_measure and self.rule else self.plan,
             rule=self.last.rule or None,
@@ -276,8 +286,19 @@ class Shrinker:
             summary=narrative((faults[index], targets[index]) for index in in_order(self)) if self.rule else "",
             variations=reproducer.variations,
             variations_failed=reproducer.failed,
-            evidence=self._kept.evidence if self.rule else (),
+            evidence=(*self._kept.evidence, *self._remarks()) if self.rule else (),
+            steps=steps.lines,
+            operations_before=self._operations_before if steps.lines else 0,
+            operations_after=steps.operations,
         )
+
+    def _remarks(self) -> list[str]:
+        """Why the plan has no script, or which settings were changed for it."""
+        if not self.plan.calls:
+            return [self.remark] if self.remark else []
+        before, after = (plan.system.settings if plan.system else {} for plan in (self._kept.original, self.plan))
+        lowered = [f"{name}={value}" for name, value in after.items() if before.get(name) != value]
+        return [f"it sets {', '.join(lowered)}, so that fewer calls suffice"] if lowered else []
 
     def count_replay(self, plan: Plan | None = None) -> None:
         """Charge one run to the budget, by default of the best plan. Ends the search if the runs or the time are used up."""
@@ -331,6 +352,9 @@ class Shrinker:
         self.last = attempt.showing(self._symptom) or attempt
         self._kept = KeptPlan(plan, self.last)
         self.rule = self.last.rule
+        self._operations_before = attempt.events
+        if attempt.specification:
+            self.remark = f"{NO_SCRIPT}: shrinking ended first"
 
     def _justify(self) -> None:
         """Run the comparisons that the best plan needs in order to be kept. They are not charged to the budget."""
@@ -456,6 +480,21 @@ class Shrinker:
                 failures.append((plan, replace(failure, directory="")))
         return failures
 
+    def ensure_record(self) -> bool:
+        for _ in range(self._tactics.tries):
+            if self.last.directory:
+                break
+            self.count_replay()
+            (attempt,) = self._run([self.plan])
+            failure = self._showing(attempt)
+            if failure is None:
+                discard_record(attempt.directory)
+                continue
+            if self.plan is self._kept.plan:
+                self._kept.keep(self.plan, failure)
+            self.last = failure
+        return bool(self.last.directory)
+
     def adopt(self, plan: Plan, attempt: Attempt) -> None:
         self._replace_best(plan, attempt)
         has_own_cause = SLOW_DISKS not in self._kept.unproven(plan)
@@ -475,7 +514,14 @@ class Shrinker:
         failure = self._showing(attempt)
         if failure and self._is_other_bug and self._is_other_bug(plan, failure):
             return None
+        if failure and plan.calls and not self._is_same_finding(failure):
+            return None
         return failure
+
+    def _is_same_finding(self, failure: Attempt) -> bool:
+        """With other calls, a similar anomaly may well be another bug."""
+        accepted = (self._symptom, self.last.failures[0].symptom)
+        return any(is_same(symptom, failure.failures[0].symptom) for symptom in accepted)
 
     def _showing(self, attempt: Attempt) -> Attempt | None:
         """The attempt reduced to the original symptom, or else to one that followed it in the original run."""

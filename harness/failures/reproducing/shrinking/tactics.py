@@ -9,6 +9,9 @@
 4. Simplify: replace faults with milder ones, so that what remains is the cause (``refiner.py``).
 
 Steps 2 to 4 repeat while the plan has many faults or rarely fails.
+
+With a specification, a script of calls replaces the load as soon as it fails too (``scripting/``), and steps 2 to 4 then
+happen there. That is tried before and after step 1 if the plan has few faults, and in any case at the end.
 """
 
 import itertools
@@ -25,6 +28,7 @@ from harness.failures.reproducing.shrinking.narrowing import narrow_interleaving
 from harness.failures.reproducing.shrinking.refiner import GOOD_RATE, WORKABLE_RATE, Refiner
 from harness.failures.reproducing.shrinking.remover import Remover
 from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
+from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
 from harness.failures.reproducing.shrinking.state import ShrinkState
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, Workload
@@ -60,7 +64,15 @@ class BlackBoxTactics:
 
     def reduce(self, best: Best) -> None:
         state = ShrinkState(best, deterministic=self.deterministic)
+        calls = CallReducer(state)
+        if best.plan.calls:  # the other steps would move the faults away from their calls
+            calls.reduce(may_fail_rarely=True)
+            return
+        if not best.older_findings and calls.reduce_early():
+            return
         _isolate(state)
+        if calls.reduce_early():
+            return
         remover = Remover(state)
         narrow_interleavings(state)
         remover.remove(certainty=0.7)
@@ -69,6 +81,7 @@ class BlackBoxTactics:
             _refine(state, remover)
         else:  # in real time, failure rates cost too many runs
             best.take_first([replace(best.plan, final_power_cut=False)])
+        calls.reduce(may_fail_rarely=state.failure_rate < WORKABLE_RATE)
 
 
 def _isolate(state: ShrinkState) -> None:

@@ -1,0 +1,114 @@
+"""The drafts with which the search begins, the smallest and likeliest first."""
+
+from collections.abc import Iterator
+from dataclasses import replace as changed
+
+from msgspec.structs import replace
+
+from harness.failures.reproducing.shrinking.excerpt import FailedRun
+from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps, Source
+from harness.failures.reproducing.shrinking.scripting.origins import find_origins, with_created_keys
+from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
+from harness.systems.resolve import system_of
+from harness.systems.settings import Between
+from harness.workloads.catalogue import find_workload
+from harness.workloads.specified.workload import SpecifiedWorkload
+from nemesis.calls import KINDS_WITH_OWN_LOAD
+from nemesis.draws import stream
+from nemesis.plan import Plan
+
+FEW_CALLS = 6
+RECENT_CHANGES = 30
+MAX_TIDY_CALLS = 100
+"""More calls keep their recorded times, since even gaps would make a long run."""
+OTHER_SEEDS = 2
+
+
+def scriptable_faults(run: FailedRun) -> tuple[int, ...]:
+    """The script replaces the faults that only shape the load."""
+    return tuple(index for index in run.suspects if run.plan.faults[index].kind not in KINDS_WITH_OWN_LOAD)
+
+
+def whole_run(run: FailedRun) -> Draft:
+    """The draft with all calls up to the violation. The run must have a record."""
+    system_of(run.plan)  # the specification may be in the plan's copy of the system file
+    workload = find_workload(run.attempt.specification)(stream("queries"))
+    assert isinstance(workload, SpecifiedWorkload)
+    workload.stored_examples = run.plan.workload.examples
+    recorded = read_transcript(run.attempt)
+    transcript = Transcript(with_created_keys(workload.description, recorded.calls), recorded.violation)
+    proof = transcript.proof
+    calls = _without_repeated_final_reads([call for call in transcript.calls if call.was_sent], proof)
+    origins = find_origins(workload.description, workload.queries, calls)
+    source = Source(run, tuple(calls), tuple(call for call in proof if call in calls), origins, workload.queries)
+    before = tuple(call for call in calls if call.start_ns <= run.failed_ns or call in proof)
+    return Draft(source, run.plan, before, scriptable_faults(run))
+
+
+def _without_repeated_final_reads(calls: list[RecordedCall], proof: list[RecordedCall]) -> list[RecordedCall]:
+    """The harness sends a final read to every node, and repeats it."""
+    chosen: dict[str, RecordedCall] = {}
+    for call in (*proof, *calls):
+        if call.is_final:
+            chosen.setdefault(repr((call.operation, call.arguments)), call)
+    kept = set(chosen.values())
+    return [call for call in calls if not call.is_final or call in kept]
+
+
+def first_drafts(whole: Draft) -> Iterator[Draft]:
+    source = whole.source
+    accepted = [call for call in whole.calls if call.outcome != "fail" or call in source.proof]
+    changes = [call for call in accepted if call.operation not in source.queries or call in source.proof]
+    keys = {call.key for call in source.proof or accepted[-1:]}
+    own = [call for call in changes if call.key in keys]
+    cited = whole.with_calls(source.proof)
+    key = whole.with_calls(own)
+    struck = whole.with_calls([*own, *whole.interrupted(accepted)])
+    is_race = not whole.faults
+    for draft in (cited, key, struck):
+        if not is_race and len(draft.calls) <= MAX_TIDY_CALLS:
+            yield draft
+        if is_race:
+            yield changed(draft, overlaps=Overlaps.TOGETHER)
+    yield changed(struck, overlaps=Overlaps.TOGETHER)
+    yield from _with_smallest_settings(whole, own, changes)
+    yield _as_recorded(struck)
+    yield changed(struck, aim=Aim.ANCHOR)
+    yield changed(struck, later_occurrences=1)
+    yield _as_recorded(whole.with_calls(changes))
+    yield changed(_as_recorded(whole), aim=Aim.TIME)
+    yield changed(struck, later_occurrences=2)
+    yield changed(struck, names_nodes=True)
+    for step in range(1, OTHER_SEEDS + 1):
+        reseeded = replace(whole.base, seed=whole.base.seed + step)
+        yield changed(struck, base=reseeded, overlaps=Overlaps.TOGETHER)
+        yield changed(_as_recorded(whole), base=reseeded)
+
+
+def _as_recorded(draft: Draft) -> Draft:
+    return changed(draft, overlaps=Overlaps.RECORDED, is_tidy=False, names_nodes=True)
+
+
+def _with_smallest_settings(whole: Draft, own: list[RecordedCall], changes: list[RecordedCall]) -> Iterator[Draft]:
+    """A bug may need enough changes to reach a checkpoint. A small setting brings that closer, but to another call.
+
+    Another key may then show the damage, so these drafts end with the final reads of all their keys.
+    """
+    faults = [whole.base.faults[index] for index in whole.faults]
+    aim = Aim.FIRST if any(fault.trigger for fault in faults) else Aim.CALL
+    last_fault_ns = max(map(whole.fired_ns, whole.faults), default=whole.source.run.failed_ns)
+    recent = [call for call in changes if call.start_ns <= last_fault_ns][-RECENT_CHANGES:]
+    for calls in (own, [*recent, *whole.source.proof[:1]]):
+        keys = {call.key for call in calls}
+        reads = [call for call in whole.source.calls if call.is_final and call.operation in whole.source.queries]
+        draft = whole.with_calls([*calls, *(call for call in reads if call.key in keys)])
+        if len(calls) <= MAX_TIDY_CALLS:
+            yield changed(draft, base=_smallest_settings(whole.base), aim=aim)
+
+
+def _smallest_settings(plan: Plan) -> Plan:
+    """Each setting that the system declares as a range gets its lowest value."""
+    assert plan.system is not None
+    declared = system_of(plan).settings
+    lowest = {name: str(values.lowest) for name, values in declared.items() if isinstance(values, Between)}
+    return replace(plan, system=replace(plan.system, settings=plan.system.settings | lowest))

@@ -1,0 +1,226 @@
+"""Searches for the shortest script that still fails.
+
+1. Find a draft that fails at all, beginning with the smallest guesses: the calls that the violation cites, and those
+   of its key.
+2. Remove faults and calls: first whole classes of calls, then ever smaller chunks.
+3. Try simpler timing, and milder faults.
+4. Read the run of the result, whose calls and faults may have met differently, and go on from there.
+5. Run a few variations. A script that fails only under its own seed could not confirm a fix.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace as changed
+from itertools import islice
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from harness.failures.findings.symptoms import OUTAGE
+from harness.failures.reproducing.runner import Attempt
+from harness.failures.reproducing.shrinking import rewrites
+from harness.failures.reproducing.shrinking.moves import with_fault
+from harness.failures.reproducing.shrinking.scripting import guesses
+from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps
+from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
+from harness.failures.reproducing.shrinking.state import ShrinkState
+from harness.workloads.specified.values import atoms, error_of
+from nemesis.faults import KINDS
+from nemesis.plan import Plan
+
+FEW_FAULTS = 8
+"""With more faults, a script is tried only after the faults have been shrunk as far as possible."""
+EARLY_GUESSES = 10
+ROUNDS = 3
+MAX_REMOVALS = 60
+"""The most runs that one round spends on removing chunks of calls."""
+MAX_VALUES = 6
+SAMPLE = 4
+NO_SCRIPT = "the operations were not shrunk"
+T = TypeVar("T")
+
+
+class CallReducer:
+    def __init__(self, state: ShrinkState) -> None:
+        self._state = state
+        self._best = state.best
+        self._draft: Draft
+        """The draft of the best plan, once there is one."""
+
+    def reduce_early(self) -> bool:
+        """A quick try, which saves shrinking the faults under a load. Returns whether the best plan now has a script."""
+        has_few_faults = len(guesses.scriptable_faults(self._state.best_run())) <= FEW_FAULTS
+        return has_few_faults and self.reduce(most_guesses=EARLY_GUESSES)
+
+    def reduce(self, *, most_guesses: int | None = None, may_fail_rarely: bool = False) -> bool:
+        """Returns whether the best plan now has a script. If not, ``best.remark`` says why."""
+        best = self._best
+        if not best.last.specification:
+            return False
+        if best.last.failures[0].symptom.kind == OUTAGE and not best.plan.calls:
+            best.remark = f"{NO_SCRIPT}: an outage shows only under a continuing load"
+            return False
+        start = self._read_best_run()
+        if start is None:
+            best.remark = f"{NO_SCRIPT}: the plan did not fail again, so its calls could not be read"
+            return False
+        loaded = best.plan, replace(best.last, directory="")
+        drafts: Iterable[Draft] = islice(guesses.first_drafts(start), most_guesses)
+        if best.plan.calls:  # a script that is shrunk again must not grow
+            drafts = (draft for draft in drafts if len(draft.calls) <= len(loaded[0].calls))
+        if not self._take_first(drafts):
+            best.remark = f"{NO_SCRIPT}: the recorded calls did not fail in the same way when they were repeated"
+            return bool(best.plan.calls)
+        self._shrink()
+        if may_fail_rarely or not self._state.deterministic or self._make_reliable():
+            return True
+        return self._return_to(*loaded)
+
+    def _return_to(self, plan: Plan, attempt: Attempt) -> bool:
+        calls = len(self._best.plan.calls)
+        self._best.remark = f"{NO_SCRIPT}: a script of {calls} calls failed too, but none of its variations did"
+        self._best.adopt(plan, attempt)
+        return bool(plan.calls)
+
+    def _read_best_run(self) -> Draft | None:
+        return guesses.whole_run(self._state.best_run()) if self._best.ensure_record() else None
+
+    def _take_first(self, drafts: Iterable[Draft]) -> bool:
+        """Make the first draft that fails the best one. Returns whether there was one."""
+        offered: list[Draft] = []
+        same_as_best: list[Draft] = []
+
+        def plans() -> Iterator[Plan]:
+            for draft in drafts:
+                if draft.calls and draft.plan == self._best.plan:
+                    same_as_best.append(draft)
+                    return
+                if draft.calls:
+                    offered.append(draft)
+                    yield draft.plan
+
+        position = self._best.take_first(plans())
+        taken = same_as_best if position is None else [offered[position]]
+        if taken:
+            self._draft = taken[0]
+        return bool(taken)
+
+    # -- shrinking a draft that fails
+
+    def _shrink(self) -> None:
+        for _ in range(ROUNDS):
+            self._remove_faults()
+            self._remove_classes_of_calls()
+            if len(self._draft.calls) > guesses.FEW_CALLS and self._restart():
+                continue
+            self._remove_chunks_of_calls()
+            self._remove_faults()
+            self._simplify()
+            if not self._restart():
+                return
+
+    def _restart(self) -> bool:
+        """Take a smaller or better aimed draft from the run of the best plan."""
+        start = self._read_best_run()
+        if start is None:
+            return False
+        current = self._draft
+        if current.aim is Aim.FIRST:  # it does not know which call fires the trigger, but its run does
+            return self._take_first(draft for draft in guesses.first_drafts(start) if draft.aim is Aim.CALL)
+        if len(current.calls) <= guesses.FEW_CALLS:
+            return False
+        return self._take_first(draft for draft in guesses.first_drafts(start) if len(draft.calls) < len(current.calls))
+
+    def _remove_faults(self) -> None:
+        for chunk in _chunks(self._draft.faults):
+            remaining = tuple(index for index in self._draft.faults if index not in chunk)
+            if len(remaining) < len(self._draft.faults):
+                self._take_first([changed(self._draft, faults=remaining)])
+
+    def _remove(self, calls: Iterable[RecordedCall]) -> None:
+        """The call with the wrong result always stays."""
+        draft = self._draft
+        wrong = {call.id for call in draft.source.proof[:1]} if draft.aim is not Aim.FIRST else set()
+        smaller = draft.without(call for call in calls if call.id not in wrong)
+        keeps_wrong = wrong <= {call.id for call in smaller.calls}
+        if len(smaller.calls) < len(draft.calls) and keeps_wrong:
+            self._take_first([smaller])
+
+    def _remove_classes_of_calls(self) -> None:
+        """Queries, calls that seem to have changed nothing, and all calls with one value, such as a guest's."""
+        if self._draft.aim is Aim.FIRST:
+            self._restart()
+        queries = self._draft.source.queries
+        self._remove(call for call in self._draft.calls if call.operation in queries and not call.is_final)
+        self._remove(call for call in self._draft.calls if call.result is False or error_of(call.result))
+        by_value: dict[str, list[RecordedCall]] = {}
+        for call in self._draft.calls:
+            for value in dict.fromkeys(atoms(list(call.arguments.values()))):
+                if isinstance(value, str):
+                    by_value.setdefault(value, []).append(call)
+        groups = [calls for calls in by_value.values() if 1 < len(calls) < len(self._draft.calls) - 1]
+        for calls in groups[:MAX_VALUES]:
+            self._remove(calls)
+
+    def _remove_chunks_of_calls(self) -> None:
+        last_replay = self._best.replays + MAX_REMOVALS
+        for chunk in _chunks(self._draft.calls):
+            if self._best.replays < last_replay:
+                self._remove(chunk)
+
+    def _simplify(self) -> None:
+        if not self._draft.is_tidy:
+            self._take_first([changed(self._draft, is_tidy=True)])
+        if self._draft.overlaps is not Overlaps.NONE:
+            self._take_first(changed(self._draft, overlaps=overlaps) for overlaps in Overlaps)
+        if self._draft.strikes_between_calls:
+            self._take_first([changed(self._draft, aim=Aim.TIME)])
+        if any(call.is_final for call in self._draft.calls):
+            ordinary = [changed(call, is_final=False) for call in self._draft.calls]
+            uncut = replace(self._draft.base, final_power_cut=False)
+            self._take_first([changed(self._draft, base=uncut, calls=tuple(ordinary))])
+        for index in self._draft.faults:
+            self._take_first(self._with_milder_fault(index))
+
+    def _with_milder_fault(self, index: int) -> Iterator[Draft]:
+        draft = self._draft
+        fault = draft.base.faults[index]
+        for kind in rewrites.MILDER_KINDS.get(fault.kind, ()):
+            has_links = draft.base.cluster.nodes > 1 or KINDS[kind].device != "link"
+            if has_links and rewrites.may_add(draft.base, kind):
+                yield changed(draft, base=with_fault(draft.base, index, rewrites.as_kind(kind, fault)))
+
+    # -- failing under other seeds
+
+    def _make_reliable(self) -> bool:
+        """Adopt the timing that fails most often. Returns whether any variation has failed."""
+        draft = self._draft
+        most_failures = len(self._sample(draft.plan))
+        tried = [draft.plan]
+        for rival in (
+            changed(draft, aim=Aim.ANCHOR),
+            changed(draft, aim=Aim.CALL, overlaps=Overlaps.TOGETHER),
+            changed(draft, names_nodes=not draft.names_nodes),
+        ):
+            if most_failures < SAMPLE - 1 and rival.plan not in tried:
+                tried.append(rival.plan)
+                failures = self._sample(rival.plan)
+                if len(failures) > most_failures:
+                    most_failures = len(failures)
+                    self._best.adopt(*failures[0])
+        return most_failures > 0
+
+    def _sample(self, plan: Plan) -> list[tuple[Plan, Attempt]]:
+        """The failures among ``SAMPLE`` variations. If the first half all fail, the others are assumed to."""
+        plans = [replace(plan, seed=seed) for seed in islice(self._state.fresh_seeds(), SAMPLE)]
+        failures = self._best.failing(plans[: SAMPLE // 2])
+        if len(failures) == SAMPLE // 2:
+            return 2 * failures
+        return failures + self._best.failing(plans[SAMPLE // 2 :])
+
+
+def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    """Halves, quarters and so on, down to single items. A few items are only taken singly."""
+    size = len(items) // 2 if len(items) > guesses.FEW_CALLS else 1
+    while size:
+        yield from (items[start : start + size] for start in range(0, len(items), size))
+        size //= 2

@@ -1,0 +1,122 @@
+"""The run of a script as numbered steps: its calls with their results, and the faults between them."""
+
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import NamedTuple
+
+from harness.failures.reproducing.runner import Attempt
+from harness.failures.reproducing.shrinking.excerpt import FailedRun, is_throughout
+from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
+from harness.runs.record.rows import TIMED_OUT
+from harness.workloads.specified.calls import show_call, show_result
+from nemesis.faults import KINDS, Fault, ignores_target
+from nemesis.narrative import noun, place_in_words, processes_of, silences_connections, what_happened
+from nemesis.plan import Plan, members
+
+MAX_STEPS = 40
+EXPECTED = "expected"
+"""In the details of a violation: what the specification expected of the wrong call, in words."""
+
+
+class Steps(NamedTuple):
+    lines: tuple[str, ...]
+    operations: int
+
+
+class _Step(NamedTuple):
+    time_ns: int
+    text: str = ""
+    call: RecordedCall | None = None
+
+
+def steps_of(plan: Plan, attempt: Attempt) -> Steps:
+    """``attempt``: a failed run of the plan, with its record."""
+    transcript = read_transcript(attempt)
+    calls = _without_retries(transcript)
+    steps = [*(_Step(call.start_ns, call=call) for call in calls), *_fault_steps(FailedRun(plan, attempt), calls)]
+    steps.sort(key=lambda step: step.time_ns)
+    nodes = [name for name, _ in members(plan.cluster)]
+    clients = {process: number for number, process in enumerate(dict.fromkeys(call.process for call in calls), start=1)}
+    rows = []
+    for place, step in enumerate(steps):
+        running = [number for number, other in enumerate(steps[:place], start=1) if _is_running(other, step.time_ns)]
+        during = f" (during {_step_numbers(running)})" if running else ""
+        if step.call is None:
+            rows.append(("", step.text + during))
+            continue
+        call = step.call
+        node = f" at {nodes[call.node]}" if len(nodes) > 1 and call.node >= 0 else ""
+        text = f"{show_call(call.operation, call.arguments)}{during} {_outcome(call, transcript)}"
+        rows.append((f"client {clients[call.process]}{node}", text))
+    if not transcript.proof:
+        rows.append(("", attempt.sentence))
+    return Steps(_numbered(rows), len(calls))
+
+
+def _without_retries(transcript: Transcript) -> list[RecordedCall]:
+    """Leave out the refused tries of a call that the client has repeated."""
+    by_client = sorted(transcript.calls, key=lambda call: call.id)
+    repeated = {
+        one.id
+        for one, later in pairwise(by_client)
+        if one.outcome == "fail"
+        and (one.process, one.operation, one.arguments) == (later.process, later.operation, later.arguments)
+    }
+    return [call for call in transcript.calls if call.id not in repeated or call in transcript.proof]
+
+
+def _is_running(step: _Step, time_ns: int) -> bool:
+    return step.call is not None and time_ns < step.call.end_ns
+
+
+def _step_numbers(numbers: list[int]) -> str:
+    *others, last = numbers
+    return f"steps {', '.join(map(str, others))} and {last}" if others else f"step {last}"
+
+
+def _outcome(call: RecordedCall, transcript: Transcript) -> str:
+    if call.outcome == "fail":
+        return f"was refused ({call.error})"
+    if call.outcome == "info":
+        return "got no answer" if call.error in ("", TIMED_OUT) else f"got no answer ({call.error.partition(':')[0]})"
+    text = show_result(call.result)
+    if transcript.violation is None or [call] != transcript.proof[:1]:
+        return text
+    expected = transcript.violation.details.get(EXPECTED)
+    return f"{text}, but {expected}" if expected else f"{text}, which breaks {transcript.violation.rule}"
+
+
+def _fault_steps(run: FailedRun, calls: list[RecordedCall]) -> Iterator[_Step]:
+    """A fault's end is a step of its own if a call or a fault begins before it."""
+    starts_ns = [call.start_ns for call in calls] + [begun.time_ns for begun in run.begun.values()]
+    for index, begun in run.begun.items():
+        fault = run.plan.faults[index]
+        text = _fault_in_words(fault, begun.targets)
+        is_down = KINDS[fault.kind].leaves == "down"
+        if is_throughout(fault):
+            yield _Step(begun.time_ns, f"throughout, {text}")
+        elif begun.end_ns is not None and any(begun.time_ns < time_ns < begun.end_ns for time_ns in starts_ns):
+            yield _Step(begun.time_ns, text)
+            if begun.end_ns < max(starts_ns):
+                ending = f"{', '.join(begun.targets)} restarted" if is_down else f"the {noun(fault.kind)} ended"
+                yield _Step(begun.end_ns, ending)
+        else:
+            yield _Step(begun.time_ns, f"{text}, and restarted" if is_down else text)
+    if run.plan.final_power_cut and run.attempt.final_cut_ns:
+        yield _Step(run.attempt.final_cut_ns, "all nodes lost power, and restarted")
+
+
+def _fault_in_words(fault: Fault, targets: tuple[str, ...]) -> str:
+    nodes = processes_of(() if ignores_target(fault) else targets, fault.process)
+    action = str(fault.params.get("name", ""))
+    return what_happened(fault.kind, nodes, action=action, silences=silences_connections(fault)) + place_in_words(fault)
+
+
+def _numbered(rows: list[tuple[str, str]]) -> tuple[str, ...]:
+    """Of too many steps, the last ones are shown."""
+    digits = len(str(len(rows)))
+    width = max((len(client) for client, _ in rows), default=0)
+    lines = [f"{number:{digits}}. {client:{width}}  {text}" for number, (client, text) in enumerate(rows, start=1)]
+    if len(lines) > MAX_STEPS:
+        return (f"… {len(lines) - MAX_STEPS} earlier steps are in the plan", *lines[-MAX_STEPS:])
+    return tuple(lines)
