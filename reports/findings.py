@@ -60,6 +60,11 @@ def current_explanation(finding: Finding) -> Explanation | None:
     return finding.explanation if _needs_fix(finding) else None
 
 
+def current_steps(finding: Finding) -> tuple[str, ...]:
+    """The steps of its shrunk plan, unless the finding is known or fixed."""
+    return finding.steps if _needs_fix(finding) else ()
+
+
 def missing_explanation(finding: Finding) -> str:
     """The command that explains the finding; "" if that has been done, or there is nothing to explain."""
     has_record = bool(finding.directory) and not finding.rule.startswith("harness/")
@@ -149,6 +154,8 @@ def _finding_blocks(finding: Finding, explanation: Explanation | None) -> Iterat
         blocks = list(explanation_blocks(explanation))
         if rest := description(finding, after=explanation):
             blocks.append(prose(rest, 1500))
+    if steps := current_steps(finding):  # each line starts with its number, so none can end the block
+        blocks.append("\n".join(("```text", *(shown(step, 300) for step in steps), "```")))
     for block in (*blocks, code(finding.command, 900)):
         yield indent(block, "  ")
 
@@ -178,7 +185,9 @@ def _junit_xml(campaign: Outcome) -> bytes:
         title = shown(finding.title, 200)
         titles[title] += 1
         unique = title if titles[title] == 1 else f"{title} #{titles[title]}"
-        details = f"{shown(description(finding), 2000)}\n{shown(finding.command, 2000)}"
+        details = "\n".join(
+            shown(line, 2000) for line in (description(finding), *current_steps(finding), finding.command)
+        )
         tag: Tag = "failure" if finding.status == NEW else "skipped"
         cases.append(Case(name, unique, CaseOutcome(tag, f"{finding.label} {headline(finding)}", text=details)))
     cases.append(Case(name, "campaign", _unexplained_verdict(campaign)))

@@ -90,7 +90,7 @@ def report_html(
     findings, findings_left_out = _findings(model, try_build)
     shrunk = try_build("shrunk plan", lambda: _shrunk_run(model))
     shrunk_findings: list[Finding] = []
-    if shrunk and _has_fewer_faults(shrunk):  # otherwise its counterexample would only repeat this run's
+    if shrunk and _is_smaller(shrunk):  # otherwise its counterexample would only repeat this run's
         shrunk_findings, _ = _findings(shrunk, try_build, rules=1)
     cause = explained(model.results, model.directory) if model.results else None
     context = {
@@ -148,8 +148,9 @@ def _shrunk_run(model: RunModel) -> RunModel | None:
     return found if found.shrink and found.results else None
 
 
-def _has_fewer_faults(shrunk: RunModel) -> bool:
-    return shrunk.shrink is not None and shrunk.shrink.faults_after < shrunk.shrink.faults_before
+def _is_smaller(shrunk: RunModel) -> bool:
+    facts = shrunk.shrink
+    return facts is not None and (facts.faults_after < facts.faults_before or bool(facts.steps))
 
 
 class _ViolatedRule(NamedTuple):

@@ -258,6 +258,7 @@ class Triage:
         finding.plan = self._store.keep_shrunk(Path(finding.directory), shrunk.result, shrunk.archive)
         finding.faults = shrunk.result.faults_after
         finding.summary = shrunk.result.summary
+        finding.steps = shrunk.result.steps
         finding.variations = shrunk.result.variations
         finding.variations_failed = shrunk.result.variations_failed
 

@@ -20,12 +20,12 @@ from harness.commands.run_output import (
     print_next,
     print_note,
 )
-from harness.commands.wrapping import wrapped
+from harness.commands.wrapping import wrapped, wrapped_step
 from harness.failures.findings.finding import NEW, NOT_CONFIRMED
 from nemesis.strategies.names import descriptive
 from reports.caveats import caveats_of
 from reports.explanation import abridged
-from reports.findings import current_explanation, description, headline, missing_explanation
+from reports.findings import current_explanation, current_steps, description, headline, missing_explanation
 from reports.wording import count, printed, shown
 
 MAX_FINDINGS_SHOWN = 10
@@ -131,6 +131,8 @@ def _print_findings(result: CampaignResult, next_command: str) -> None:
             print_explanation(explanation, indent)
         if text := description(finding, after=explanation):
             click.echo(wrapped(indent, printed(text, MAX_SENTENCE)))
+        for step in current_steps(finding):
+            click.echo(wrapped_step(indent, shown(step, MAX_SENTENCE)))
         if finding.command and (len(result.findings) > 1 or finding.command != next_command):
             click.echo(indent + shown(finding.command, MAX_SENTENCE))
     if len(result.findings) > MAX_FINDINGS_SHOWN:

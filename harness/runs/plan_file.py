@@ -127,7 +127,10 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     except msgspec.ValidationError:
         return written  # the type check reports it, with its place in the file
     base: PlanJson = msgspec.to_builtins(base_plan(replace(asked, system=used, settings=())))
-    base |= {"seed": asked.seed or 0, "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"))}
+    base |= {
+        "seed": asked.seed or 0,
+        "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"), written.get("calls")),
+    }
     # A run stores every field. A handwritten plan rarely has all three of these.
     is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
     if is_recorded:
@@ -234,9 +237,11 @@ def _located(system: str, folder: Path) -> str:
     return system
 
 
-def _duration_ns(faults: Any) -> int:
-    """The default duration of a plan with these faults, which are not validated yet."""
+def _duration_ns(faults: Any, calls: Any) -> int:
+    """The default duration of a plan with these faults and calls, which are not validated yet."""
     ends_ns = [0]
+    if isinstance(calls, list):
+        ends_ns += [call["at_ns"] for call in calls if isinstance(call, dict) and isinstance(call.get("at_ns"), int)]
     if isinstance(faults, list):
         for fault in faults:
             if isinstance(fault, dict):

@@ -51,7 +51,7 @@ def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer) ->
 
 def _trial_ns(subject: Subject) -> int:
     """The length of a trial's load. An outage counts only after a long wait, so its trials are not shortened."""
-    if subject.is_outage:
+    if subject.is_outage or subject.plan.calls:
         return subject.plan.duration_ns
     return min(subject.plan.duration_ns, subject.until_ns + SAME_TIME_NS)
 

@@ -70,6 +70,8 @@ class Finding(msgspec.Struct):
     """The faults that came before the kept run's failure."""
     best_plan: str = ""
     """The file of the smallest failing plan so far, if shrinking has not finished."""
+    steps: tuple[str, ...] = ()
+    """If the shrunk plan has a script: its calls with their results, and the faults between them, as numbered lines."""
 
     @property
     def label(self) -> str:

@@ -6,7 +6,7 @@ from itertools import islice
 from typing import Any
 
 from harness.checkers.linearizability.explain import MAX_OPERATIONS
-from harness.checkers.linearizability.result import DIAGNOSIS, SPECIFICATION, Result
+from harness.checkers.linearizability.result import DIAGNOSIS, EXPECTED, SPECIFICATION, Result
 from harness.checkers.linearizability.specified.diagnosis.choosing import diagnose
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind, Mistake
 from harness.checkers.linearizability.specified.diagnosis.timeline import Violation
@@ -49,6 +49,12 @@ def _without_invented_ids(value: Any, chosen: Choices) -> Any:
     return _NewId() if is_invented or (type(value) is str and value in chosen) else value
 
 
+def _expectation(expected: Any) -> str:
+    if error := error_of(expected):
+        return f"it to raise {error}"
+    return _UNSEEN_ID.sub("<a new id>", show_value(expected))
+
+
 def _differing_parts(actual: Any, expected: Any) -> tuple[str, str]:
     """Both results in full, or if they are long collections, without what they share."""
     texts = show_value(actual), show_value(expected)
@@ -85,6 +91,8 @@ def illegal(key: str | None, violation: Violation) -> Result:
     """No order is legal."""
     wrong = violation.dead_end.invocation
     details: dict[str, Any] = {}
+    if violation.dead_end.size is not None:
+        details[EXPECTED] = _expectation(violation.dead_end.expected)
     try:
         mistake = diagnose(violation)
     except Exception as error:  # a user's class may fail in a state that no real order has, but the verdict stands

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
+from harness.checkers.linearizability.result import EXPECTED
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.excerpt import FailedRun, is_throughout
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
@@ -14,8 +15,6 @@ from nemesis.narrative import noun, place_in_words, processes_of, silences_conne
 from nemesis.plan import Plan, members
 
 MAX_STEPS = 40
-EXPECTED = "expected"
-"""In the details of a violation: what the specification expected of the wrong call, in words."""
 
 
 class Steps(NamedTuple):
@@ -82,8 +81,9 @@ def _outcome(call: RecordedCall, transcript: Transcript) -> str:
     text = show_result(call.result)
     if transcript.violation is None or [call] != transcript.proof[:1]:
         return text
-    expected = transcript.violation.details.get(EXPECTED)
-    return f"{text}, but {expected}" if expected else f"{text}, which breaks {transcript.violation.rule}"
+    if expected := transcript.violation.details.get(EXPECTED):
+        return f"{text}, but the specification expected {expected}"
+    return f"{text}: {transcript.violation.anomaly or transcript.violation.rule}"
 
 
 def _fault_steps(run: FailedRun, calls: list[RecordedCall]) -> Iterator[_Step]:
