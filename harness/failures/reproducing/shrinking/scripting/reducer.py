@@ -114,7 +114,10 @@ class CallReducer:
                 continue
             self._remove_chunks_of_calls()
             self._remove_faults()
+            complicated = self._best.plan
             self._simplify()
+            if self._best.plan is not complicated:  # a call may have served only to trigger a fault
+                self._remove_chunks_of_calls()
             if not self._restart():
                 return
 
