@@ -10,6 +10,7 @@ from typing import Any, Self
 
 from msgspec.structs import replace
 
+from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.excerpt import FailedRun, is_throughout
 from harness.failures.reproducing.shrinking.rewrites import CONDITIONS
 from harness.failures.reproducing.shrinking.scripting.origins import Origins
@@ -108,6 +109,15 @@ class Draft:
         begins_ns = [self._span(index)[0] for index in self._placed_faults]
         return not any(call.is_in_flight(time_ns) for call in self.calls for time_ns in begins_ns)
 
+    def has_struck_as_planned(self, attempt: Attempt) -> bool:
+        """Whether each fault began at its place in this run of ``plan``. Another call may have fired its trigger."""
+        for position, index in enumerate(self.faults):
+            if index in self._placed_faults and position in attempt.begun:
+                planned_ns = self._timeline.moved_ns(self._span(index)[0])
+                if abs(attempt.begun[position].time_ns - planned_ns) >= GAP_NS:
+                    return False
+        return True
+
     @cached_property
     def plan(self) -> Plan:
         final_reads = [call for call in self.calls if call.is_final]
@@ -125,7 +135,7 @@ class Draft:
             heal="all",
             storm=None,
             reproducer=None,
-            workload=replace(self.base.workload, examples={}, operations=0),
+            workload=replace(self.base.workload, operations=0),
         )
 
     # -- times

@@ -14,7 +14,6 @@ from harness.systems.settings import Between
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.calls import KINDS_WITH_OWN_LOAD
-from nemesis.draws import stream
 from nemesis.plan import Plan
 
 FEW_CALLS = 6
@@ -32,15 +31,15 @@ def scriptable_faults(run: FailedRun) -> tuple[int, ...]:
 def whole_run(run: FailedRun) -> Draft:
     """The draft with all calls up to the violation. The run must have a record."""
     system_of(run.plan)  # the specification may be in the plan's copy of the system file
-    workload = find_workload(run.attempt.specification)(stream("queries"))
-    assert isinstance(workload, SpecifiedWorkload)
-    workload.stored_examples = run.plan.workload.examples
+    workload = find_workload(run.attempt.specification)
+    assert issubclass(workload, SpecifiedWorkload)
+    queries = workload.queries_with(run.plan.workload.examples)
     recorded = read_transcript(run.attempt)
     transcript = Transcript(with_created_keys(workload.description, recorded.calls), recorded.violation)
     proof = transcript.proof
     calls = _without_repeated_final_reads([call for call in transcript.calls if call.was_sent], proof)
-    origins = find_origins(workload.description, workload.queries, calls)
-    source = Source(run, tuple(calls), tuple(call for call in proof if call in calls), origins, workload.queries)
+    origins = find_origins(workload.description, queries, calls)
+    source = Source(run, tuple(calls), tuple(call for call in proof if call in calls), origins, queries)
     before = tuple(call for call in calls if call.start_ns <= run.failed_ns or call in proof)
     return Draft(source, run.plan, before, scriptable_faults(run))
 

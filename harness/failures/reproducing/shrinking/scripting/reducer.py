@@ -108,9 +108,10 @@ class CallReducer:
 
     def _shrink(self) -> None:
         for _ in range(ROUNDS):
+            self._aim_again()
             self._remove_faults()
             self._remove_classes_of_calls()
-            if len(self._draft.calls) > guesses.FEW_CALLS and self._restart():
+            if self._guess_again():
                 continue
             self._remove_chunks_of_calls()
             self._remove_faults()
@@ -118,20 +119,27 @@ class CallReducer:
             self._simplify()
             if self._best.plan is not complicated:  # a call may have served only to trigger a fault
                 self._remove_chunks_of_calls()
-            if not self._restart():
+            if not (self._aim_again() or self._guess_again()):
                 return
 
-    def _restart(self) -> bool:
-        """Take a smaller or better aimed draft from the run of the best plan."""
+    def _aim_again(self) -> bool:
+        """If a trigger has fired at another call than the draft assumes, take a draft from that run instead."""
+        draft = self._draft
+        if draft.aim is not Aim.FIRST and draft.has_struck_as_planned(self._best.last):
+            return False
+        return self._restart(most_calls=len(draft.calls))
+
+    def _guess_again(self) -> bool:
+        """In the run of a long script, the violation may have another key, or cite other calls."""
+        count = len(self._draft.calls)
+        return count > guesses.FEW_CALLS and self._restart(most_calls=count - 1)
+
+    def _restart(self, most_calls: int) -> bool:
         start = self._read_best_run()
         if start is None:
             return False
-        current = self._draft
-        if current.aim is Aim.FIRST:  # it does not know which call fires the trigger, but its run does
-            return self._take_first(draft for draft in guesses.first_drafts(start) if draft.aim is Aim.CALL)
-        if len(current.calls) <= guesses.FEW_CALLS:
-            return False
-        return self._take_first(draft for draft in guesses.first_drafts(start) if len(draft.calls) < len(current.calls))
+        drafts = (draft for draft in guesses.first_drafts(start) if len(draft.calls) <= most_calls)
+        return self._take_first(islice(drafts, EARLY_GUESSES))
 
     def _remove_faults(self) -> None:
         for chunk in _chunks(self._draft.faults):
@@ -150,8 +158,6 @@ class CallReducer:
 
     def _remove_classes_of_calls(self) -> None:
         """Queries, calls that seem to have changed nothing, and all calls with one value, such as a guest's."""
-        if self._draft.aim is Aim.FIRST:
-            self._restart()
         queries = self._draft.source.queries
         self._remove(call for call in self._draft.calls if call.operation in queries and not call.is_final)
         self._remove(call for call in self._draft.calls if call.result is False or error_of(call.result))
