@@ -49,10 +49,11 @@ def _without_invented_ids(value: Any, chosen: Choices) -> Any:
     return _NewId() if is_invented or (type(value) is str and value in chosen) else value
 
 
-def _expectation(expected: Any) -> str:
-    if error := error_of(expected):
+def _expectation(dead_end: DeadEnd) -> str:
+    if error := error_of(dead_end.expected):
         return f"it to raise {error}"
-    return _UNSEEN_ID.sub("<a new id>", show_value(expected))
+    chosen = dead_end.applied.chosen if dead_end.applied else ()
+    return show_value(_without_invented_ids(dead_end.expected, chosen))
 
 
 def _differing_parts(actual: Any, expected: Any) -> tuple[str, str]:
@@ -92,7 +93,7 @@ def illegal(key: str | None, violation: Violation) -> Result:
     wrong = violation.dead_end.invocation
     details: dict[str, Any] = {}
     if violation.dead_end.size is not None:
-        details[EXPECTED] = _expectation(violation.dead_end.expected)
+        details[EXPECTED] = _expectation(violation.dead_end)
     try:
         mistake = diagnose(violation)
     except Exception as error:  # a user's class may fail in a state that no real order has, but the verdict stands
