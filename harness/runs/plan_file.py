@@ -19,13 +19,14 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.own_files import file_of
+from harness.own_files import file_of, is_own_file, name_of
 from harness.runs.bundle_file import is_bundle, unpack_bundle
 from harness.runs.stored_code import announce_code
 from harness.runs.system_plan import PlanOptions, base_plan, processor_counts, system_used
 from harness.systems.find import defines_machine, load, named
 from harness.systems.resolve import system_used as with_located_workload
 from harness.systems.settings import allows
+from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes
 
 PlanJson = dict[str, Any]
@@ -185,7 +186,7 @@ def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
     if old.text is None and ".py" in old.name:  # a handwritten plan names the file, but has no copy of it
         file = named(_located(shlex.quote(old.name), folder))
         old = replace(old, name=file.name, text=file.text)
-    return system_used(replace(asked, system=old))
+    return system_used(replace(asked, system=with_located_workload(Plan(system=old))))
 
 
 def _stored_system(stored: Any, folder: Path) -> SystemUsed:
@@ -194,9 +195,17 @@ def _stored_system(stored: Any, folder: Path) -> SystemUsed:
 
 def _in_place_of(old: SystemUsed, new: SystemUsed) -> SystemUsed:
     """The new system, with as much of the old one's workload, arguments and settings as the user has not replaced."""
-    workload = with_located_workload(Plan(system=old)).workload
-    new = replace(new, workload=workload, arguments=_arguments(old, new))
+    new = replace(new, workload=_workload(old, new), arguments=_arguments(old, new))
     return replace(new, settings=_kept_settings(old, new) | new.settings)
+
+
+def _workload(old: SystemUsed, new: SystemUsed) -> str:
+    """A state machine is its own specification, so a corrected one must not be compared with its old copy."""
+    name, at, options = with_located_workload(Plan(system=old)).workload.partition("@")
+    machine: Any = load(new).workload if is_own_file(name) else None
+    if is_state_machine(machine) and name.endswith(f".py:{machine.__name__}"):
+        name = name_of(machine, new.directory)
+    return name + at + options
 
 
 def _arguments(old: SystemUsed, new: SystemUsed) -> tuple[str, ...]:

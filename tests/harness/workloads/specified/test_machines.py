@@ -4,13 +4,17 @@ import textwrap
 from collections import Counter
 from pathlib import Path
 
+import msgspec
 import pytest
 
 import harness
 from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.errors import UserError
+from harness.runs.plan_file import complete_plan
+from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.find import load, named
 from harness.systems.hooks import default_workload
+from harness.systems.resolve import system_used
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.dry_run import dry_run
 from harness.workloads.specified.examples import examples_for
@@ -200,3 +204,16 @@ class Server(PaxosServer):
 
 def test_key_value_store_keeps_the_bundled_workloads():
     assert default_workload(load(named("paxos_server"))) == ""
+
+
+def test_stored_plan_finds_its_machine_from_another_directory_or_takes_the_named_one(write, tmp_path, monkeypatch):
+    original = write(COUNTER)
+    monkeypatch.chdir(tmp_path)
+    stored = msgspec.json.encode(plan_for(PlanOptions("machine.py", seed=1)))
+    (tmp_path / "other").mkdir()
+    monkeypatch.chdir(tmp_path / "other")
+    assert system_used(complete_plan(stored, "the plan")).workload == f"{original}:Machine"
+
+    Path("corrected.py").write_text(IMPORTS + COUNTER)
+    retested = complete_plan(stored, "the plan", PlanOptions("corrected.py"))
+    assert system_used(retested).workload == "corrected.py:Machine"
