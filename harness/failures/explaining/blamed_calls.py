@@ -137,7 +137,8 @@ def _add_recovery(scene: Scene, op: Op, writes: Sequence[FileCall], clues: Clues
 
 
 def _recovery_reads(scene: Scene, start: Lifecycle) -> list[FileCall]:
-    until_ns = min(start.time_ns + RECOVERY_NS, scene.next_end_ns(start.node, start.time_ns))
+    ended_ns = scene.next_end_ns(start.node, start.time_ns + 1)  # a node may start at the instant of its last end
+    until_ns = min(start.time_ns + RECOVERY_NS, ended_ns)
     answers = (one for one in scene.traffic.sent_by(start.node, start.time_ns, until_ns) if one.peer == CLIENTS)
     until_ns = next((answer.time_ns for answer in answers), until_ns)
     return [call for call in scene.files(start.node).calls(start.time_ns, until_ns) if call.operation == "read"]

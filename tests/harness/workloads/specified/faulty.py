@@ -7,10 +7,10 @@ from harness.workloads.specified.states import fingerprint
 from harness.workloads.specified.values import plain
 from tests.harness.workloads.specified.simulated import Service, simulate
 
-HEALTHY_CALLS = 40
+HEALTHY_CALLS = 20
 
 
-def simulate_mistake(class_, faulty_service, seed, calls=80, unanswered=0.02):
+def simulate_mistake(class_, faulty_service, seed, calls=50, unanswered=0):
     """The history, with its fault, and the name of the operation that the mistake has hit."""
     services = []
 

@@ -120,7 +120,7 @@ def _candidate(timeline: Timeline, hypothesis: Hypothesis, contradicted: Sequenc
     last = hypothesis.blamed[-1]
     since = max(one.call for one in (*hypothesis.blamed, *contradicted))
     kinds = {fault.kind for fault in _faults_between(timeline, since, timeline.wrong.ret)}
-    cost = hypothesis.cost + sum(map(timeline.may_change, contradicted))
+    cost = hypothesis.cost + sum(timeline.may_change(one) and one not in timeline.idle for one in contradicted)
     has_cause = not kinds.isdisjoint(RESTARTS)
     if hypothesis.kind is Kind.LOST:
         has_cause = bool(kinds - BREAKS_CONNECTIONS)
@@ -186,7 +186,10 @@ def _stale(timeline: Timeline, best: _Candidate | None) -> Mistake | None:
     blamed = tuple(change.invocation for change in missed)
     if seen_by is not None and seen_by is not wrong and (misfit is None or misfit.ret > seen_by.ret):
         return Mistake(Kind.STALE, blamed, wrong, seen_by)
-    return Mistake(Kind.STALE, blamed, wrong) if misfit is None and not (best and best.has_cause) else None
+    if misfit is not None or (best is not None and best.has_cause):
+        return None
+    may_be_lost = any(fault.kind in RESTARTS for fault in _faults_between(timeline, blamed[-1].call, wrong.ret))
+    return Mistake(Kind.LOST if may_be_lost else Kind.STALE, blamed, wrong)
 
 
 def _fits_before(timeline: Timeline, index: int) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
+from harness.checkers.linearizability.specified.diagnosis.mistake import RESTARTS, Kind
 from harness.checkers.linearizability.specified.diagnosis.timeline import Change, Timeline, twin_of, unanswered_copy
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.repairs import Step
@@ -63,6 +63,7 @@ def hypotheses(timeline: Timeline) -> Iterator[Hypothesis]:
         yield from _repeated(timeline, change)
     for refused in reversed(timeline.refused[-RECENT_REFUSALS:]):
         yield Hypothesis(Kind.REFUSED, (refused,), 1.5, timeline.position_at(refused.ret), (unanswered_copy(refused),))
+    yield from _total_losses(timeline)
     for series in _series(timeline):
         yield _lost(series)
         invocations = tuple(change.invocation for change in series)
@@ -80,6 +81,21 @@ def _lost(series: Sequence[Change]) -> Hypothesis:
     invocations = tuple(change.invocation for change in series)
     cost = 1.0 + COST_OF_FURTHER_CALL * (len(series) - 1) + sum(one.is_pending for one in invocations) / 2
     return Hypothesis(Kind.LOST, invocations, cost, series[0].position, removed=invocations)
+
+
+def _total_losses(timeline: Timeline) -> Iterator[Hypothesis]:
+    """A fault has left the initial state. That may be more changes than any series has."""
+    for fault in [fault for fault in timeline.faults if fault.kind in RESTARTS][-2:]:
+        position = timeline.position_at(fault.start)
+        blamed = tuple(change.invocation for change in timeline.changes if change.position < position)
+        if len(blamed) > LONGEST_SERIES:
+            reset = partial(_reset, timeline)
+            yield Hypothesis(Kind.LOST, blamed, 1.0 + COST_OF_FURTHER_CALL * LONGEST_SERIES, position, damage=reset)
+
+
+def _reset(timeline: Timeline, instance: Any) -> None:
+    vars(instance).clear()
+    vars(instance).update(vars(timeline.state_at(0)))
 
 
 def _repeated(timeline: Timeline, change: Change) -> Iterator[Hypothesis]:

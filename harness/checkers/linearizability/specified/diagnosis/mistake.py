@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
+from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.workloads.specified.calls import show_value
 
@@ -86,7 +87,9 @@ class Mistake:
             case Kind.RACE:
                 return f"That fits if {self._racers} each missed the other's change."
             case Kind.REFUSED:
-                return f"That fits if {self._subject} took effect, although it {self.blamed[0].outcome}."
+                call = self.blamed[0]
+                outcome = "was refused" if call.result is UNKNOWN else call.outcome
+                return f"That fits if {self._subject} took effect, although it {outcome}."
             case Kind.PARTIAL:
                 return f"That fits if {self._subject} was applied without its change to {self.value}."
             case Kind.REUSED_ID:
@@ -102,7 +105,7 @@ class Mistake:
             return _named(first)
         if len(others) == 1:
             return f"{_named(first)} and {_named(others[0])}"
-        return f"{_named(first)} and the next {len(others)} changes"
+        return f"{_named(first)} and {len(others)} later changes"
 
     @property
     def _was(self) -> str:

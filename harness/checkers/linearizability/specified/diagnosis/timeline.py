@@ -67,16 +67,30 @@ class Timeline:
         self.runner = _TwinRunner(description, Copier(description), violation.runner.invocations)
         self.dead_end = violation.dead_end
         self.wrong = violation.dead_end.invocation
-        self.queries = violation.queries
-        self.refused = [one for one in violation.refused if one.call <= self.wrong.ret and self.may_change(one)]
+        self.queries = set(violation.queries)
         self.faults = [fault for fault in violation.faults if fault.start <= self.wrong.ret]
         order = list(violation.order)
         cut = max((at + 1 for at, step in enumerate(order) if step.invocation.ret < self.wrong.call), default=0)
         self.past = order[:cut]
         self.concurrent = order[cut:]
         self._states: dict[int, bytes] = {}
+        self.idle: set[Invocation] = set()
+        """The suspects that have changed nothing, such as a booking that was turned down."""
         self.changes = self._find_changes()
         """The suspects among the changes of the past, in its order."""
+        refused = [one for one in violation.refused if one.call <= self.wrong.ret]
+        unanswered = [one for one in self.runner.invocations if one.is_pending and one.call <= self.wrong.ret]
+        self._correct_queries([*refused[-UNANSWERED_CALLS:], *unanswered[-UNANSWERED_CALLS:]])
+        self.refused = [one for one in refused if self.may_change(one)]
+
+    def _correct_queries(self, calls: Iterable[Invocation]) -> None:
+        """An operation passes for a query if no answered call of it has changed the state."""
+        for call in (call for call in calls if not self.may_change(call)):
+            instance = self.state_at(len(self.past))
+            before = fingerprint(instance, skips_defaults=True)
+            self.runner.apply(instance, call)
+            if fingerprint(instance, skips_defaults=True) != before:
+                self.queries.discard(call.operation.name)
 
     def may_change(self, invocation: Invocation) -> bool:
         return invocation.operation.name not in self.queries
@@ -111,6 +125,8 @@ class Timeline:
             self._states[position + 1] = runner.save(instance)
             if fingerprint(instance, skips_defaults=True) != before:
                 changes.append(Change(position, step.invocation))
+            else:
+                self.idle.add(step.invocation)
         self._states[len(self.past)] = runner.save(instance)
         runner.work = 0
         return changes
@@ -150,9 +166,14 @@ class Timeline:
         return answers[LATER_CALLS] if len(answers) > LATER_CALLS else NEVER
 
     def replay(self, instance: Any, steps: Iterable[Step]) -> Replay:
-        outcomes = [(step.invocation, self.runner.apply(instance, step.invocation, step.chosen)) for step in steps]
-        contradicted = [invocation for invocation, applied in outcomes if not applied.is_legal]
-        return Replay(self.runner.save(instance), contradicted)
+        """A call that has changed nothing in the legal order changes nothing here either."""
+        runner = self.runner
+        contradicted = []
+        for step in steps:
+            target = runner.load(runner.save(instance)) if step.invocation in self.idle else instance
+            if not runner.apply(target, step.invocation, step.chosen).is_legal:
+                contradicted.append(step.invocation)
+        return Replay(runner.save(instance), contradicted)
 
     @cached_property
     def concurrent_changes(self) -> list[Invocation]:
