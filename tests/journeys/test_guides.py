@@ -12,7 +12,7 @@ from tests.journeys.tutorial import Tutorial
 
 ONE_BUG = ("search.md", "explain.md", "shrink.md", "retest.md", "known-findings.md", "ci.md")
 """Each continues in the directory of the one before."""
-FOLLOWED = {*ONE_BUG, "installing.md", "test-a-server.md", "pytest.md", "gate.md", "bisect.md", "profile.md"}
+FOLLOWED = {*ONE_BUG, "installing.md", "test-a-server.md", "pytest.md", "gate.md", "bisect.md", "profile.md", "specify.md"}
 TESTED_ELSEWHERE = {"library.md", "operate-a-cluster.md", "check-a-history.md"}
 """``test_library_guide.py``, ``test_admin.py`` and ``test_examples.py`` run the blocks of these pages."""
 
@@ -41,6 +41,12 @@ def test_one_bug_from_the_search_to_a_known_finding(user):
 def test_example_store_passes_from_the_shell_and_from_pytest(user):
     for name in ("installing.md", "test-a-server.md", "pytest.md"):
         follow(name, user)
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_own_operations_from_the_template_to_a_finding(user):
+    follow("specify.md", user)
 
 
 @pytest.mark.nightly

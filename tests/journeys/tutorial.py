@@ -69,6 +69,8 @@ def _type_commands(user, console, phrases, extra_words):
 def _exit_code(line, shown):
     if line.startswith("make ") and "✘ FAIL" in shown:
         return 2
+    if "Either side may be wrong" in shown:
+        return 2
     if "Worse than the baseline" in shown:
         return 4
     return 1 if "✘ FAIL" in shown else 0

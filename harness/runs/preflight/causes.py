@@ -124,15 +124,12 @@ def _other_structure(expected: Any, actual: Any) -> str:
 
 
 def _shared_between_keys(step: Step, steps: Sequence[Step]) -> str:
-    """Whether the result is the one of a single instance that gets the calls of all keys."""
-    runner = step.runner
-    answered = [one for one in steps if one.call.type == "ok" and one.call.index <= step.call.index]
-    if all(one.runner is runner for one in answered):
-        return ""
-    instance = runner.description.new_instance()
-    for one in sorted(answered, key=lambda one: one.call.index):
-        applied = one.runner.apply(instance, one.invocation)
-    if not applied.is_legal or _chosen_by_service(step, steps):
+    """Whether a single instance for all keys gives the same results, up to and including the first wrong one."""
+    answered = sorted((one for one in steps if one.call.type == "ok"), key=lambda one: one.call.index)
+    first_wrong = next(position for position, one in enumerate(answered) if not one.applied.is_legal)
+    instance = step.runner.description.new_instance()
+    is_explained = all(one.runner.apply(instance, one.invocation).is_legal for one in answered[: first_wrong + 1])
+    if not is_explained or _chosen_by_service(step, steps):
         return ""
     return (
         "the result depends on calls with other keys, but each key() gets its own instance of the specification. "

@@ -161,6 +161,13 @@ def test_disagreement_names_its_cause(make_client, advice):
     assert len(str(raised.value).splitlines()) <= 13
 
 
+def test_cause_is_not_guessed_without_evidence():
+    client = library(add=lambda self, shelf, title: len(self.shelves[shelf]) < 2 and Library.add(self, shelf, title))
+    with pytest.raises(UserError, match="disagrees") as raised:
+        check(Shelf, *record(Shelf, client, 1))
+    assert "Likely cause" not in str(raised.value)
+
+
 class CountingShelf(Shelf):
     issued = 0
 

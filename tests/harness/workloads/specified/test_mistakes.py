@@ -122,3 +122,16 @@ def test_unclear_workload_is_refused(edited, line):
 def test_missing_client_method_names_the_near_miss(edited):
     with pytest.raises(UserError, match=r"line \d+: Room.cancel.*did you mean 'cancle'"):
         choose_workload(edited(), {"book", "cancle", "guests"}, "Hotel")
+
+
+@pytest.mark.parametrize(
+    ("page", "name"),
+    [("guides/specify.md", "Room"), ("guides/specify.md", "Concert"), ("reference/specifications.md", "Likes")],
+)
+def test_specification_in_the_manual_has_no_mistake(tmp_path, page, name):
+    text = (Path(__file__).parents[4] / "docs" / page).read_text(encoding="utf-8")
+    blocks = re.findall(r"^```python\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)
+    path = tmp_path / "manual.py"
+    path.write_text("\n".join(["from harness import Specification, invariant, key, operation, unique", *blocks]))
+    description = find_workload(f"{path}:{name}").description
+    assert {call.request.f for call in check_alone(description, {})} == set(description.operations)
