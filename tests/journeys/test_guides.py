@@ -12,7 +12,16 @@ from tests.journeys.tutorial import Tutorial
 
 ONE_BUG = ("search.md", "explain.md", "shrink.md", "retest.md", "known-findings.md", "ci.md")
 """Each continues in the directory of the one before."""
-FOLLOWED = {*ONE_BUG, "installing.md", "test-a-server.md", "pytest.md", "gate.md", "bisect.md", "profile.md", "specify.md"}
+FOLLOWED = {
+    *ONE_BUG,
+    "installing.md",
+    "test-a-server.md",
+    "pytest.md",
+    "gate.md",
+    "bisect.md",
+    "profile.md",
+    "specify.md",
+}
 TESTED_ELSEWHERE = {"library.md", "operate-a-cluster.md", "check-a-history.md"}
 """``test_library_guide.py``, ``test_admin.py`` and ``test_examples.py`` run the blocks of these pages."""
 
