@@ -207,7 +207,7 @@ def _shrink_s(shrink_for: Duration | None) -> float | None:
 
 def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> None:
     """Find the mistakes in a specification before the first fault. A stored plan runs as it is. Raises UserError."""
-    if "plan" in given or plan.system is None:
+    if "plan" in given:
         return
     workload = likely_workload(system_used(plan).workload)
     if workload is None or not issubclass(workload, SpecifiedWorkload):
