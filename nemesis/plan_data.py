@@ -425,6 +425,10 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Whether the plan tests the built-in Paxos."""
         return self.system is None
 
+    @property
+    def has_final_calls(self) -> bool:
+        return any(call.final for call in self.calls)
+
 
 def members(cluster: Cluster) -> list[tuple[str, str]]:
     """(name, role) of every node, in the order of their ids."""

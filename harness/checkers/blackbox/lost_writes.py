@@ -59,6 +59,8 @@ def check(case: Case) -> CheckResult | None:
     """Choose the check that fits the history's functions. Returns None if the workload never reads."""
     if note(case, "workload").get("model") == NO_MODEL:
         return None
+    if case.plan.calls and not case.plan.has_final_calls:
+        return None  # its queries are among the other calls
     since_ns = _final_reads_ns(case)
     if since_ns is None or not last_reads(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)

@@ -161,6 +161,8 @@ def _summary(case: Case, coverage: Coverage, bound_s: float, excuses: set[str]) 
 
 def _coverage(case: Case, healed_ns: int) -> Coverage:
     """The nodes that answered after the heal, of those that clients used. A follower's refusal is an answer."""
+    if case.plan.calls and not case.plan.has_final_calls:
+        return Coverage(0, 0, "nodes", why="the plan's calls include no final reads")
     names = dict(enumerate(case.roster.names))
     states = last_reads(case).get("last_reads", {})
     used = {call.node for call in case.calls if call.type != "info"}

@@ -95,8 +95,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     }
     if not plugin_for(case.plan).traces_protocol:
         stats["by_role"] = _by_role(case, faults)
-    if skipped := _skipped_calls(case):
-        why = f"calls[{skipped[0]}] of the plan was not made: its client did not connect, or a result that it needs is missing"
+    if why := _why_script_is_incomplete(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
     never_triggered = [one for one in faults if one.begin_ns is None and _needs_a_bug(case.plan.faults[one.index])]
     faults = tuple(fault for fault in faults if fault not in never_triggered)
@@ -114,8 +113,19 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage, excused=excused)
 
 
-def _skipped_calls(case: Case) -> list[int]:
-    return [index for row in case.faults if row.kind == SKIPPED_CALLS for index in row.evidence["calls"]]
+def _why_script_is_incomplete(case: Case) -> str:
+    """A script has so few calls that a pass needs all of them. Empty if the plan has none."""
+    if not case.plan.calls:
+        return ""
+    skipped = [index for row in case.faults if row.kind == SKIPPED_CALLS for index in row.evidence["calls"]]
+    if skipped:
+        return (
+            f"calls[{skipped[0]}] of the plan was not made: a result that it needs is missing, or connecting timed out"
+        )
+    last = max(case.calls, key=lambda call: call.call_ns, default=None)
+    if last is not None and last.type != "ok" and case.is_read(last) and not case.plan.has_final_calls:
+        return f"the plan's last call, {last.f}, got no answer; if a fault has broken its connection, give it reconnect"
+    return ""
 
 
 def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:

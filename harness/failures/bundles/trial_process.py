@@ -60,7 +60,7 @@ def _run(request: Request, supplied: dict[str, bytes], scratch: Path) -> Outcome
         file = scratch / "unpacked" / FILES / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(data)
-    plan = msgspec.structs.replace(read_plan(plan_file), faults=(), storm=None, duration_ns=LOAD_NS)
+    plan = msgspec.structs.replace(read_plan(plan_file), faults=(), calls=(), storm=None, duration_ns=LOAD_NS)
     directory = scratch / "run"
     recorded = record_run(plan, scratch, backend=request.backend, directory=directory)
     has_served, errors = client_outcomes(directory)

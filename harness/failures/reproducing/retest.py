@@ -315,6 +315,8 @@ def _not_reached(plan: Plan, attempt: Attempt) -> list[str]:
             missed.append(f"an effect of fault {index}, {fault.params.get('name', fault.kind)}")
         elif not missed or not event.startswith(FAULT):  # do not list a fault that only waited for a missed one
             missed.append(f"`{event}`")
+    if plan.calls and attempt.verdict is Verdict.INCONCLUSIVE and not missed:
+        return [f"a verdict: {attempt.sentence}"]
     if attempt.unchecked and not missed:
         return [f"a verdict of the check {attempt.unchecked}"]
     return list(dict.fromkeys(missed))

@@ -185,7 +185,7 @@ def _opened_in_virtual_time(plan: Plan) -> list[str]:
 
 
 def without_faults(plan: Plan) -> Plan:
-    return replace(plan, faults=(), storm=None, final_power_cut=False)
+    return replace(plan, faults=(), calls=(), storm=None, final_power_cut=False)
 
 
 def _symptoms(attempt: Attempt) -> tuple[Symptom, ...]:

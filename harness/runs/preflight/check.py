@@ -75,7 +75,14 @@ def _with_one_client(description: Description, plan: Plan) -> Plan:
         mix = ",".join(f"{name}={operation.weight}" for name, operation in description.operations.items())
         used = replace(used, workload=with_options(used.workload, None, mix))
     return replace(
-        plan, system=used, faults=(), storm=None, final_power_cut=False, duration_ns=DURATION_NS, workload=load
+        plan,
+        system=used,
+        faults=(),
+        calls=(),
+        storm=None,
+        final_power_cut=False,
+        duration_ns=DURATION_NS,
+        workload=load,
     )
 
 
