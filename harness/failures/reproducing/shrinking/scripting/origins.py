@@ -10,6 +10,8 @@ from harness.workloads.specified.description import Description, Guessed, Parame
 from harness.workloads.specified.requests import created_key
 from harness.workloads.specified.values import decode, error_of, plain
 
+LOOK_BACK = 1000
+"""Only this many earlier calls of a key are searched, which bounds the work for a specification without keys."""
 Path = tuple[str | int, ...]
 
 
@@ -40,7 +42,7 @@ def find_origins(description: Description, queries: frozenset[str], calls: Seque
         origins[call.id] = {}
         for parameter in description.operations[call.operation].parameters:
             value = plain(decode(call.arguments[parameter.name], description.class_))
-            if origin := _origin(parameter, value, call, same_key, queries, origins):
+            if origin := _origin(parameter, value, call, same_key[-LOOK_BACK:], queries, origins):
                 origins[call.id][parameter.name] = origin
         if not call.is_final:
             same_key.append(call)

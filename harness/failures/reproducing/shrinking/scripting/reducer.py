@@ -45,6 +45,8 @@ class CallReducer:
         self._best = state.best
         self._draft: Draft
         """The draft of the best plan, once there is one."""
+        self._rare: tuple[Plan, Attempt] | None = None
+        """A script that was put aside, because it failed only under its own seed."""
 
     def reduce_early(self) -> bool:
         """A quick try, which saves shrinking the faults under a load. Returns whether the best plan now has a script."""
@@ -52,7 +54,10 @@ class CallReducer:
         return has_few_faults and self.reduce(most_guesses=EARLY_GUESSES)
 
     def reduce(self, *, most_guesses: int | None = None, may_fail_rarely: bool = False) -> bool:
-        """Returns whether the best plan now has a script. If not, ``best.remark`` says why."""
+        """Returns whether the best plan now has a script. If not, ``best.remark`` says why.
+
+        ``may_fail_rarely``: keep a script even if its variations pass, because the load does no better.
+        """
         best = self._best
         if not best.last.specification:
             return False
@@ -68,7 +73,10 @@ class CallReducer:
         if best.plan.calls:  # a script that is shrunk again must not grow
             drafts = (draft for draft in drafts if len(draft.calls) <= len(loaded[0].calls))
         if not self._take_first(drafts):
-            best.remark = f"{NO_SCRIPT}: the recorded calls did not fail in the same way when they were repeated"
+            if self._rare is None:
+                best.remark = f"{NO_SCRIPT}: the recorded calls did not fail in the same way when they were repeated"
+            elif may_fail_rarely:
+                best.adopt(*self._rare)
             return bool(best.plan.calls)
         self._shrink()
         if may_fail_rarely or not self._state.deterministic or self._make_reliable():
@@ -78,6 +86,7 @@ class CallReducer:
     def _return_to(self, plan: Plan, attempt: Attempt) -> bool:
         calls = len(self._best.plan.calls)
         self._best.remark = f"{NO_SCRIPT}: a script of {calls} calls failed too, but none of its variations did"
+        self._rare = self._best.plan, replace(self._best.last, directory="")
         self._best.adopt(plan, attempt)
         return bool(plan.calls)
 

@@ -1,6 +1,7 @@
 """The calls of a failed run, as the material for a script."""
 
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -48,7 +49,7 @@ class Transcript:
     """In the order in which they began."""
     violation: Violation | None
 
-    @property
+    @cached_property
     def proof(self) -> list[RecordedCall]:
         """The calls that the violation cites, the one with the wrong result first."""
         cited = self.violation.operations if self.violation else ()
