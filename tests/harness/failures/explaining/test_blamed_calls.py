@@ -1,0 +1,48 @@
+"""Explanations of services that a specification checks, in virtual time."""
+
+import json
+
+import pytest
+
+import harness
+from harness.examples import hotel, tickets
+
+pytestmark = pytest.mark.slow
+
+
+def explained(tmp_path, system, faults, **settings):
+    plan = tmp_path / "plan.json"
+    workload = {"rate": 100, "clients": 2, "generation": 3}
+    plan.write_text(json.dumps({"duration": "1s", "workload": workload, "faults": faults}))
+    failed = harness.run(system, plan=plan, backend="virtual", seed=1, store=tmp_path / "store", settings=settings)
+    return failed, harness.explain(failed.directory)
+
+
+@pytest.fixture(autouse=True)
+def _without_pictures(monkeypatch):
+    monkeypatch.setenv("TORTURE_PICTURES", "0")
+
+
+def test_lost_cancellation_is_followed_to_the_power_cut(tmp_path):
+    trigger = "3rd agent n1 file:send-unsynced journal"
+    power = {"kind": "power", "target": "agent:n1", "trigger": trigger, "after": "1ms", "duration": "10ms"}
+    failed, explanation = explained(tmp_path, f"{hotel.__file__} lazy-cancel", [power], checkpoint_every="150")
+    assert explanation.headline.startswith("Lost `cancel`: ")
+    assert "n1 lost power" in explanation.headline
+    assert "its write to journal was not synced" in explanation.summary[0]
+    assert any("without a sync" in event.text and "cancel" in event.text for event in explanation.events)
+    assert any("checkpoint_every=150" in note for note in explanation.notes)
+    for name in ("report.html", "summary.md", "junit.xml"):
+        page = (failed.directory / name).read_text().replace("\\", "")
+        assert "cancel(room=" in page
+        assert "cancel() k" not in page
+
+
+def test_retry_is_shown_on_the_wire(tmp_path):
+    reset = {"kind": "client_reset", "target": "agent:n1", "at": "100ms", "duration": "800ms"}
+    _, explanation = explained(tmp_path, tickets.__file__, [reset], bug="retry")
+    assert explanation.headline.startswith("`buy` applied twice: ")
+    requests = [event.text.partition(":")[2] for event in explanation.events if event.text.startswith("received")]
+    assert len(requests) == 2
+    assert requests[0] == requests[1]
+    assert "POST /concerts/" in requests[0]
