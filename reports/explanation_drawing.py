@@ -5,12 +5,14 @@ for several rows is cut into a piece for each. Horizontal positions are percenta
 """
 
 import math
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from harness.runs.record.explanation import Event, Explanation, Frame, Source
 
+_ANSWERED = re.compile(r"answered |\w+\(.*\) (returned|raised) ")
 CLIENTS = "clients"
 COLUMN_PX = 64
 MAX_WIDTH_PX = 440
@@ -138,7 +140,7 @@ class Drawing:
                 row.lines += [Line("message", row.x, "mark", x, "mark", has_head=True) for x in row.marks[1:]]
                 del row.marks[1:]
         elif event.lane == "client" and event.node in self._columns:
-            is_answered = event.text.startswith("answered")
+            is_answered = _ANSWERED.match(event.text) is not None
             kind = "message" if is_answered else "call"
             row.lines.append(Line(kind, row.x, "mark", self._columns[CLIENTS].x, "mark", is_answered))
 

@@ -158,12 +158,13 @@ def _add_durability(scene: Scene, op: Op, exchange: Exchange, writes: Sequence[F
     is_own = any(_holds(write, word) for word in words_of(op))
     which = f"its write to {write.path}" if is_own else f"its last write, to {write.path},"
     is_synced = reply is not None and _is_synced(scene, write, reply.time_ns)
+    call = f"that {_name(op)}" if len(scene.subject.blamed) == 1 else "the first of those calls"
     sentences = []
     if reply is not None:
-        sentences.append(f"When {node} answered that {_name(op)}, {which} was {'' if is_synced else 'not '}synced.")
+        sentences.append(f"When {node} answered {call}, {which} was {'' if is_synced else 'not '}synced.")
         clues.lines.append(scene.clue(WEAK, reply))
     if undone is not None:
-        what = "that write" if sentences else f"the unsynced write of that {_name(op)} to {write.path}"
+        what = "that write" if sentences else f"the unsynced write of {call} to {write.path}"
         sentences.append(f"The power cut at {seconds(undone.time_ns)} undid all or part of {what}.")
         clues.lines.append(scene.clue(DIRECT, undone))
     clues.lines.append(scene.clue(DIRECT, write, "" if is_synced or reply is None else ", without a sync"))
