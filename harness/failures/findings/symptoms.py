@@ -14,7 +14,6 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import shared_kind
 from harness.failures.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.failures.findings.former_spelling import former_crash, former_message, without_random_names
 from harness.failures.findings.masking import collapsed, masked
@@ -46,6 +45,8 @@ VERSION = 2
 LAST_ERROR = "last_error"
 """In a crash's details: the line that looks most like an error, if the sentence quotes a more specific one."""
 
+_SHARED_MISTAKES = tuple(map(re.compile, (r"Lost (`\w+`|changes)", r"(`\w+`|Changes) applied twice", r"Stale `\w+`")))
+"""The titles of a specification's violations that usually come from a layer that all operations share."""
 _KEY_LIKE_NAME = re.compile(r"(?<![^\W_])(i(8|16|32|64)|x509)(?![^\W_])")
 _SHORT_HEX = re.compile(r"\b(?!db|fd)[a-f]{1,2}\b")
 _PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
@@ -206,8 +207,7 @@ def is_same_mistake(one: Symptom, other: Symptom) -> bool:
 
     One missing sync loses a booking in one run, and a cancellation in the next.
     """
-    kind = shared_kind(one.anomaly)
-    return kind is not None and kind == shared_kind(other.anomaly)
+    return any(title.fullmatch(one.anomaly) and title.fullmatch(other.anomaly) for title in _SHARED_MISTAKES)
 
 
 def is_specific(symptom: Symptom) -> bool:

@@ -1,6 +1,5 @@
 """A mistake of the service that would explain a wrong result, and the words for it."""
 
-import re
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
@@ -38,16 +37,6 @@ _TITLES = {
 }
 SEVERAL = "changes"
 """In a title, this stands for the calls of different operations."""
-_SHARED = (Kind.LOST, Kind.TWICE, Kind.STALE)
-"""These mistakes are usually made by a layer that all operations share."""
-
-
-def shared_kind(title: str) -> Kind | None:
-    """The kind of mistake that has this title, if one bug is likely to make it with several operations."""
-    for kind in _SHARED:
-        if re.fullmatch(_TITLES[kind].format(rf"(`\w+`|{SEVERAL})"), title, re.IGNORECASE):
-            return kind
-    return None
 
 
 @dataclass(frozen=True)
