@@ -93,6 +93,14 @@ def test_refused_call_that_took_effect():
     assert "no answer" not in result.sentence
 
 
+@pytest.mark.parametrize(
+    ("faults", "title"), [([], "Refused `book` took effect"), ([(22, "reset")], "`book` applied twice")]
+)
+def test_call_that_was_turned_down_may_be_the_retry_of_one_that_took_effect(faults, title):
+    calls = book(0, "ann"), book(10, "bob"), book(20, "cy", result=False), guests(30, "ann", "bob", "cy")
+    assert diagnosed(*calls, faults=faults).anomaly == title
+
+
 def test_partial_change_names_the_missing_part():
     result = diagnosed(
         (0, 5, "deposit", {"account": "ann", "amount": 9}, None),

@@ -211,7 +211,8 @@ def _from_traces(timeline: Timeline) -> Mistake:
     placed = {step.invocation for step in (*timeline.past, *timeline.concurrent)}
     for call in islice(traces.without_effect(timeline), MAX_RACERS):
         if call in placed and not call.is_pending:
-            return Mistake(Kind.REFUSED, (call,), wrong)
+            may_be_retried = bool(_faults_between(timeline, call.call, call.ret))  # then its result is the retry's
+            return Mistake(Kind.TWICE if may_be_retried else Kind.REFUSED, (call,), wrong)
         for rival in _rivals(timeline, call):
             if traces.would_show(timeline, call, without=rival):
                 return Mistake(Kind.RACE, (rival, call), wrong)
