@@ -65,8 +65,8 @@ def _draw(description: Description, operation_name: str, parameter_name: str, se
             strategy = parameter.source.strategy
             if strategy is None:
                 strategy = _strategy_for(parameter.annotation)
-            with_settings: Callable[[Any], Callable[[], None]] = settings
-            test = with_settings(hypothesis.given(strategy)(collect))
+            given: Callable[[Any], Callable[[Any], Any]] = hypothesis.given
+            test: Callable[[], None] = settings(given(strategy)(collect))
             with_seed: Callable[[int], Callable[[Any], Any]] = hypothesis.seed
             with_seed(seed)(test)()
     except Exception as error:
