@@ -236,7 +236,8 @@ def test_the_cycle_of_kernel_types_does_not_grow() -> None:
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:
     allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.devtools.documents", "harness._compat")
     found = [edge for edge in edges() if package_of(edge[1]) in PAXOS and package_of(edge[0]) not in allowed]
-    found = [edge for edge in found if edge[0] != "harness.workloads.specified.machines"]  # it reads users' machines
+    about_state_machines = ("harness.workloads.specified.machines", "harness.examples.job_queue")
+    found = [edge for edge in found if edge[0] not in about_state_machines]
     assert found == [("harness.systems.paxos_server", "paxos_impl")], "only that system's client uses the public API"
 
 

@@ -59,7 +59,7 @@ def test_users_machine_passes_under_torture(folder):
     assert re.fullmatch(pattern(shown), printed), printed
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @needs_virtual_time
 def test_guides_test_passes(folder):
     printed, _ = follow("$ python -m pytest -q test_ledger.py\n", folder)
