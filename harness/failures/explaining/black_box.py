@@ -44,6 +44,7 @@ from harness.failures.reproducing.replay import changed_programs
 from harness.runs.record.explanation import Explanation
 from harness.runs.record.observations import DISK_AT_START, read_observations
 from harness.runs.record.store import read_environment
+from harness.systems.resolve import named_system
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
@@ -195,7 +196,7 @@ def _reason_of_model(subject: Subject) -> list[str]:
 
 def _settings_note(plan: Plan) -> list[str]:
     """A bug may need a setting that the plan has drawn, such as frequent checkpoints."""
-    settings = [f"{name}={value}" for name, value in plan.system.settings.items()] if plan.system else []
+    settings = [f"{name}={value}" for name, value in named_system(plan).settings.items()]
     return [f"The system ran with {shortened(listed(settings))}."] if settings else []
 
 
