@@ -8,6 +8,7 @@
 5. Run a few variations. A script that fails only under its own seed could not confirm a fix.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace as changed
 from itertools import islice
@@ -33,7 +34,8 @@ EARLY_GUESSES = 10
 ROUNDS = 3
 MAX_REMOVALS = 60
 """The most runs that one round spends on removing chunks of calls."""
-MAX_VALUES = 6
+MAX_CLASSES = 6
+"""How many operations, and how many values, are tried as a class."""
 SAMPLE = 4
 NO_SCRIPT = "the operations were not shrunk"
 T = TypeVar("T")
@@ -166,17 +168,20 @@ class CallReducer:
             self._take_first([smaller])
 
     def _remove_classes_of_calls(self) -> None:
-        """Queries, calls that seem to have changed nothing, and all calls with one value, such as a guest's."""
+        """Queries, calls that seem to have changed nothing, all calls of one operation, and all calls with one value."""
         queries = self._draft.source.queries
         self._remove(call for call in self._draft.calls if call.operation in queries and not call.is_final)
         self._remove(call for call in self._draft.calls if call.result is False or error_of(call.result))
+        for operation, count in Counter(call.operation for call in self._draft.calls).most_common(MAX_CLASSES):
+            if count > 1 and len(self._draft.calls) > guesses.FEW_CALLS:
+                self._remove([call for call in self._draft.calls if call.operation == operation])
         by_value: dict[str, list[RecordedCall]] = {}
         for call in self._draft.calls:
             for value in dict.fromkeys(atoms(list(call.arguments.values()))):
                 if isinstance(value, str):
                     by_value.setdefault(value, []).append(call)
         groups = [calls for calls in by_value.values() if 1 < len(calls) < len(self._draft.calls) - 1]
-        for calls in groups[:MAX_VALUES]:
+        for calls in groups[:MAX_CLASSES]:
             self._remove(calls)
 
     def _remove_chunks_of_calls(self) -> None:
