@@ -38,6 +38,7 @@ from harness.failures.reproducing.shrinking.scripting.reducer import NO_SCRIPT
 from harness.failures.reproducing.shrinking.scripting.steps import Steps, steps_of
 from harness.failures.reproducing.trials import Trials, missed_faults
 from harness.runs.record.results import Verdict
+from harness.systems.resolve import system_used
 from harness.temporary import TemporaryDirectory
 from nemesis.describe import describe
 from nemesis.faults.verify import VERIFY, count_faults
@@ -296,7 +297,7 @@ class Shrinker:
         """Why the plan has no script, or which settings were changed for it."""
         if not self.plan.calls:
             return [self.remark] if self.remark else []
-        before, after = (plan.system.settings if plan.system else {} for plan in (self._kept.original, self.plan))
+        before, after = (system_used(plan).settings for plan in (self._kept.original, self.plan))
         lowered = [f"{name}={value}" for name, value in after.items() if before.get(name) != value]
         return [f"it sets {', '.join(lowered)}, so that fewer calls suffice"] if lowered else []
 

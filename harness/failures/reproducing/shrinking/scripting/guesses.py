@@ -9,7 +9,7 @@ from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps, Source
 from harness.failures.reproducing.shrinking.scripting.origins import find_origins, with_created_keys
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
-from harness.systems.resolve import system_of
+from harness.systems.resolve import system_of, system_used
 from harness.systems.settings import Between
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.workload import SpecifiedWorkload
@@ -107,7 +107,7 @@ def _with_smallest_settings(whole: Draft, own: list[RecordedCall], changes: list
 
 def _smallest_settings(plan: Plan) -> Plan:
     """Each setting that the system declares as a range gets its lowest value."""
-    assert plan.system is not None
+    used = system_used(plan)
     declared = system_of(plan).settings
     lowest = {name: str(values.lowest) for name, values in declared.items() if isinstance(values, Between)}
-    return replace(plan, system=replace(plan.system, settings=plan.system.settings | lowest))
+    return replace(plan, system=replace(used, settings=used.settings | lowest))
