@@ -24,9 +24,16 @@ class Copier:
         self._description = description
         self._shared: list[Any] = []
         self._numbers: dict[int, int] = {}
+        self._is_plain = True
+        """Whether the standard pickler has coped so far. It is faster, but knows no lambdas or local classes."""
 
     def save(self, instance: Any) -> bytes:
         """Raises UserError."""
+        if self._is_plain:
+            try:
+                return pickle.dumps(instance, pickle.HIGHEST_PROTOCOL)
+            except (TypeError, AttributeError, pickle.PicklingError, RecursionError):
+                self._is_plain = False
         file = io.BytesIO()
         try:
             _Pickler(file, self._number_of).dump(instance)
