@@ -1,17 +1,19 @@
 """Finds the mistakes that show when a specification runs without a service."""
 
+import json
 from collections.abc import Iterator, Sequence
 
 from harness.errors import UserError
 from harness.workloads.specified.arguments import MISSING, Origin, value_in
-from harness.workloads.specified.calls import show_result
+from harness.workloads.specified.calls import show_call, show_result
 from harness.workloads.specified.declarations import Earlier
-from harness.workloads.specified.description import Description, Operation, Parameter, reference_of
-from harness.workloads.specified.dry_run import UNGUARDED, UNPREDICTED, DryCall, Guard, dry_run
+from harness.workloads.specified.description import Description, Operation, Parameter, place_of_class, reference_of
+from harness.workloads.specified.dry_run import UNGUARDED, UNPREDICTED, DryCall, Guard, InventingChooser, dry_run
 from harness.workloads.specified.examples import Examples
-from harness.workloads.specified.execution import Crash
+from harness.workloads.specified.execution import Crash, execute, plain_result
 from harness.workloads.specified.repeatability import NoChance, first_difference, watching_state
 from harness.workloads.specified.values import error_of
+from nemesis.draws import stream
 from nemesis.suggest import did_you_mean
 
 ROUNDS = 4
@@ -43,6 +45,7 @@ def check_alone(description: Description, examples: Examples) -> list[DryCall]:
         raise UserError(f"{difference}\n  {cause}")
     _check_whole_results(description, calls)
     _check_queries(description, calls)
+    _check_independent_keys(description, examples)
     _check_reached(description, calls)
     return calls
 
@@ -67,6 +70,38 @@ def _check_queries(description: Description, calls: Sequence[DryCall]) -> None:
                 f"{operation.place} has {option}, but changed the state when {call.text}; "
                 f"leave the state as it is, or remove {option}"
             )
+
+
+def _check_independent_keys(description: Description, examples: Examples) -> None:
+    """The check gives each key its own instance, but a state machine serves all keys with one.
+
+    A ``Specification`` describes a single key, so there is nothing to compare it with.
+    """
+    if description.key is None or not description.is_service:
+        return
+    chooser = InventingChooser(stream("unused"))  # a state machine makes no choices
+    for seed in range(ROUNDS):
+        shared = description.new_instance()
+        for call in dry_run(description, examples, seed, CALLS_PER_ROUND):
+            operation = description.operations[call.request.f]
+            result = plain_result(operation, execute(description, shared, operation, call.request.value, chooser))
+            if result != call.result:
+                raise _shared_state(description, call, result)
+
+
+def _shared_state(description: Description, call: DryCall, shared_result: object) -> UserError:
+    cure = "give a short list of values instead"
+    if description.key and (created := description.key.created):
+        field = "" if created.field is None else f", {json.dumps(created.field)}"
+        cure = f'write just earlier("{created.operation}"{field})'
+    return UserError(
+        f"{description.operations[call.request.f].place} depends on state that the keys share, "
+        "but key(...) says that they are independent. After calls on other keys,\n"
+        f"    {show_call(call.request.f, call.request.value)}\n"
+        f"      one instance for all keys  {show_result(shared_result)}\n"
+        f"      one instance for each key  {show_result(call.result)}\n"
+        f"  Drop key(...) from all operations of {description.name} ({place_of_class(description.class_)}), and {cure}."
+    )
 
 
 def _references(description: Description) -> Iterator[tuple[Operation, Parameter, Earlier]]:

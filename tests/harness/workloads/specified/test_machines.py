@@ -18,6 +18,7 @@ from harness.systems.resolve import system_used
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.dry_run import dry_run
 from harness.workloads.specified.examples import examples_for
+from harness.workloads.specified.mistakes import check_alone
 from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of, raised
 from harness.workloads.workload import Request
@@ -39,9 +40,9 @@ class Machine(StateMachine):
 
 @pytest.fixture
 def write(tmp_path):
-    def write_file(text):
-        (tmp_path / "machine.py").write_text(IMPORTS + textwrap.dedent(text))
-        return str(tmp_path / "machine.py")
+    def write_file(text, name="machine.py"):
+        (tmp_path / name).write_text(IMPORTS + textwrap.dedent(text))
+        return str(tmp_path / name)
 
     return write_file
 
@@ -180,6 +181,52 @@ def test_mistake_is_reported_with_its_place(write, method, message):
     file = write(f"{COUNTER}\n    {method}\n")
     with pytest.raises(UserError, match=message):
         calls_of(workload_for(file).description)
+
+
+CARDS = """
+class Machine(StateMachine):
+    balances: dict[int, int] = {}
+
+    @operation(cents=[10, 50])
+    def issue(self, cents: int) -> int:
+        self.balances[len(self.balances) + 1] = cents
+        return len(self.balances)
+
+    @operation(card=key(earlier("issue")))
+    def balance(self, card: int) -> int:
+        return self.balances[card]
+"""
+ACCOUNTS = """
+class Machine(StateMachine):
+    balances: dict[str, int] = {}
+
+    @operation(account=key(), cents=[10, 50])
+    def pay(self, account: str, cents: int) -> int:
+        self.balances[account] = self.balances.get(account, 0) + cents
+        return sum(self.balances.values())
+"""
+
+
+@pytest.mark.parametrize(
+    ("machine", "message", "correction"),
+    [
+        (
+            CARDS,
+            r'line 5: Machine.issue .*returned 2.*returned 1.*just earlier\("issue"\)',
+            ('key(earlier("issue"))', 'earlier("issue")'),
+        ),
+        (
+            ACCOUNTS,
+            r"line 5: Machine.pay .*Drop key.*list of values",
+            ("sum(self.balances.values())", "self.balances[account]"),
+        ),
+    ],
+    ids=["counter", "total"],
+)
+def test_keys_must_not_share_state(write, machine, message, correction):
+    with pytest.raises(UserError, match=f"(?s){message}"):
+        check_alone(workload_for(write(machine)).description, {})
+    assert check_alone(workload_for(write(machine.replace(*correction), "corrected.py")).description, {})
 
 
 def test_weight_zero_leaves_a_command_out(write):
