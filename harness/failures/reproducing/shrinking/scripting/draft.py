@@ -57,6 +57,11 @@ class Source:
     origins: Origins
     queries: frozenset[str]
 
+    @property
+    def failing_keys(self) -> set[str]:
+        """Empty if the violation cites no calls, as with a crash."""
+        return {call.key for call in self.proof}
+
 
 @dataclass(frozen=True, eq=False)
 class Draft:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps, Source
 from harness.failures.reproducing.shrinking.scripting.origins import find_origins, with_created_keys
+from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
 from harness.systems.resolve import system_of, system_used
 from harness.systems.settings import Between
@@ -28,14 +29,19 @@ def scriptable_faults(run: FailedRun) -> tuple[int, ...]:
     return tuple(index for index in run.suspects if run.plan.faults[index].kind not in KINDS_WITH_OWN_LOAD)
 
 
-def whole_run(run: FailedRun) -> Draft:
-    """The draft with all calls up to the violation. The run must have a record."""
+def workload_and_transcript(run: FailedRun) -> tuple[type[SpecifiedWorkload], Transcript]:
+    """The run must have a record. A call that has created a key gets that key."""
     system_of(run.plan)  # the specification may be in the plan's copy of the system file
     workload = find_workload(run.attempt.specification)
     assert issubclass(workload, SpecifiedWorkload)
-    queries = workload.queries_with(run.plan.workload.examples)
     recorded = read_transcript(run.attempt)
-    transcript = Transcript(with_created_keys(workload.description, recorded.calls), recorded.violation)
+    return workload, Transcript(with_created_keys(workload.description, recorded.calls), recorded.violation)
+
+
+def whole_run(run: FailedRun) -> Draft:
+    """The draft with all calls up to the violation. The run must have a record."""
+    workload, transcript = workload_and_transcript(run)
+    queries = workload.queries_with(run.plan.workload.examples)
     proof = transcript.proof
     calls = _without_repeated_final_reads([call for call in transcript.calls if call.was_sent], proof)
     origins = find_origins(workload.description, queries, calls)
@@ -70,6 +76,7 @@ def first_drafts(whole: Draft) -> Iterator[Draft]:
         if is_race:
             yield changed(draft, overlaps=Overlaps.TOGETHER)
     yield changed(struck, overlaps=Overlaps.TOGETHER)
+    yield from _with_related_keys(struck, changes)
     yield from _with_smallest_settings(whole, own, changes)
     yield _as_recorded(struck)
     yield changed(struck, aim=Aim.ANCHOR)
@@ -82,6 +89,20 @@ def first_drafts(whole: Draft) -> Iterator[Draft]:
         reseeded = replace(whole.base, seed=whole.base.seed + step)
         yield changed(struck, base=reseeded, overlaps=Overlaps.TOGETHER)
         yield changed(_as_recorded(whole), base=reseeded)
+
+
+def related_keys(source: Source) -> set[str]:
+    """The other keys whose changes share an id with a change of the failing key."""
+    changes = [call for call in source.calls if call.operation not in source.queries]
+    return {call.key for call in sharing_ids(changes, source.failing_keys)}
+
+
+def _with_related_keys(struck: Draft, changes: list[RecordedCall]) -> Iterator[Draft]:
+    keys = related_keys(struck.source)
+    related = [call for call in changes if call.key in keys and not call.was_declined]
+    draft = struck.with_calls([*struck.calls, *related])
+    if related:
+        yield draft if len(draft.calls) <= MAX_TIDY_CALLS else _as_recorded(draft)
 
 
 def _as_recorded(draft: Draft) -> Draft:

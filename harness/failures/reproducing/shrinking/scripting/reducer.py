@@ -2,7 +2,7 @@
 
 1. Find a draft that fails at all, beginning with the smallest guesses: the calls that the violation cites, and those
    of its key.
-2. Remove faults and calls: first whole classes of calls, then ever smaller chunks.
+2. Remove faults and calls: first whole keys and classes of calls, then ever smaller chunks.
 3. Try simpler timing, and milder faults.
 4. Read the run of the result, whose calls and faults may have met differently, and go on from there.
 5. Run a few variations. A script that fails only under its own seed could not confirm a fix.
@@ -24,16 +24,18 @@ from harness.failures.reproducing.shrinking.scripting import guesses
 from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
 from harness.failures.reproducing.shrinking.state import ShrinkState
-from harness.workloads.specified.values import atoms, error_of
+from harness.workloads.specified.values import atoms
 from nemesis.faults import KINDS
 from nemesis.plan import Plan
 
 FEW_FAULTS = 8
 """With more faults, a script is tried only after the faults have been shrunk as far as possible."""
-EARLY_GUESSES = 10
+EARLY_GUESSES = 11
 ROUNDS = 3
 MAX_REMOVALS = 60
 """The most runs that one round spends on removing chunks of calls."""
+MAX_KEY_REMOVALS = 16
+"""The same for whole keys."""
 MAX_CLASSES = 6
 """How many operations, and how many values, are tried as a class."""
 SAMPLE = 4
@@ -121,6 +123,7 @@ class CallReducer:
         for _ in range(ROUNDS):
             self._aim_again()
             self._remove_faults()
+            self._remove_other_keys()
             self._remove_classes_of_calls()
             if self._guess_again():
                 continue
@@ -138,15 +141,20 @@ class CallReducer:
         draft = self._draft
         if draft.aim is not Aim.FIRST and draft.has_struck_as_planned(self._best.last):
             return False
-        return self._restart(most_calls=len(draft.calls))
+        return self._restart(self._read_best_run(), most_calls=len(draft.calls))
 
     def _guess_again(self) -> bool:
         """In the run of a long script, the violation may have another key, or cite other calls."""
         count = len(self._draft.calls)
-        return count > guesses.FEW_CALLS and self._restart(most_calls=count - 1)
+        start = self._read_best_run() if count > guesses.FEW_CALLS else None
+        if start is None:
+            return False
+        is_same_violation = _cited(start) == _cited(self._draft)
+        if is_same_violation and self._other_keys():  # the guesses would leave out keys that have proved necessary
+            return False
+        return self._restart(start, most_calls=count - 1)
 
-    def _restart(self, most_calls: int) -> bool:
-        start = self._read_best_run()
+    def _restart(self, start: Draft | None, most_calls: int) -> bool:
         if start is None:
             return False
         drafts = (draft for draft in guesses.first_drafts(start) if len(draft.calls) <= most_calls)
@@ -167,11 +175,29 @@ class CallReducer:
         if len(smaller.calls) < len(draft.calls) and keeps_wrong:
             self._take_first([smaller])
 
+    def _other_keys(self) -> list[str]:
+        """The draft's keys besides the failing one. Empty if that is unknown."""
+        failing = self._draft.source.failing_keys
+        keys = dict.fromkeys(call.key for call in self._draft.calls)
+        return [key for key in keys if failing and key not in failing]
+
+    def _remove_other_keys(self) -> None:
+        """First their queries, then all keys that share no id with the failing one, then halves of the rest."""
+        source = self._draft.source
+        others = self._other_keys()
+        self._remove(call for call in self._draft.calls if call.key in others and call.operation in source.queries)
+        related = guesses.related_keys(source)
+        self._remove(call for call in self._draft.calls if call.key in others and call.key not in related)
+        last_replay = self._best.replays + MAX_KEY_REMOVALS
+        for keys in _chunks(sorted(self._other_keys(), key=lambda key: key in related), few=1):
+            if self._best.replays < last_replay:
+                self._remove(call for call in self._draft.calls if call.key in keys)
+
     def _remove_classes_of_calls(self) -> None:
         """Queries, calls that seem to have changed nothing, all calls of one operation, and all calls with one value."""
         queries = self._draft.source.queries
         self._remove(call for call in self._draft.calls if call.operation in queries and not call.is_final)
-        self._remove(call for call in self._draft.calls if call.result is False or error_of(call.result))
+        self._remove(call for call in self._draft.calls if call.was_declined)
         for operation, count in Counter(call.operation for call in self._draft.calls).most_common(MAX_CLASSES):
             if count > 1 and len(self._draft.calls) > guesses.FEW_CALLS:
                 self._remove([call for call in self._draft.calls if call.operation == operation])
@@ -241,9 +267,13 @@ class CallReducer:
         return failures + self._best.failing(plans[SAMPLE // 2 :])
 
 
-def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
+def _cited(draft: Draft) -> list[tuple[str, str]]:
+    return [(call.operation, call.key) for call in draft.source.proof]
+
+
+def _chunks(items: Sequence[T], few: int = guesses.FEW_CALLS) -> Iterator[Sequence[T]]:
     """Halves, quarters and so on, down to single items. A few items are only taken singly."""
-    size = len(items) // 2 if len(items) > guesses.FEW_CALLS else 1
+    size = len(items) // 2 if len(items) > few else 1
     while size:
         yield from (items[start : start + size] for start in range(0, len(items), size))
         size //= 2

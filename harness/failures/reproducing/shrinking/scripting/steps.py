@@ -1,20 +1,24 @@
 """The run of a script as numbered steps: its calls with their results, and the faults between them."""
 
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from harness.checkers.linearizability.result import EXPECTED
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.excerpt import FailedRun, is_throughout
-from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
+from harness.failures.reproducing.shrinking.scripting.guesses import workload_and_transcript
+from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
+from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript
 from harness.runs.record.rows import TIMED_OUT
 from harness.workloads.specified.calls import show_call, show_result
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.narrative import noun, place_in_words, processes_of, silences_connections, what_happened
 from nemesis.plan import Plan, members
+from reports.wording import count
 
 MAX_STEPS = 40
+AFTER_ALL_CALLS_NS = 2**63
 
 
 class Steps(NamedTuple):
@@ -30,11 +34,18 @@ class _Step(NamedTuple):
 
 def steps_of(plan: Plan, attempt: Attempt) -> Steps:
     """``attempt``: a failed run of the plan, with its record."""
-    transcript = read_transcript(attempt)
+    run = FailedRun(plan, attempt)
+    _, transcript = workload_and_transcript(run)
+    return steps_in(run, transcript)
+
+
+def steps_in(run: FailedRun, transcript: Transcript) -> Steps:
     calls = _without_retries(transcript)
-    steps = [*(_Step(call.start_ns, call=call) for call in calls), *_fault_steps(FailedRun(plan, attempt), calls)]
+    steps = [*(_Step(call.start_ns, call=call) for call in calls), *_fault_steps(run, calls)]
     steps.sort(key=lambda step: step.time_ns)
-    nodes = [name for name, _ in members(plan.cluster)]
+    if not transcript.proof:
+        steps.append(_Step(AFTER_ALL_CALLS_NS, run.attempt.sentence))
+    nodes = [name for name, _ in members(run.plan.cluster)]
     clients = {process: number for number, process in enumerate(dict.fromkeys(call.process for call in calls), start=1)}
     rows = []
     for place, step in enumerate(steps):
@@ -47,9 +58,10 @@ def steps_of(plan: Plan, attempt: Attempt) -> Steps:
         node = f" at {nodes[call.node]}" if len(nodes) > 1 and call.node >= 0 else ""
         text = f"{show_call(call.operation, call.arguments)}{during} {_outcome(call, transcript)}"
         rows.append((f"client {clients[call.process]}{node}", text))
-    if not transcript.proof:
-        rows.append(("", attempt.sentence))
-    return Steps(_numbered(rows), len(calls))
+    lines = _numbered(rows)
+    if len(lines) > MAX_STEPS:
+        lines = _abridged(lines, steps, transcript.proof)
+    return Steps(lines, len(calls))
 
 
 def _without_retries(transcript: Transcript) -> list[RecordedCall]:
@@ -69,8 +81,14 @@ def _is_running(step: _Step, time_ns: int) -> bool:
 
 
 def _step_numbers(numbers: list[int]) -> str:
-    *others, last = numbers
-    return f"steps {', '.join(map(str, others))} and {last}" if others else f"step {last}"
+    """Such as ``steps 3, 5–9 and 12``."""
+    parts = []
+    for _, group in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]):
+        consecutive = [str(number) for _, number in group]
+        parts += [f"{consecutive[0]}–{consecutive[-1]}"] if len(consecutive) > 2 else consecutive
+    *others, last = parts
+    listed = f"{', '.join(others)} and {last}" if others else last
+    return f"steps {listed}" if len(numbers) > 1 else f"step {listed}"
 
 
 def _outcome(call: RecordedCall, transcript: Transcript) -> str:
@@ -113,10 +131,25 @@ def _fault_in_words(fault: Fault, targets: tuple[str, ...]) -> str:
 
 
 def _numbered(rows: list[tuple[str, str]]) -> tuple[str, ...]:
-    """Of too many steps, the last ones are shown."""
     digits = len(str(len(rows)))
     width = max((len(client) for client, _ in rows), default=0)
-    lines = [f"{number:{digits}}. {client:{width}}  {text}" for number, (client, text) in enumerate(rows, start=1)]
-    if len(lines) > MAX_STEPS:
-        return (f"… {len(lines) - MAX_STEPS} earlier steps are in the plan", *lines[-MAX_STEPS:])
-    return tuple(lines)
+    return tuple(f"{number:{digits}}. {client:{width}}  {text}" for number, (client, text) in enumerate(rows, start=1))
+
+
+def _abridged(lines: tuple[str, ...], steps: list[_Step], proof: list[RecordedCall]) -> tuple[str, ...]:
+    """Keep the cited calls, the faults, the failing key's calls and those that share an id with it, as far as they fit."""
+    calls = [step.call for step in steps if step.call is not None]
+    keys = {call.key for call in proof or calls}
+    sharing = set(sharing_ids(calls, keys))
+    latest_first = list(enumerate(step.call for step in steps))[::-1]
+    wanted = [
+        *(place for place, call in latest_first if call in proof),
+        *(place for place, call in latest_first if call is None),
+        *(place for place, call in latest_first if call is not None and call.key in keys),
+        *(place for place, call in latest_first if call in sharing),
+    ]
+    shown = sorted(list(dict.fromkeys(wanted))[:MAX_STEPS])
+    hidden = [call for place, call in latest_first if place not in shown]
+    are_on_other_keys = all(call is not None and call.key not in keys for call in hidden)
+    counted = count(len(hidden), "call") + " on other keys" if are_on_other_keys else count(len(hidden), "step")
+    return (f"… not shown, but in the plan: {counted}", *(lines[place] for place in shown))

@@ -9,6 +9,7 @@ from harness.failures.reproducing.runner import Attempt
 from harness.runs.record.results import Violation, read_results
 from harness.runs.record.rows import NO_CONNECTION, Operation, RecordedRun
 from harness.workloads.specified.calls import is_call, operation_name
+from harness.workloads.specified.values import error_of
 
 FINAL_READS_NOTE = "last_questions"
 
@@ -38,6 +39,11 @@ class RecordedCall:
     @property
     def was_sent(self) -> bool:
         return not self.error.startswith(NO_CONNECTION)
+
+    @property
+    def was_declined(self) -> bool:
+        """Whether its answer suggests that it has changed nothing."""
+        return self.result is False or bool(error_of(self.result))
 
     def is_in_flight(self, time_ns: int) -> bool:
         return self.start_ns <= time_ns <= self.end_ns
