@@ -2,6 +2,7 @@
 
 import itertools
 import os
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Unpack, overload
 
@@ -112,8 +113,8 @@ def run(
     make_task = task_maker(start.system, given, listener, backend=backend, campaign=not single)
     if single:
         task = make_task(given.get("seed"))
-        _preflight(task.make_plan(), given, backend, Path(store), listener)
-        return _single(task, backend, Path(store), listener)
+        notes = _preflight(task.make_plan(), given, backend, Path(store), listener)
+        return _single(task, backend, Path(store), listener, notes)
     seed = given["seed"] if "seed" in given else make_task(None).seed
     chosen = named_backend(make_task(seed).make_plan(), backend)
     return _campaign(
@@ -205,20 +206,31 @@ def _shrink_s(shrink_for: Duration | None) -> float | None:
     return nanoseconds("shrink_for", shrink_for) / 1e9
 
 
-def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> None:
-    """Find the mistakes in a specification before the first fault. A stored plan runs as it is. Raises UserError."""
+def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> list[str]:
+    """Find the mistakes in a specification before the first fault. A stored plan runs as it is. Raises UserError.
+
+    Returns its notes. They say what is not tested, so the result repeats them.
+    """
+    notes: list[str] = []
     if "plan" in given:
-        return
+        return notes
     workload = likely_workload(system_used(plan).workload)
     if workload is None or not issubclass(workload, SpecifiedWorkload):
-        return
+        return notes
     from harness.runs.preflight.check import check_specification  # few runs need it
 
+    def tell(note: str) -> None:
+        notes.append(note)
+        listener.note(note)
+
     listener.busy(f"trying {workload.description.name} with one client")
-    check_specification(workload.description, plan, named_backend(plan, backend), store, listener.note)
+    check_specification(workload.description, plan, named_backend(plan, backend), store, tell)
+    return notes
 
 
-def _single(task: Task, backend: str | None, store: Path, listener: Listener) -> RunResult:
+def _single(
+    task: Task, backend: str | None, store: Path, listener: Listener, preflight_notes: Sequence[str] = ()
+) -> RunResult:
     plan = task.make_plan()
     backend = named_backend(plan, backend)
     warn_of_limits(plan, backend, listener)
@@ -231,7 +243,7 @@ def _single(task: Task, backend: str | None, store: Path, listener: Listener) ->
         progress=listener.run_progress,
         recorded=listener.run_recorded,
     )
-    for warning in (*done.results.environment.get("runtime_notes", ()), *done.warnings):
+    for warning in (*preflight_notes, *done.results.environment.get("runtime_notes", ()), *done.warnings):
         listener.warning(warning)
     results = done.results
     explained = find_causes(runner_for(backend), done.directory, listener.step) if results.verdict == "FAIL" else None
@@ -270,7 +282,7 @@ def _campaign(
     if memory.search.name not in ("", name):
         raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name}")
     memory.search.name = name
-    _preflight(first, start.given, backend, store, listener)
+    preflight_notes = _preflight(first, start.given, backend, store, listener)
     warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)
 
@@ -300,6 +312,8 @@ def _campaign(
             fixed_settings=list(parse_settings(start.given.get("settings", ()))),
             **campaign_options,
         )
+        for note in preflight_notes:
+            listener.warning(note)
         try:
             _write_reports(result, clock, store, listener)
         except KeyboardInterrupt:

@@ -280,3 +280,14 @@ def test_client_program_reports_expected_errors(tmp_path):
     assert result.verdict == "PASS"
     assert any(row.value == {"<raised>": "Full"} for row in RecordedRun(result.directory).history())
     assert list((store / "inn").iterdir()) == [result.directory]
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@pytest.mark.parametrize("runs", [None, 1])
+def test_result_repeats_the_note_on_a_forgotten_operation(tmp_path, capsys, runs):
+    system = edited_template(tmp_path, ('@operation(room=key(), guest=earlier("book", "guest"))', ""))
+    options = {"faults": "none", "duration": "200ms", "clients": 1, "seed": 1, "store": tmp_path / "store"}
+    assert harness.run(system, backend="virtual", runs=runs, **options).verdict == "PASS"
+    lines = [line for line in capsys.readouterr().err.splitlines() if "did you forget @operation" in line]
+    assert [line.partition(":")[0] for line in lines] == ["note", "warning"]
