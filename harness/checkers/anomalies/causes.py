@@ -5,7 +5,13 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from harness.checkers.linearizability.specified.diagnosis.mistake import LEAVES_STATE_ALONE, LOSES_DATA, RESTARTS, Kind
+from harness.checkers.linearizability.specified.diagnosis.mistake import (
+    BREAKS_CONNECTIONS,
+    LEAVES_STATE_ALONE,
+    LOSES_DATA,
+    RESTARTS,
+    Kind,
+)
 from harness.checkers.recording import InjectedFault, Op, Recording, listed, seconds
 from harness.runs.record.results import Reruns
 from harness.runs.record.rows import UNPLANNED
@@ -69,7 +75,7 @@ def describe(
         return Causes([], [], text, text)
     needed = [fault for fault in started if reruns and fault.index in reruns.needed]
     harmless = [fault for fault in started if reruns and fault.index in reruns.not_needed]
-    others = [fault for fault in started if fault not in needed and fault not in harmless]
+    others = distinct([fault for fault in started if fault not in needed and fault not in harmless])
     active = [fault for fault in others if fault.end_ns >= since_ns]
     earlier = [fault for fault in others if fault.end_ns < since_ns]
     recent = [fault for fault in earlier if fault.end_ns >= verified_ns] or earlier[-MAX_DESCRIBED:]
@@ -99,6 +105,14 @@ def describe(
     return Causes(needed, active[:MAX_DESCRIBED] + recent[:spare], " ".join(sentences), " ".join(notes))
 
 
+def distinct(faults: Sequence[InjectedFault]) -> list[InjectedFault]:
+    """Two scenarios of a plan may inject the same fault at the same time. Keeps the first of them."""
+    by_text: dict[str, InjectedFault] = {}
+    for fault in faults:
+        by_text.setdefault(with_times(fault), fault)
+    return list(by_text.values())
+
+
 def between(faults: Sequence[InjectedFault], mistake: str, blamed: Op, wrong: Op) -> InjectedFault | None:
     """The first fault from the blamed call to the wrong result, of the sort that is likeliest to cause this mistake."""
     harmful = [fault for fault in faults if fault.kind not in LEAVES_STATE_ALONE and fault.start_ns <= wrong.time_ns]
@@ -106,8 +120,11 @@ def between(faults: Sequence[InjectedFault], mistake: str, blamed: Op, wrong: Op
     lasting = [fault for fault in harmful if fault.end_ns >= blamed.start_ns and fault.kind not in RESTARTS]
     restarts = [fault for fault in later if fault.kind in RESTARTS]
     during = [fault for fault in (*later, *lasting) if fault.start_ns < blamed.time_ns]
+    during.sort(key=lambda fault: fault.kind not in BREAKS_CONNECTIONS)
     if mistake == Kind.RACE:
         return None
+    if mistake == Kind.REUSED_ID:
+        return next(iter(restarts), None)
     if mistake == Kind.STALE:
         return next((fault for fault in reversed(harmful) if fault.end_ns >= blamed.start_ns), None)
     likeliest = [fault for fault in later if fault.kind in LOSES_DATA] if mistake == Kind.LOST else during

@@ -24,6 +24,7 @@ from harness.checkers.blackbox.facts import final_rounds_ns, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
 from harness.checkers.linearizability.result import DIAGNOSIS
+from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
 from harness.runs.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
 from nemesis.verification import PASSED
@@ -155,10 +156,13 @@ class Explainer:
             return replace(violation, sentence=f"{violation.anomaly}: {text}")
         diagnosis = violation.details.get(DIAGNOSIS, {})
         blamed = [ops[position] for position in diagnosis.get("blamed", ())]
-        fault = causes.between(self._run.faults, diagnosis["kind"], blamed[-1], ops[0]) if blamed else None
+        if diagnosis.get("kind") == Kind.REUSED_ID:  # the cause lies between the two calls that got the id
+            fault = causes.between(self._run.faults, Kind.REUSED_ID, blamed[0], [*blamed, ops[0]][1])
+        else:
+            fault = causes.between(self._run.faults, diagnosis["kind"], blamed[-1], ops[0]) if blamed else None
         if fault is None:
             return self._reworded(violation, Explanation(violation.anomaly, text, ops))
-        is_during = blamed[-1].end_ns is not None and fault.start_ns < blamed[-1].end_ns
+        is_during = fault.start_ns < blamed[-1].time_ns and diagnosis["kind"] != Kind.REUSED_ID
         text += f". {'During that call' if is_during else 'In between'}, {causes.with_times(fault)}"
         violation = replace(violation, details=violation.details | {DIAGNOSIS: diagnosis | {"fault": fault.index}})
         return self._reworded(violation, Explanation(violation.anomaly, text, ops), cited=[fault.index])
@@ -205,13 +209,16 @@ class Explainer:
         verified_ns = max((time_ns for time_ns in passed if time_ns <= since_ns), default=0)
         reruns = self._reruns if self._reruns and self._reruns.rule == violation.rule else None
         planned = self._case.plan.faults
-        needed, shown, cause, note = causes.describe(self._run, since_ns, until_ns, reruns, verified_ns, planned)
+        at_ns = self._start_of_wrong_call(violation) if DIAGNOSIS in violation.details else since_ns
+        needed, shown, cause, note = causes.describe(self._run, at_ns, until_ns, reruns, verified_ns, planned)
         faults = [fault for fault in self._run.faults if fault in needed or fault.index in cited]
         events = events + [event_of(fault) | {"suspect": True, "needed": fault in needed} for fault in faults]
         events += [event_of(fault) for fault in shown if fault not in faults]
 
         # Other faults and leader changes are only context, and are added while there is room.
-        between = [fault for fault in self._run.faults if fault.start_ns <= until_ns and fault.end_ns >= since_ns]
+        between = causes.distinct(
+            [one for one in self._run.faults if one.start_ns <= until_ns and one.end_ns >= since_ns]
+        )
         context = [event_of(fault) for fault in between if fault not in faults and fault not in shown]
         first_ns = min((event["time_ns"] for event in events), default=until_ns)
         context += [
@@ -232,6 +239,11 @@ class Explainer:
             events=tuple(events),
             details=violation.details | {causes.FAULT_NOTE: note},
         )
+
+    def _start_of_wrong_call(self, violation: Violation) -> int:
+        """A diagnosis lists the wrong call first. Its other calls may be much older."""
+        first = violation.operations[0]
+        return self._run.operation(self._case.call_of[first["process"], first["seq"]]).start_ns
 
     def _explain_operations(self, violation: Violation, ops: list[Op]) -> Explanation:
         """Prefer what the rule itself says, then a read that missed a write, and last the checker's own sentence."""

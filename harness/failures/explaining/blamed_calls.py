@@ -9,7 +9,7 @@ from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import Op, listed, seconds
 from harness.failures.explaining.clues import CERTAIN, DIRECT, POSSIBLE, STRONG, WEAK, Clue, Clues
 from harness.failures.explaining.evidence import CLIENTS
-from harness.failures.explaining.exchanges import Exchange, exchanges_of, has_word, words_of
+from harness.failures.explaining.exchanges import Exchange, exchanges_of, has_lookalike, has_word, words_of
 from harness.failures.explaining.file_history import is_completed_sync
 from harness.failures.explaining.scene import Scene
 from harness.runs.record.explanation import Event
@@ -25,6 +25,8 @@ LAST_FILE_CALLS = 3
 def follow_blamed_calls(scene: Scene, clues: Clues) -> bool:
     """Returns whether the observations show how the mistake came about."""
     subject = scene.subject
+    if subject.mistake == Kind.REUSED_ID:  # the two results show it, and the wire adds nothing
+        return len(subject.blamed) > 1
     traced = [(op, exchanges_of(scene, op)) for op in subject.blamed]
     for op, exchanges in traced:
         if not exchanges:
@@ -39,7 +41,14 @@ def follow_blamed_calls(scene: Scene, clues: Clues) -> bool:
         return _add_retry(scene, op, exchanges, clues)
     writes = _writes(scene, op, exchanges[-1])
     if subject.mistake == Kind.TWICE:
-        return _add_recovery(scene, op, writes, clues)
+        is_shown = _add_recovery(scene, op, writes, clues)
+        if not is_shown and has_lookalike(scene, op):
+            clues.notes.append(
+                f"That {_name(op)} could not be followed, because a concurrent call has the same arguments."
+            )
+        elif not is_shown:
+            clues.notes.append(f"One request of that {_name(op)} was found, and no sign of how it was repeated.")
+        return is_shown
     if subject.mistake == Kind.STALE or clues.knows_copies:  # the trail of its value has said more
         return False
     return _add_durability(scene, op, exchanges[-1], writes, clues)

@@ -38,19 +38,18 @@ def has_word(data: bytes, word: str) -> bool:
 
 def exchanges_of(scene: Scene, op: Op) -> list[Exchange]:
     """More than one means that the client has sent the call again. Empty if its arguments are encoded otherwise."""
-    until_ns = _ended_ns(scene, op)
-    matching = [one for one in _exchanges(scene, op.start_ns, until_ns) if _carries(scene, one, op)]
-    overlapping = (one for one in scene.subject.run.history if one.start_ns <= until_ns and one.time_ns >= op.start_ns)
-    has_lookalike = any(one is not op and set(words_of(op)) <= set(words_of(one)) for one in overlapping)
-    return matching[:1] if has_lookalike else matching
+    during = _exchanges(scene, op.start_ns, scene.subject.given_up_ns(op))
+    matching = [one for one in during if _carries(scene, one, op)]
+    return matching[:1] if has_lookalike(scene, op) else matching
 
 
-def _ended_ns(scene: Scene, op: Op) -> int:
-    """The record has no end for an unanswered call, so it lasts until the next one with the same arguments."""
-    if op.end_ns is not None:
-        return op.end_ns
-    later = (one for one in scene.subject.run.history if one.start_ns > op.start_ns and one.value == op.value)
-    return next((one.start_ns for one in later), scene.subject.until_ns)
+def has_lookalike(scene: Scene, op: Op) -> bool:
+    """Whether a concurrent call has the same arguments, so that its request would pass for a retry."""
+    subject = scene.subject
+    words = set(words_of(op))
+    until_ns = subject.given_up_ns(op)
+    earlier = (one for one in subject.run.history if one is not op and one.start_ns <= until_ns and one.key == op.key)
+    return any(words <= set(words_of(one)) and subject.given_up_ns(one) >= op.start_ns for one in earlier)
 
 
 def _exchanges(scene: Scene, from_ns: int, until_ns: int) -> list[Exchange]:

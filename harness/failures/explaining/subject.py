@@ -27,6 +27,8 @@ BEFORE_VERDICT_NS = 60 * MILLISECOND
 """Stuck nodes are examined this long before the harness gives up on them."""
 LEAD_NS = SECOND // 2
 STATES_DIFFER = "agreement/states-differ"
+_LOSES_NOTHING = (Kind.TWICE, Kind.RACE, Kind.REUSED_ID)
+"""After these mistakes, no disk has lost a value that could be followed."""
 _WORD = re.compile(r"[A-Za-z]+\d+")
 
 
@@ -158,14 +160,30 @@ class Subject:
         """The values to follow, each with the operation that wrote it. The newest comes first."""
         writes = self.writes
         if self.endangered:
-            known = [word for word in self.endangered if word in writes]
+            known = [word for word in self.endangered if word in writes and self._may_depend_on(writes[word])]
             return {word: writes[word] for word in sorted(known, key=lambda word: writes[word].start_ns)[-1:]}
         if self.is_outage:
             return {}
-        if self.mistake:  # a repeated or a racing call is not missing anywhere
-            return {} if self.mistake in (Kind.TWICE, Kind.RACE) else dict(list(self.blamed_values.items())[:1])
+        if self.mistake:
+            return {} if self.mistake in _LOSES_NOTHING else dict(list(self.blamed_values.items())[:1])
         chosen = list(dict.fromkeys(word for word in self._named_values() if word in writes))[:MAX_VALUES]
         return {value: writes[value] for value in sorted(chosen, key=lambda value: -writes[value].start_ns)}
+
+    def _may_depend_on(self, write: Op) -> bool:
+        """The keys of a specification are independent of each other."""
+        keys = {op.key for op in self.operations if is_call(op.f)}
+        return self.mistake not in _LOSES_NOTHING and (not keys or write.key in keys)
+
+    def given_up_ns(self, op: Op) -> int:
+        """When the client stopped waiting for the call, with or without an answer."""
+        if op.end_ns is not None:
+            return op.end_ns
+        return self._timeouts_ns.get((op.process, op.seq), self.until_ns)
+
+    @cached_property
+    def _timeouts_ns(self) -> dict[tuple[int, int], int]:
+        rows = RecordedRun(self.run.directory).history()
+        return {(row.process, row.seq): row.time_ns - self.zero_ns for row in rows if row.type == "info"}
 
     def _named_values(self) -> Iterator[str]:
         """The words that the violation is about, the most important first."""

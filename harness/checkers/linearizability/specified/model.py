@@ -46,6 +46,7 @@ class SpecifiedModel(Model):
         """The operations that have not been seen to change the state. A wrong guess costs time, never a verdict."""
         self._samples: Counter[tuple[str, Any]] = Counter()
         self._history = History([])
+        self._objects: dict[str | None, list[Invocation]] = {}
 
     def check_history(self, history: History) -> Result:
         """Raises UserError."""
@@ -66,6 +67,7 @@ class SpecifiedModel(Model):
         self._sample_calls(list(runners.values()))
         undecided: list[Result] = []
         self._history = history
+        self._objects = objects
         unchecked = iter(runners.items())
         for key, runner in unchecked:
             efforts = EFFORTS if len(undecided) < MAX_UNDECIDED_KEYS else EFFORTS[:1]
@@ -158,7 +160,8 @@ class SpecifiedModel(Model):
             raise _unrepeatable(self.description)
         refused = by_object(self.description, self._history.failed).get(key, [])
         faults = [Fault(*fault) for fault in self._history.faults]
-        return verdicts.illegal(key, Violation(runner, order, witness.dead_end, self._queries, refused, faults))
+        violation = Violation(runner, order, witness.dead_end, self._queries, refused, faults, self._objects)
+        return verdicts.illegal(key, violation)
 
     def _confirm(
         self, key: str | None, runner: Runner, order: list[Step], efforts: Sequence[tuple[int, int]]

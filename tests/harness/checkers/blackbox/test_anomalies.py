@@ -143,3 +143,10 @@ def test_violation_in_a_list_history_is_labelled_with_its_anomaly(
     run.op(2, "n2", "append", "b")
     run.op(22, "n3", "read", result=found)
     assert run.violation().anomaly == anomaly
+
+
+def test_same_fault_from_two_scenarios_is_listed_once(run: Run) -> None:
+    run.fault("kill", 5, 6, "n2")
+    run.fault("kill", 5, 6, "n2")
+    run.op(22, "n1", "read", result="old")
+    assert run.violation().sentence.count("n2 was killed") == 1

@@ -200,3 +200,88 @@ def test_losses_of_different_operations_are_one_finding_and_a_race_is_another():
 def test_recorded_call_is_printed_as_python():
     op = Op("cancel()", "k9", {"room": "k9", "guest": "v48"}, True, "ok", "n1", 0, 1, None, 0, 0)
     assert str(op) == "cancel(room='k9', guest='v48') returned True"
+
+
+class Stock(Specification):
+    def __init__(self):
+        self.count = 0
+        self.holds = {}
+
+    @operation(qty=range(1, 6))
+    def add(self, qty):
+        self.count += qty
+        return self.count
+
+    @operation
+    def hold(self):
+        self.count -= 1
+        id_ = self.new_id()
+        self.holds[id_] = True
+        return id_
+
+    @operation
+    def status(self):
+        return {"count": self.count, "holds": self.holds}
+
+
+def with_faults(class_, history, *faults):
+    history.faults = list(faults)
+    result = check(class_, history)
+    assert "not_explained" not in result.details
+    return result
+
+
+@pytest.mark.parametrize(("count", "times"), [(16, "twice"), (19, "3 times")])
+def test_unanswered_call_with_a_lost_reply_beats_a_series_with_the_same_sum(count, times):
+    history = history_of(
+        (0, 5, "add", {"qty": 1}, 1),
+        (10, 15, "add", {"qty": 3}, 4),
+        (20, 25, "add", {"qty": 2}, 6),
+        (30, 35, "add", {"qty": 4}, 10),
+        (40, None, "add", {"qty": 3}, None),
+        (90, 95, "status", {}, {"count": count, "holds": {}}),
+    )
+    result = with_faults(Stock, history, (28, 50, "client_reset"), (60, 61, "kill"))
+    assert (result.anomaly, blamed(result)) == ("`add` applied twice", [4])
+    assert f"applied {times}" in result.sentence
+
+
+def test_retry_that_was_turned_down_is_not_blamed_on_an_old_unanswered_call():
+    unanswered = (0, None, "book", {"room": "r", "guest": "old"}, None)
+    calls = unanswered, book(20, "ann"), book(30, "bob", result=False), guests(40, "ann", "bob")
+    result = diagnosed(*calls, faults=[(10, "power"), (32, "client_reset")])
+    assert (result.anomaly, blamed(result)) == ("`book` applied twice", [2])
+
+
+@pytest.mark.parametrize(
+    ("other_id", "count", "title"),
+    [(2, -1, "`hold` reused an id"), (1, -1, "Partly applied `hold`"), (2, 0, "Lost `hold`")],
+    ids=["global ids", "ids per key", "forgotten with the lost call"],
+)
+def test_id_that_is_issued_again_on_another_key(other_id, count, title):
+    history = history_of(
+        (0, 5, "hold", {}, 1),
+        (10, 15, "hold", {}, other_id),
+        (30, 35, "hold", {}, 1),
+        (40, 45, "status", {}, {"count": count, "holds": {}}),
+    )
+    for op, key in zip(history.ops, "abca", strict=True):
+        op.key = key
+    result = with_faults(Stock, history, (20, 21, "power"))
+    assert result.anomaly == title
+    assert ("The id 1 was given" in result.sentence) == (other_id == 2)
+
+
+@pytest.mark.parametrize(
+    ("calls", "fault", "is_asked"),
+    [
+        ([cancel(10, "ann", None), guests(30)], (12, "client_reset"), True),
+        ([cancel(10, "ann", False), guests(30)], (12, "client_reset"), True),
+        ([book(10, "bob", None, length=2 * 10**9)], (7, "surge"), True),
+        ([cancel(10, "ann", None), guests(30)], (7, "client_reset"), False),
+        ([cancel(10, "ann", None), guests(30, "nobody")], (12, "client_reset"), False),
+    ],
+)
+def test_constant_result_of_a_disturbed_call_points_to_the_client(calls, fault, is_asked):
+    result = diagnosed(book(0, "ann"), *calls, faults=[fault])
+    assert ("catch errors" in result.sentence) == is_asked

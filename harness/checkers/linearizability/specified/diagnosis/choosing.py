@@ -1,6 +1,7 @@
 """Tries the hypotheses, and chooses the one that explains the most."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
@@ -8,12 +9,15 @@ from harness.checkers.linearizability.history import NEVER
 from harness.checkers.linearizability.specified.diagnosis import traces
 from harness.checkers.linearizability.specified.diagnosis.hypotheses import Hypothesis, hypotheses
 from harness.checkers.linearizability.specified.diagnosis.mistake import (
+    BREAKS_CONNECTIONS,
     LEAVES_STATE_ALONE,
     LOSES_DATA,
     RESTARTS,
     Kind,
     Mistake,
 )
+from harness.checkers.linearizability.specified.diagnosis.shared_ids import shared_id
+from harness.checkers.linearizability.specified.diagnosis.swallowed import swallowed_error
 from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Timeline, Violation
 from harness.checkers.linearizability.specified.invocations import Invocation
 
@@ -24,7 +28,6 @@ WORK_PER_DEAD_END = 300
 MAX_COMPARED = 16
 MAX_RACERS = 12
 COST_OF_SIMPLE_MISTAKE = 2.2
-BREAKS_CONNECTIONS = frozenset({"reset", "sever", "client_reset", "client_partition"})
 
 
 class _Candidate(NamedTuple):
@@ -41,10 +44,13 @@ class _Candidate(NamedTuple):
         return self.misfit is None and self.has_cause and is_simple
 
     @property
-    def rank(self) -> tuple[bool, bool, int, float]:
+    def reach(self) -> int:
         """A race leaves a state that no replay can reach, so it is not blamed for the calls after it."""
-        reach = NEVER if self.misfit is None or self.mistake.kind is Kind.RACE else self.misfit.ret
-        return self.misfit is None, self.has_cause, reach, -self.cost
+        return NEVER if self.misfit is None or self.mistake.kind is Kind.RACE else self.misfit.ret
+
+    @property
+    def rank(self) -> tuple[bool, bool, int, float]:
+        return self.misfit is None, self.has_cause, self.reach, -self.cost
 
 
 def diagnose(violation: Violation) -> Mistake:
@@ -53,7 +59,39 @@ def diagnose(violation: Violation) -> Mistake:
     candidates = [*_races(timeline), *_replayed(timeline)]
     if not any(one.has_cause or one.misfit is None for one in candidates):
         candidates += _reordered(timeline)
-    best = max(candidates, key=lambda one: one.rank, default=None)
+    best = max(_without_needless_series(candidates), key=lambda one: one.rank, default=None)
+    mistake = _within_key(timeline, best)
+    if shared := shared_id(violation, timeline):
+        if _may_follow_from_loss(timeline, mistake):
+            return replace(mistake, remark=shared.sentence)
+        if not (mistake.is_evident or (best is not None and best.is_convincing and mistake.kind is not Kind.LOST)):
+            return shared
+    if call := swallowed_error(timeline, mistake):
+        remark = (
+            f"The results also fit if {call} got no answer, and a fault or a timeout has hit that call. "
+            "Does the client catch errors and return a value? Let them through."
+        )
+        return replace(mistake, remark=remark)
+    return mistake
+
+
+def _without_needless_series(candidates: Sequence[_Candidate]) -> list[_Candidate]:
+    """Several calls are not blamed for a repeat if one call explains as much. Sums often agree by chance."""
+    repeats = [one for one in candidates if one.mistake.kind is Kind.TWICE]
+    reach = max((one.reach for one in repeats if len(one.mistake.blamed) == 1), default=-1)
+    needless = [one for one in repeats if len(one.mistake.blamed) > 1 and one.reach <= reach]
+    return [one for one in candidates if one not in needless]
+
+
+def _may_follow_from_loss(timeline: Timeline, mistake: Mistake) -> bool:
+    """A service that has lost a change has also forgotten the id that it issued."""
+    if mistake.kind is not Kind.LOST:
+        return False
+    faults = _faults_between(timeline, mistake.blamed[0].call, timeline.wrong.ret)
+    return any(fault.kind in LOSES_DATA for fault in faults)
+
+
+def _within_key(timeline: Timeline, best: _Candidate | None) -> Mistake:
     twice = traces.listed_twice(timeline)
     if twice is not None and not _has_better_reading(twice, best):
         return twice
@@ -117,7 +155,6 @@ def _faults_between(timeline: Timeline, since: int, until: int) -> list[Fault]:
 
 def _candidate(timeline: Timeline, hypothesis: Hypothesis, contradicted: Sequence[Invocation]) -> _Candidate:
     """The calls that contradict a mistake show that the state was still right, so the mistake came after them."""
-    last = hypothesis.blamed[-1]
     since = max(one.call for one in (*hypothesis.blamed, *contradicted))
     kinds = {fault.kind for fault in _faults_between(timeline, since, timeline.wrong.ret)}
     cost = hypothesis.cost + sum(timeline.may_change(one) and one not in timeline.idle for one in contradicted)
@@ -128,12 +165,24 @@ def _candidate(timeline: Timeline, hypothesis: Hypothesis, contradicted: Sequenc
             cost += 0.8 if kinds & RESTARTS else 1.6
     elif hypothesis.kind in (Kind.TWICE, Kind.REFUSED, Kind.PARTIAL) and not contradicted:
         has_cause |= hypothesis.kind is Kind.REFUSED or "duplicate" in kinds
-        if not last.is_pending and _faults_between(timeline, last.call, last.ret):  # it may have been retried
+        if discount := _discount_for_retry(timeline, hypothesis):
             has_cause = True
-            cost -= 1.5
+            cost -= discount
     witness = contradicted[-1] if contradicted and hypothesis.kind is Kind.LOST else None
-    mistake = Mistake(hypothesis.kind, hypothesis.blamed, timeline.wrong, witness, hypothesis.value)
+    mistake = Mistake(
+        hypothesis.kind, hypothesis.blamed, timeline.wrong, witness, hypothesis.value, times=hypothesis.times
+    )
     return _Candidate(mistake, timeline.wrong, cost, has_cause)
+
+
+def _discount_for_retry(timeline: Timeline, hypothesis: Hypothesis) -> float:
+    """A fault during a call may have made the client send it again. That explains one call, and no series."""
+    call, *others = hypothesis.blamed
+    if others:
+        return 0
+    if call.is_pending:  # it has certainly missed a reply, which an answered call only may have
+        return 1.9 if hypothesis.kind is Kind.TWICE and timeline.may_have_lost_reply(call) else 0
+    return 1.5 if _faults_between(timeline, call.call, call.ret) else 0
 
 
 def _overlap(timeline: Timeline, one: Invocation, other: Invocation) -> bool:

@@ -19,6 +19,7 @@ from harness.workloads.specified.values import atoms
 LONGEST_SERIES = 8
 RECENT_REFUSALS = 8
 MAX_PARTS = 6
+MAX_ATTEMPTS = 5
 COST_OF_FURTHER_CALL = 0.3
 _ABSENT = object()
 
@@ -36,6 +37,7 @@ class Hypothesis:
     damage: Callable[[Any], None] | None = None
     """Changes the instance at ``start``."""
     value: Any = None
+    times: int = 2
 
     def instance(self, timeline: Timeline) -> Any:
         instance = timeline.state_at(self.start)
@@ -61,6 +63,7 @@ def hypotheses(timeline: Timeline) -> Iterator[Hypothesis]:
     for change in changes:
         yield _lost([change])
         yield from _repeated(timeline, change)
+    yield from _retried(timeline)
     for refused in reversed(timeline.refused[-RECENT_REFUSALS:]):
         yield Hypothesis(Kind.REFUSED, (refused,), 1.5, timeline.position_at(refused.ret), (unanswered_copy(refused),))
     yield from _total_losses(timeline)
@@ -109,6 +112,24 @@ def _repeated(timeline: Timeline, change: Change) -> Iterator[Hypothesis]:
     later = {len(timeline.past), *(timeline.position_at(fault.start) for fault in timeline.faults[-2:])}
     for position in sorted(position for position in later if position > after):
         yield Hypothesis(Kind.TWICE, blamed, 2.5, position, again)
+
+
+def _retried(timeline: Timeline) -> Iterator[Hypothesis]:
+    """A client that gets no reply may send its call many times, and only the last attempt has the recorded result."""
+    end = len(timeline.past)
+    positions = {change.invocation: change.position + 1 for change in timeline.changes}
+    positions |= dict.fromkeys(timeline.in_flight, end)
+    for call, position in positions.items():
+        if not (call.is_pending or timeline.may_have_lost_reply(call)):
+            continue
+        is_applied = not (call.is_pending and call in timeline.in_flight)
+        for times in range(3, MAX_ATTEMPTS + 1):
+            copies = (unanswered_copy(call),) * (times - is_applied)
+            cost = 2.0 + COST_OF_FURTHER_CALL * (times - 2)
+            yield Hypothesis(Kind.TWICE, (call,), cost, position, copies, times=times)
+    for call in (step.invocation for step in reversed(timeline.past)):
+        if call in timeline.idle and not call.is_pending and timeline.may_have_lost_reply(call):
+            yield Hypothesis(Kind.TWICE, (call,), 2.0, timeline.position_at(call.call - 1), (unanswered_copy(call),))
 
 
 def _series(timeline: Timeline) -> Iterator[list[Change]]:

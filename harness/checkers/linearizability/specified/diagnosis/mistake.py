@@ -10,6 +10,7 @@ from harness.workloads.specified.calls import show_value
 
 LOSES_DATA = frozenset({"power", "wipe", "corrupt", "sync_error", "io_error", "disk_full"})
 RESTARTS = frozenset({"power", "wipe", "corrupt", "kill", "terminate", "upgrade"})
+BREAKS_CONNECTIONS = frozenset({"reset", "sever", "client_reset", "client_partition"})
 LEAVES_STATE_ALONE = frozenset({"surge", "verify", "slow_sync", "hog", "stall", "interleave", "client_pause"})
 """These faults change only the timing, so they explain a race, but no loss."""
 
@@ -52,6 +53,10 @@ class Mistake:
     """The value that was listed twice or issued twice, or the part of the state that did not change."""
     is_evident: bool = False
     """Whether the results leave no other reading."""
+    times: int = 2
+    """How often a repeated call was applied."""
+    remark: str = ""
+    """A further sentence, such as another reading."""
 
     @property
     def title(self) -> str:
@@ -66,11 +71,16 @@ class Mistake:
     @property
     def sentence(self) -> str:
         """It follows the sentence that states the wrong result."""
+        return f"{self._reading} {self.remark}".rstrip()
+
+    @property
+    def _reading(self) -> str:
         match self.kind:
             case Kind.LOST:
                 return f"That fits if {self._subject} {self._was} lost{self._although_seen}."
             case Kind.TWICE:
-                return f"That fits if {self._subject} {self._was} applied twice{self._listed_twice}."
+                times = "twice" if self.times == 2 else f"{self.times} times"
+                return f"That fits if {self._subject} {self._was} applied {times}{self._listed_twice}."
             case Kind.STALE:
                 return f"That fits the state before {_named(self.blamed[0])}{self._seen_again}."
             case Kind.RACE:
@@ -81,6 +91,12 @@ class Mistake:
                 return f"That fits if {self._subject} took effect, although it {outcome}."
             case Kind.PARTIAL:
                 return f"That fits if {self._subject} was applied without its change to {self.value}."
+            case Kind.REUSED_ID if len(self.blamed) > 1:
+                first, second = self.blamed
+                return (
+                    f"The id {show_value(self.value)} was given to {first} and again to {second}, "
+                    "although ids are otherwise unique across keys."
+                )
             case Kind.REUSED_ID:
                 return f"The id {show_value(self.value)} had already been given to {self.blamed[0]}."
         return "No lost, repeated or overlapping change that was tried explains that."

@@ -1,12 +1,13 @@
 """The longest legal order of one object's calls, and replays of it with a mistake."""
 
 import copy
-from collections.abc import Collection, Iterable, Sequence, Set
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN
+from harness.checkers.linearizability.specified.diagnosis.mistake import BREAKS_CONNECTIONS
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.matching import matches
 from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
@@ -43,6 +44,8 @@ class Violation:
     queries: Collection[str]
     refused: Sequence[Invocation] = ()
     faults: Sequence[Fault] = ()
+    objects: Mapping[str | None, Sequence[Invocation]] = field(default_factory=dict)
+    """The calls of every key, including this one."""
 
 
 class Change(NamedTuple):
@@ -68,6 +71,7 @@ class Timeline:
         self.dead_end = violation.dead_end
         self.wrong = violation.dead_end.invocation
         self.queries = set(violation.queries)
+        self.all_faults = violation.faults
         self.faults = [fault for fault in violation.faults if fault.start <= self.wrong.ret]
         order = list(violation.order)
         cut = max((at + 1 for at, step in enumerate(order) if step.invocation.ret < self.wrong.call), default=0)
@@ -94,6 +98,12 @@ class Timeline:
 
     def may_change(self, invocation: Invocation) -> bool:
         return invocation.operation.name not in self.queries
+
+    def may_have_lost_reply(self, invocation: Invocation) -> bool:
+        """Whether connections were being broken during the call. Of an unanswered one, only the start is known."""
+        end = invocation.call if invocation.is_pending else invocation.ret
+        breaking = (fault for fault in self.faults if fault.kind in BREAKS_CONNECTIONS)
+        return any(fault.start <= end and fault.end >= invocation.call for fault in breaking)
 
     def mentions_difference(self, invocation: Invocation) -> bool:
         """Whether the call has a value in which the wrong result differs from the expected one."""

@@ -1,0 +1,48 @@
+"""Finds a result that the client may have made up after an error, so that the service is not to blame."""
+
+from collections.abc import Iterator
+
+from harness.checkers.linearizability.specified.diagnosis.mistake import LEAVES_STATE_ALONE, Kind, Mistake
+from harness.checkers.linearizability.specified.diagnosis.timeline import Timeline, unanswered_copy
+from harness.checkers.linearizability.specified.invocations import Invocation
+from harness.workloads.specified.values import error_of
+
+SHORTEST_TIMEOUT_NS = 500_000_000
+WORK_PER_DEAD_END = 1000
+
+
+def swallowed_error(timeline: Timeline, mistake: Mistake) -> Invocation | None:
+    """A disturbed call with a constant result, if the calls fit once those with that result count as unanswered."""
+    for suspect in _with_constant_result(timeline, mistake):
+        if _is_disturbed(timeline, suspect) and _fits_without_answer(timeline, suspect):
+            return suspect
+    return None
+
+
+def _with_constant_result(timeline: Timeline, mistake: Mistake) -> Iterator[Invocation]:
+    """Any wrong query fits once it is unanswered, so a result that looks like real data is no suspect."""
+    wrong = timeline.wrong
+    expected = timeline.dead_end.expected
+    has_other_type = type(wrong.result) is not type(expected) and not error_of(expected)
+    if not error_of(wrong.result) and (not wrong.result or has_other_type or mistake.kind is Kind.UNEXPLAINED):
+        yield wrong
+    if len(mistake.blamed) == 1 and not mistake.is_evident:
+        yield from (call for call in mistake.blamed if not call.is_pending and not call.result)
+
+
+def _is_disturbed(timeline: Timeline, call: Invocation) -> bool:
+    if call.ret - call.call >= SHORTEST_TIMEOUT_NS:
+        return True
+    harmful = (fault for fault in timeline.all_faults if fault.kind not in LEAVES_STATE_ALONE)
+    return any(fault.start <= call.ret and fault.end >= call.call for fault in harmful)
+
+
+def _fits_without_answer(timeline: Timeline, suspect: Invocation) -> bool:
+    def is_alike(call: Invocation) -> bool:
+        return not call.is_pending and call.result == suspect.result and _is_disturbed(timeline, call)
+
+    start = timeline.position_at(suspect.call - 1)
+    calls = [*(step.invocation for step in timeline.past[start:]), *timeline.unplaced]
+    doubted = [unanswered_copy(call) if is_alike(call) else call for call in calls]
+    saved = timeline.runner.save(timeline.state_at(start))
+    return timeline.first_misfit(saved, doubted, WORK_PER_DEAD_END) is None
