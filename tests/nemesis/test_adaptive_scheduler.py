@@ -198,7 +198,7 @@ def test_retried_faults_keep_their_kind_and_duration_and_are_valid() -> None:
         fault = Fault(kind.name, "one", at_ns=0, duration_ns=7 * MS)
         better = more_effective(fault, 50 * MS)
         assert (better.kind, better.duration_ns) == (kind.name, 7 * MS)
-        assert (better == fault) == (kind.device != "link")
+        assert (better == fault) == (kind.device != "link" and kind.name != "client_reset")
         validate(Plan(faults=(better,)))
 
 

@@ -74,7 +74,7 @@ def test_plan_leads_to_the_declared_model(system, model, init):
         ("model = Lenient", "workload = Load", "never returns Illegal"),
         ("model = Limit; needs = 'offer'", "workload = Load", "must be a tuple"),
         ("model = Limit", "workload = Load(None)", "give the class"),
-        ("model = Limit", "workload = Limit", "derives from harness.Workload"),
+        ("model = Limit", "workload = Limit", "derives from harness.Specification or harness.Workload"),
         ("", "model = Limit", "set it in your Workload"),
     ],
 )

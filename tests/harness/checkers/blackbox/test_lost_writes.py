@@ -10,6 +10,7 @@ from harness.checkers.blackbox import lost_writes
 from harness.checkers.calls import Call
 from harness.runs.record.results import CheckResult, Verdict
 from harness.runs.record.rows import FaultEvent
+from nemesis.plan import Plan
 from tests.harness.checkers.blackbox.recordings import Run
 
 END_NS = 1000
@@ -22,7 +23,7 @@ def judged(last: Call) -> CheckResult:
     cut = [FaultEvent(END_NS, edge, -1, "power", ("n1",), evidence) for edge in ("begin", "end")]
     names = SimpleNamespace(names=["n1"])
     case: Any = SimpleNamespace(
-        calls=[first, last], faults=cut, healed_ns=900, problems=defaultdict(list), roster=names
+        calls=[first, last], faults=cut, healed_ns=900, problems=defaultdict(list), roster=names, plan=Plan()
     )
     return lost_writes.check(case)
 

@@ -81,7 +81,10 @@ def check(faults: list[FaultEvent]):
         healed_ns=900,
         ended_ns=2000,
         problems=defaultdict(list),
-        plan=SimpleNamespace(strategy="", faults=(), settle_ns=20_000_000_000, workload=SimpleNamespace(clients=2)),
+        plan=SimpleNamespace(
+            strategy="", faults=(), calls=(), settle_ns=20_000_000_000, workload=SimpleNamespace(clients=2)
+        ),
         roster=SimpleNamespace(names=["n1", "n2"]),
+        is_read=lambda call: call.f == "read",
     )
     return recovery.check(case)
