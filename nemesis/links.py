@@ -21,10 +21,9 @@ Not injected: damaged messages (a frame arrives whole or not at all), and loss i
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nemesis.draws import Draw
-from nemesis.faults import KINDS, Parameter
+from nemesis.faults import KINDS
 from nemesis.faults.messages import Link, OnMessages, Tally
-from nemesis.port import AgentView, Evidence, LinkRule
+from nemesis.port import Evidence, LinkRule
 
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
@@ -132,23 +131,3 @@ class Links:
     def resets_connection(self, source: int, target: int) -> bool:
         """Whether TCP data that ``fate`` has not lost must be replaced by a reset of its connection."""
         return any(rule.resets_connection() for rule in self.by_link.get((source, target), ()))
-
-
-def link_rules(
-    fault: int,
-    kind: str,
-    params: dict[str, Parameter],
-    agents: Sequence[AgentView],
-    targets: Sequence[int],
-    *,
-    leader: int | None,
-    draw: Draw,
-    clients: bool,
-    stream_key: str,
-) -> tuple[list[LinkRule], list[list[int]]]:
-    """The rules of one link fault that begins now, and the groups a partition makes ([] for other kinds).
-
-    ``clients``: links between agents and clients are affected too. ``draw`` is the fault's own stream.
-    """
-    links, groups = _ON_MESSAGES[kind].links(params, agents, targets, leader=leader, draw=draw, clients=clients)
-    return [LinkRule(fault, kind, source, target, params, stream_key) for source, target in links], groups

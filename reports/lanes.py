@@ -6,7 +6,6 @@ import msgspec
 
 from harness.runs.record.periods import merged
 from harness.runs.record.results import FaultResult
-from nemesis.faults import KINDS
 from nemesis.plan import members
 from reports.model import RunModel, device, takes_down
 from reports.paxos.leaders import traced_terms
@@ -99,23 +98,6 @@ def _leaderships(model: RunModel) -> list[Bar]:
         for term in traced_terms(model)
     ]
     return traced or list(leader_lane(model).bars)
-
-
-def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
-    """One lane per fault kind, or more where faults overlap."""
-    bars: dict[str, list[Bar]] = {}
-    for fault in sorted(faults, key=lambda fault: (fault.begin_ns or 0, fault.index)):
-        if fault.begin_ns is None:
-            continue
-        bars.setdefault(fault.kind, []).append(_fault_bar(fault, duration_ns))
-    order = {kind: index for index, kind in enumerate(KINDS)}
-    kinds = sorted(bars, key=lambda kind: (order.get(kind, len(order)), kind))
-    lanes: list[Lane] = []
-    for index, kind in enumerate(kinds):
-        later_kinds = len(kinds) - index - 1  # each of them needs a row too
-        max_rows = max(1, MAX_LANES - len(lanes) - later_kinds)
-        lanes += [Lane(kind, device(kind), tuple(row)) for row in _rows(bars[kind], max_rows)]
-    return lanes
 
 
 def leader_lane(model: RunModel) -> Lane:

@@ -283,6 +283,10 @@ NAMES: dict[str, dict[str, str]] = {
         "broken_told": "describe_violated",
         "levels_told": "describe_levels",
     },
+    "harness.checkers.linearizability.registers": {
+        "STEPS_THAT_READ": "harness._compat.replaced:STEPS_THAT_READ",
+        "STEPS_THAT_WRITE": "harness._compat.replaced:STEPS_THAT_WRITE",
+    },
     "harness.checkers.transactions.graph": {
         "FEW": "SMALL_GROUP",
         "left_over": "nodes_behind_cycles",
@@ -376,7 +380,10 @@ NAMES: dict[str, dict[str, str]] = {
         "LOAD_S": "harness.campaigns.workers.time_limit:LOAD_S",
         "loading": "harness.campaigns.workers.time_limit:loading",
     },
-    "harness.commands.probes": {"LEAST_PYTHON": "MIN_PYTHON"},
+    "harness.commands.probes": {
+        "LEAST_PYTHON": "MIN_PYTHON",
+        "examine": "harness._compat.replaced:examine",
+    },
     "harness.commands.output": {
         "Counter": "harness.commands.progress:Counter",
         "PLAIN_EVERY_S": "harness.commands.display:PLAIN_EVERY_S",
@@ -436,7 +443,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "harness.checkers.histories.edn": {
         "PIECE": "CHUNK_BYTES",
-        "events": "harness.checkers.histories.jepsen_edn:client_events",
+        "events": "harness._compat.replaced:client_events",
         "MOST_SHAPES": "harness._compat.retired:MOST_SHAPES",
     },
     "harness.checkers.histories.etcd_report": {"tells": "matches"},
@@ -445,7 +452,7 @@ NAMES: dict[str, dict[str, str]] = {
         "NO_CLIENTS": "NEMESIS_NAMES",
         "tidy": "strip_invisible",
         "of_one_client": "harness.checkers.histories.anonymous:assign_processes",
-        "collect": "harness.checkers.histories.pairing:collect",
+        "collect": "harness._compat.replaced:collect",
         "READS": "harness.checkers.linearizability.registers:READS",
         "STEPS": "harness.checkers.linearizability.registers:STEPS",
         "is_transaction": "harness.checkers.linearizability.registers:is_transaction",
@@ -465,7 +472,7 @@ NAMES: dict[str, dict[str, str]] = {
         "GZIP": "harness.checkers.histories.text_file:GZIP",
         "FORMATS": "harness.checkers.histories.reader:FORMATS",
         "read_history": "harness.checkers.histories.reader:read_history",
-        "sniff": "harness.checkers.histories.reader:sniff",
+        "sniff": "harness._compat.replaced:sniff",
     },
     "harness.checkers.histories.flatten": {"unfolded": "flatten_records"},
     "harness.checkers.histories.interpretation": {
@@ -485,6 +492,7 @@ NAMES: dict[str, dict[str, str]] = {
         "quick_vector": "harness.checkers.histories.edn_lines:parse_vector",
         "PIECE": "CHUNK_BYTES",
         "FIELDS": "harness.checkers.histories.edn_events:FIELDS",
+        "client_events": "harness._compat.replaced:client_events",
     },
     "harness.checkers.histories.jepsen_log": {"tells": "matches"},
     "harness.checkers.histories.keys": {
@@ -510,6 +518,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "harness.checkers.histories.pairing": {
         "of_one_client": "harness.checkers.histories.anonymous:assign_processes",
+        "collect": "harness._compat.replaced:collect",
     },
     "harness.checkers.histories.prefixed": {"tells": "matches"},
     "harness.checkers.histories.reader": {
@@ -517,6 +526,7 @@ NAMES: dict[str, dict[str, str]] = {
         "look": "peek",
         "of_clients": "drop_anonymous_events",
         "told_format": "detect_format",
+        "sniff": "harness._compat.replaced:sniff",
     },
     "harness.checkers.histories.records": {
         "LOOK_AT": "SAMPLE_RECORDS",
@@ -546,7 +556,10 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "harness.checkers.histories.task": {"Task": "ReadTask"},
     "harness.checkers.histories.times": {"scale_of": "ns_per_unit"},
-    "harness.backends.maelstrom.protocol.command_line": {"BYTE_ORDER_MARK": "BOM_UTF8"},
+    "harness.backends.maelstrom.protocol.command_line": {
+        "BYTE_ORDER_MARK": "BOM_UTF8",
+        "program_at": "harness._compat.replaced:program_at",
+    },
     "harness.backends.maelstrom.protocol.messages": {"why_wrong": "explain_malformed"},
     "harness.backends.maelstrom.protocol.setting": {"USUAL": "DEFAULTS"},
     "harness.paxos.backends.lockstep.messages": {
@@ -826,7 +839,10 @@ NAMES: dict[str, dict[str, str]] = {
         "LAST_DEQUEUES": "EXTRA_FINAL_DEQUEUES",
         "SHARES": "ENQUEUE_SHARES",
     },
-    "harness.workloads.workload": {"offers": "missing_methods"},
+    "harness.workloads.workload": {
+        "offers": "harness._compat.replaced:missing_methods",
+        "missing_methods": "harness._compat.replaced:missing_methods",
+    },
     "nemesis.adaptive_scheduler": {
         "APART_NS": "SPACING_NS",
         "LONGER": "EXTENSION_FACTOR",
@@ -848,6 +864,7 @@ NAMES: dict[str, dict[str, str]] = {
         "holes": "nemesis.faults.partition:holes",
         "partition": "nemesis.faults.partition:partition",
         "fewer_than_heartbeats": "nemesis.faults.throttle:fewer_than_heartbeats",
+        "link_rules": "harness._compat.replaced:link_rules",
     },
     "nemesis.port": {"World": "FaultHost"},
     "nemesis.scheduler": {
@@ -1072,7 +1089,10 @@ NAMES: dict[str, dict[str, str]] = {
         "RUNS_AT_MOST": "MAX_RUNS",
     },
     "reports.junit": {"VIOLATIONS_AT_MOST": "MAX_VIOLATIONS"},
-    "reports.lanes": {"LANES_AT_MOST": "MAX_LANES"},
+    "reports.lanes": {
+        "LANES_AT_MOST": "MAX_LANES",
+        "fault_lanes": "harness._compat.replaced:fault_lanes",
+    },
     "reports.messages": {
         "MOST_SHOWN": "MAX_MESSAGES",
         "data_of": "page_data",

@@ -46,11 +46,6 @@ class Missing(Exception):
     """Raised by a probe if its feature is missing. The message says what to do."""
 
 
-def examine() -> list[Finding]:
-    """Run all probes, which takes about a second."""
-    return list(probe_features())
-
-
 def probe_features() -> Iterator[Finding]:
     """Yield each finding as soon as it is known."""
     for name, probe in (_REQUIRED | _OPTIONAL).items():

@@ -271,7 +271,3 @@ def ask(client: object, request: Request) -> Any:
     if request.key is None:
         return method(*request.arguments)
     return method(request.key, *request.arguments)
-
-
-def missing_methods(client: object, workload: type[Workload]) -> list[str]:
-    return [name for name in workload.needs if not callable(getattr(client, name.replace("-", "_"), None))]

@@ -10,11 +10,11 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from harness.runs.record.results import FaultResult
 from harness.runs.record.rows import FaultEvent, RowWriter
 from reports import timeline
-from reports.lanes import MAX_LANES, fault_lanes, shaded
+from reports.lanes import Bar, Lane, shaded
 from reports.loading import load
+from reports.model import device
 from reports.page import report_html
 from reports.paxos.agreement import slots
 from reports.paxos.leaders import leaders
@@ -91,38 +91,10 @@ def test_final_power_cut_is_drawn_but_not_counted_as_a_fault(make_run: MakeRun) 
 
 
 def test_overlapping_faults_are_merged_into_one_shaded_interval() -> None:
-    lanes = fault_lanes([_fault(0, "drop", 0, 10), _fault(1, "delay", 5, 20), _fault(2, "drop", 30, 40)], 100)
+    faults = [("drop", 0, 10), ("delay", 5, 20), ("drop", 30, 40)]
+    bars = [Bar(0, kind, device(kind), ("r0",), begin, end, landed=True) for kind, begin, end in faults]
+    lanes = [Lane("r0", "faults", (bar,)) for bar in bars]
     assert shaded(lanes) == {"link": [(0, 20), (30, 40)]}
-
-
-def _fault(index: int, kind: str, begin: int | None, end: int | None) -> FaultResult:
-    return FaultResult(index, kind, ("r0",), kind, begin, end, {}, True, 0, 0, None, None)
-
-
-def test_overlapping_faults_of_a_kind_get_rows_of_their_own() -> None:
-    lanes = fault_lanes(
-        [
-            _fault(0, "drop", 0, 10),
-            _fault(1, "kill", 5, 8),
-            _fault(2, "drop", 5, None),
-            _fault(3, "drop", 10, 12),
-            _fault(4, "kill", None, None),
-        ],
-        duration_ns=100,
-    )
-    assert [(lane.kind, [bar.fault for bar in lane.bars]) for lane in lanes] == [
-        ("kill", [1]),
-        ("drop", [0, 3]),
-        ("drop", [2]),
-    ]
-    assert lanes[2].bars[0].end_ns == 100
-
-
-def test_number_of_fault_lanes_is_limited() -> None:
-    many = [_fault(index, "drop", 0, 100) for index in range(500)] + [_fault(500, "kill", 0, 1)]
-    lanes = fault_lanes(many, 100)
-    assert len(lanes) == MAX_LANES
-    assert sum(len(lane.bars) for lane in lanes) == 501
 
 
 def test_agreement_grid_shows_gaps_and_mismatches(make_run: MakeRun) -> None:

@@ -22,8 +22,7 @@ from harness.checkers.histories.edn_events import (
     to_event,
 )
 from harness.checkers.histories.edn_lines import LineReader
-from harness.checkers.histories.events import Event
-from harness.checkers.histories.pairing import Block, client_events_of, in_blocks
+from harness.checkers.histories.pairing import Block, in_blocks
 from harness.checkers.histories.task import ReadTask, read_all
 from harness.checkers.linearizability.models.fields import without_colon
 
@@ -117,7 +116,3 @@ def _nested_operations(form: dict[Any, Any]) -> list[dict[Any, Any]] | None:
         if maps and all(":type" in fields or "type" in fields for fields in maps):
             return maps
     return None
-
-
-def client_events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:
-    return client_events_of(read_blocks(file, path, notes, key_field=key_field))

@@ -280,21 +280,6 @@ class Pairing:
         return history
 
 
-def collect(
-    events: Iterable[Event],
-    path: Path | str,
-    *,
-    fails: Fails,
-    nothing: Nothing = "strict",
-    times: bool = False,
-    key_in_value: bool = False,
-    completed_value: bool = False,
-) -> History:
-    """Pair consecutive events into operations. ``times``: order them by time (ns) instead of position."""
-    clock: Clock = "time" if times else "place"
-    return pair_blocks(in_blocks(events), Reading(path, fails, nothing, clock, key_in_value, completed_value))
-
-
 def pair_blocks(blocks: Iterable[Block], reading: Reading) -> History:
     pairing = Pairing(reading)
     for block in blocks:

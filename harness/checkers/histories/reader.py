@@ -34,12 +34,6 @@ Format = Literal["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-re
 FORMATS = tuple(READERS)
 
 
-def sniff(path: Path) -> Format:
-    """Detect a file's format from its beginning. Raises FormatError."""
-    with HistorySource(path) as stored:
-        return detect_format(stored.parts[0])
-
-
 _PAGE = re.compile(r"\s*<(!doctype|html|svg|\?xml)", re.IGNORECASE)
 _YAML = re.compile(r"\s*(---\s+)?(\w+:\s*\n\s*)?-\s+(\{\s*)?[\w\"']+:\s")
 _FROM_YAML = "python3 -c 'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin)))' < ITS.yaml > ITS.json"

@@ -283,8 +283,6 @@ class MultiRegister(Model):
         return (state - old) | new
 
 
-STEPS_THAT_READ = frozenset({"read", "r"})
-STEPS_THAT_WRITE = frozenset({"write", "w"})
 READS = frozenset({":read", ":r", "read", "r"})
 WRITES = frozenset({":write", ":w", "write", "w"})
 APPENDS = frozenset({":append", "append"})

@@ -13,7 +13,7 @@ from tests.processes import descendants
 
 def test_no_required_feature_is_missing_on_this_machine() -> None:
     before = descendants()
-    findings = {finding.name: finding for finding in doctor.examine()}
+    findings = {finding.name: finding for finding in doctor.probe_features()}
     assert [name for name, finding in findings.items() if finding.required and not finding.ok] == []
     assert all(finding.what for finding in findings.values())
     assert descendants() <= before

@@ -9,7 +9,7 @@ import pytest
 
 from harness.errors import UserError
 from harness.workloads.catalogue import WORKLOADS, find_workload
-from harness.workloads.workload import METHODS, Request, Workload, ask, missing_methods
+from harness.workloads.workload import METHODS, Request, Workload, ask
 from tests.harness.workloads.memory_system import MemorySystem
 
 
@@ -17,7 +17,7 @@ from tests.harness.workloads.memory_system import MemorySystem
 def test_workload_calls_only_the_methods_it_declares(name: str) -> None:
     workload = WORKLOADS[name](random.Random(1).random, "a", 1)
     system = MemorySystem()
-    assert missing_methods(system, WORKLOADS[name]) == []
+    assert all(callable(getattr(system, method.replace("-", "_"))) for method in WORKLOADS[name].needs)
     asked = set()
     for _ in range(300):
         request = workload.next(0)
@@ -43,10 +43,6 @@ def test_every_written_value_is_unique() -> None:
         if request is not None and request.f == "write"
     ]
     assert len(values) == len(set(values)) > 100
-
-
-def test_missing_client_method_is_reported() -> None:
-    assert missing_methods(object(), WORKLOADS["bank"]) == ["transfer", "balances"]
 
 
 def test_request_value_matches_the_history_format() -> None:

@@ -103,11 +103,6 @@ def node_names(count: int | None, listed: Sequence[str], file: Path | None, note
     return names
 
 
-def program_at(name: str) -> str:
-    """The absolute path of a runnable program. Raises ProgramError."""
-    return command_at(name)[-1]
-
-
 def command_at(name: str) -> tuple[str, ...]:
     """The command that starts the program, ending in its absolute path.
 

@@ -70,12 +70,6 @@ def go_program(path: str) -> GoProgram | None:
     return None
 
 
-def patches_for(path: str) -> list[Patch]:
-    """The patches for an executable; none unless it is a Go program."""
-    program = go_program(path)
-    return program.patches if program else []
-
-
 def examine(image: Bytes) -> GoProgram | None:
     """None unless this is a Go executable. Unrecognized code is left unpatched, and recorded as such."""
     with suppress(*MALFORMED):

@@ -25,7 +25,6 @@ LEAST_UNNAMED_VALUES = 2
 """Without field names, anything smaller than these two limits would be recognized by chance."""
 _ZLIB_OR_GZIP = zlib.MAX_WBITS | 32
 _COMPRESSED = (b"\x78", b"\x1f\x8b")
-_VARINT = 0
 _LENGTH_DELIMITED = 2
 _GROUP = 3
 _PRINTABLE = frozenset(range(32, 127)) | frozenset(b"\r\n\t")
