@@ -103,8 +103,21 @@ LOADED_BY_SHORT_NAME = {
     "paxos_impl.mutants": "paxos_impl/mutants/*.py",
 }
 """A package -> the files that load its modules by their last names."""
+IMPORT_OR_SKIPPED = re.compile(
+    r"""
+      \n[ ]*+ ( from[ ][\w.]+[ ]import[ ]\([^)]*\) | (?:from[ ][\w.]+[ ])?import[ ][^\n]* )
+    | \#[^\n]*
+    | "{3} (?:[^"\\]++|\\.|"(?!""))*+ "{3}
+    | '{3} (?:[^'\\]++|\\.|'(?!''))*+ '{3}
+    | " (?:[^"\\]++|\\.)*+ "
+    | ' (?:[^'\\]++|\\.)*+ '
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+"""Captures an import statement. It also matches comments and strings, so that no import is found inside them."""
 
 
+@functools.cache
 def package_of(module: str) -> str:
     """The innermost package that has a layer: ``harness.runs.record.rows`` is in ``harness.runs.record``."""
     names = module.split(".")
@@ -121,12 +134,14 @@ def sources() -> dict[str, Path]:
     }
 
 
-def statements(node):
-    """Like ``ast.walk``, but skips expressions, which are most of a tree and cannot contain a statement."""
-    for field in ("body", "orelse", "finalbody", "handlers", "cases"):
-        for child in getattr(node, field, ()):
-            yield child
-            yield from statements(child)
+@functools.cache
+def text_of(path: Path) -> str:
+    return path.read_text()
+
+
+def import_statements(source: str) -> list[ast.stmt]:
+    """At any depth. Parsing only these is several times faster than parsing the file."""
+    return ast.parse("\n".join(filter(None, IMPORT_OR_SKIPPED.findall(f"\n{source}")))).body
 
 
 @functools.cache
@@ -138,7 +153,7 @@ def imports() -> dict[str, set[str]]:
     found: dict[str, set[str]] = {}
     for module, path in paths.items():
         named = set()
-        for node in statements(ast.parse(path.read_text())):
+        for node in import_statements(text_of(path)):
             if isinstance(node, ast.Import):
                 named |= {alias.name for alias in node.names}
             elif isinstance(node, ast.ImportFrom):
@@ -151,6 +166,21 @@ def imports() -> dict[str, set[str]]:
 
 def edges() -> list[tuple[str, str]]:
     return [(module, imported) for module, named in imports().items() for imported in named]
+
+
+def test_imports_are_found_at_any_depth_but_not_in_strings() -> None:
+    lines = [
+        "import a  # it's first",
+        '"""',
+        "import b",
+        '"""',
+        "def f():",
+        "    from c import (",
+        "        d,",
+        "    )",
+    ]
+    found = import_statements("\n".join(lines))
+    assert [ast.unparse(node) for node in found] == ["import a", "from c import d"]
 
 
 def test_every_package_has_its_layer() -> None:
@@ -166,9 +196,9 @@ def test_every_module_is_used_by_the_product() -> None:
     product = {module: path for module, path in sources().items() if not module.startswith("harness._compat")}
     used = {module for user, module in edges() if user in product}
     for path in (*product.values(), *ROOT.glob("harness/**/*.toml"), *ROOT.glob("*.py"), ROOT / "Makefile"):
-        used.update(re.findall(r"\b[a-z_]+(?:\.\w+)+", path.read_text()))
+        used.update(re.findall(r"(?:harness|nemesis|paxos_impl|reports)(?:\.\w+)+", text_of(path)))
     for package, pattern in LOADED_BY_SHORT_NAME.items():
-        words = {word for path in ROOT.glob(pattern) for word in re.findall(r"\w[\w-]*", path.read_text())}
+        words = {word for path in ROOT.glob(pattern) for word in re.findall(r"\w[\w-]*", text_of(path))}
         used.update(f"{package}.{word.replace('-', '_')}" for word in words)
     used.update(module for module in product if module.startswith(f"{VIRTUAL}.calls."))  # it imports all its modules
     used.update(module for module in product if module.startswith("harness.examples."))  # users run these
@@ -212,9 +242,8 @@ def test_the_virtual_kernel_imports_its_mutual_types_only_for_mypy() -> None:
     assert TYPES_ONLY.issubset(edges()), "remove the exception that is no longer needed"
     paths = sources()
     for module, imported in TYPES_ONLY:
-        tree = ast.parse(paths[module].read_text())
-        tree.body = [node for node in tree.body if not ast.unparse(node).startswith("if TYPE_CHECKING:")]
-        assert imported not in {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
+        at_run_time = re.sub(r"\nif TYPE_CHECKING:(\n+ .*)+", "", text_of(paths[module]))
+        assert imported not in {getattr(node, "module", None) for node in import_statements(at_run_time)}
 
 
 def reachable_from(module: str) -> set[str]:
@@ -255,7 +284,8 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
         f"{module}: {line.strip()}"
         for module, path in sources().items()
         if not module.startswith(exempt)
-        for line in path.read_text().splitlines()
+        for line in text_of(path).splitlines()
+        if ".built_in" in line or ".system" in line or "harness.paxos" in line  # much faster than the pattern
         if question.search(line)
     ]
     assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
