@@ -24,6 +24,7 @@ from benchmarks.children import ROOT
 from benchmarks.measure import Machine, Report, machine
 from benchmarks.peers import PeerFailed
 from benchmarks.show import page, print_report
+from harness.runs.record.own_commit import own_version
 
 FIRST = ("real", "failover", "command_line", "simulator")
 """These benchmarks come first, in this order. The others follow alphabetically."""
@@ -39,6 +40,8 @@ class Result(msgspec.Struct):
     quick: bool
     machine: Machine
     report: Report
+    measured_by: str = "an unknown version"
+    """The commit or release of the harness."""
 
 
 def benchmarks() -> dict[str, str]:
@@ -117,6 +120,7 @@ def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, li
         return
     failed = False
     where = machine(Path(tempfile.gettempdir()))
+    version = own_version()
     for name in names or available:
         console.rule(f"{name}: {available[name]}", align="left")
         try:
@@ -127,7 +131,7 @@ def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, li
             continue
         print_report(report, console)
         when = datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%d %H:%M")
-        results[name] = Result(when, quick, where, report)
+        results[name] = Result(when, quick, where, report, version)
         RESULTS.parent.mkdir(exist_ok=True)
         RESULTS.write_bytes(msgspec.json.format(msgspec.json.encode(results), indent=1))
     if write_docs:

@@ -82,6 +82,8 @@ class Table(msgspec.Struct, frozen=True):
     columns: tuple[str, ...]
     rows: tuple[tuple[str, ...], ...]
     notes: tuple[str, ...] = ()
+    on_page: bool = True
+    """False for raw samples, which are printed and saved but left out of the manual."""
 
 
 class Report(msgspec.Struct, frozen=True):

@@ -66,6 +66,7 @@ def test_outage_lasts_from_killed_leaders_last_reply_to_next_nodes_first() -> No
 def test_page_names_the_machine_and_escapes_pipes() -> None:
     class Dated:
         when, quick = "2030-01-02 03:04", True
+        measured_by = "abc123"
         machine = Machine(2, "Some CPU", 24.0, "6.1", "3.11.7", 1.5, 4.0, 0.1)
         report = Report((Table("Rates", ("system", "rate"), (("a|b", "12"),), ("a note",)),))
 
@@ -73,6 +74,7 @@ def test_page_names_the_machine_and_escapes_pipes() -> None:
     assert "Some CPU" in text and "4 ms" in text and "quick run" in text and "trust the ratios" in text
     assert "| a\\|b | 12 |" in text
     assert "- a note" in text
+    assert "Measured by abc123" in text
 
 
 def test_child_processes_are_killed_on_leaving_the_context(tmp_path: Path) -> None:

@@ -1,6 +1,7 @@
 """Generates ``docs/reference/kill-matrix.md`` from the recorded kill matrix."""
 
 import math
+from collections import Counter
 from collections.abc import Sequence
 from statistics import median
 
@@ -8,45 +9,62 @@ from harness.devtools.kill_matrix.page import BugRow, kill_matrix
 from harness.devtools.kill_matrix.record import Recorded
 from harness.devtools.markdown import markdown_table
 from harness.paxos.mutation.aim import PORTFOLIO, strategy_for
+from harness.paxos.mutation.state import bare
 from paxos_impl.mutants.registry import find
+
+SOON = 20
+"""The page lists a bug if its median exceeds this many schedules, or if a trial missed it."""
 
 
 def document(recorded: Recorded) -> str:
-    portfolio = [row for row in recorded.rows if row.strategy == PORTFOLIO]
-    matrix = kill_matrix(portfolio)
+    portfolio = {bare(row.mutant): row for row in recorded.rows if row.strategy == PORTFOLIO}
+    matrix = kill_matrix(list(portfolio.values()))
     bugs = matrix.bugs
-    most_schedules = {row.mutant: row.most_schedules for row in portfolio}
+    most_schedules = {id_: row.most_schedules for id_, row in portfolio.items()}
     aimed = sum(strategy_for(PORTFOLIO, find(bug.id)) != PORTFOLIO for bug in bugs)
-    quantiles = ("schedules: median", "p95", "events: median", "p95")
-    columns = ("id", "bug", "family", "trials", "killed", *quantiles, "rule", "clients")
-    harmless_table = markdown_table(
-        ("id", "change", "why it is harmless", "schedules survived", "killed"),
-        ((row.id, row.about, row.why, row.schedules, row.killed) for row in matrix.harmless),
+    versions = Counter(recorded.versions(portfolio[bug.id]) for bug in bugs)
+    measured_by = ", ".join(f"{version} ({count})" for version, count in versions.most_common())
+    hardest = markdown_table(
+        ("id", "bug", "killed in trials", "median schedules", "measured by"),
+        ((*_cells(bug), recorded.versions(portfolio[bug.id])) for bug in bugs if _is_hard(bug)),
     )
+    harmless_schedules = sum(row.schedules for row in matrix.harmless)
+    false_alarms = ", ".join(row.id for row in matrix.harmless if row.killed) or "none"
     return f"""\
 # The kill matrix
 
-Generated from `docs/kill-matrix.json`; do not edit. It shows how many *schedules* (simulated runs) it takes to *kill*
-(detect) each planted bug. A *trial* is one search with its own seeds, and a kill counts only if the same plan passes on
-the unmodified code. *Rule* gives the rules that detected the bug, with their numbers of trials. *Clients* is the share
-of kills that are visible in the client history alone.
+How many *schedules* (simulated runs) does it take to *kill* (detect) each planted bug? A *trial* is one search with its
+own seeds, and a kill counts only if the same plan passes on the unmodified code.
+
+This page is generated from `docs/kill-matrix.json`; do not edit it. `torture matrix --write` measures it again, and
+`torture report docs/kill-matrix.json` writes a page with every bug and the rules that detected it.
 
 {_totals(bugs)}{_misses(bugs, most_schedules)}
 
+Measured by these [versions](measured.md) of the harness, with their numbers of bugs: {measured_by}.
+A later version may take longer, or miss a bug.
+
 The strategies were tuned with these bugs in view. The harness also reads each bug's code: the {aimed} bugs in optional
 features get three quarters of their plans from [the strategy for that feature](mutants.md#measure-many), which you
-could not choose for an unknown bug. A few trials say little about a single row, and bugs without a row have not been
-measured. For a forecast, see the [blind scores](measured.md#blind-planted-bugs).
+could not choose for an unknown bug. A few trials say little about a single bug, and bugs without a record have not been
+measured. For a forecast, see the [blind scores](measured.md#planted-bugs).
 
-{markdown_table(columns, map(_cells, bugs))}
+## The hardest bugs
+
+These take more than {SOON} schedules, or were missed in a trial.
+
+{hardest}
 ## Equivalent mutants
 
-These changes are harmless, so a kill would be a false alarm.
+{len(matrix.harmless)} harmless changes ran for {harmless_schedules:,} schedules in all. False alarms: {false_alarms}.
 
-{harmless_table}
 ## By strategy
 
 {_strategy_table(recorded)}"""
+
+
+def _is_hard(bug: BugRow) -> bool:
+    return bug.killed < bug.trials or bug.schedules_median is None or bug.schedules_median > SOON
 
 
 def _totals(bugs: Sequence[BugRow]) -> str:
@@ -82,11 +100,8 @@ def _strategy_table(recorded: Recorded) -> str:
     return markdown_table(("strategy", "bugs tried", "killed", "schedules to a kill (geometric mean)"), rows)
 
 
-def _cells(bug: BugRow) -> tuple[object, ...]:
-    quantiles = bug.schedules_median, bug.schedules_p95, bug.events_median, bug.events_p95
-    rules = ", ".join(f"{rule} {trials}" for rule, trials in list(bug.rules.items())[:3])
-    visible = f"{bug.seen_by_clients / bug.killed:.0%}" if bug.killed else "-"
-    return bug.id, bug.about, bug.family, bug.trials, bug.killed, *map(_number, quantiles), rules, visible
+def _cells(bug: BugRow) -> tuple[str, ...]:
+    return bug.id, bug.about, f"{bug.killed} of {bug.trials}", _number(bug.schedules_median)
 
 
 def _number(value: float | None) -> str:

@@ -18,6 +18,7 @@ TITLE = """\
 
 This page shows what the [default search](../internals/search.md) finds in other people's programs.
 It is generated from the tables in `harness/devtools/known_bugs/` and from `docs/real-bugs.jsonl`; do not edit it.
+Each result names the [version](measured.md) of the harness that measured it. A later one may take longer, or miss the failure.
 """
 INTRODUCTION = """\
 ## Failures of installed systems
@@ -33,12 +34,14 @@ torture matrix --systems --write --ids ID --again         # replace the results 
 * A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to ten runs in real time.
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
-* *Measured by* is the version of the harness. A later one may take another time, or miss the failure.
+* `harness/devtools/known_bugs/rows.toml` has each row's workload, expected behaviour and source.
 """
+REAL_BUGS = ("bug", "new")
+"""The kinds of rows that get a section with details."""
 SECTIONS = (
     (
         "Real bugs",
-        ("bug", "new"),
+        REAL_BUGS,
         "These are publicly known or evident from the source. *New* means that we found no report.",
     ),
     (
@@ -69,8 +72,12 @@ def document(rows: Sequence[Row], state: State) -> str:
         (_control_cells(row, state) for row in rows if row.kind == "control" and not row.broken_by),
     )
     about = "These should pass, so an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count."
-    blocks += ["### Controls", about, controls, "## Details"]
-    for row in rows:
+    blocks += ["### Controls", about, controls]
+    former_controls = [f"`{row.id}` finds [{row.broken_by}](#{row.broken_by})" for row in rows if row.broken_by]
+    if former_controls:
+        blocks.append(f"These are no longer controls: {'; '.join(former_controls)}.")
+    blocks.append("## Details of the real bugs")
+    for row in (row for row in rows if row.kind in REAL_BUGS):
         details = "\n".join(f"* {line.rstrip('.')}." for line in _details(row, state.smallest.get(row.id)))
         blocks += [f"### {row.id}", details, f"```console\n$ {row.command}\n```"]
     return "\n\n".join(block.strip() for block in blocks) + "\n"
@@ -120,9 +127,8 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         time = f"not found in {sum(trial.cpu_s or 0 for trial in trials):.0f} s"
     if trials and not row.in_virtual_time:
         time += " (real-time runs)"
-    link = f"[{row.id}](#{row.id})"
     return (
-        f"{link} (new)" if row.kind == "new" else link,
+        f"{_linked_id(row)} (new)" if row.kind == "new" else _linked_id(row),
         _system(row, state),
         row.seen,
         settings,
@@ -138,7 +144,13 @@ def _control_cells(row: Row, state: State) -> tuple[object, ...]:
     minutes = round(sum(trial.load_s for trial in trials) / 60)
     alarms = sum(trial.verdict == "FAIL" for trial in trials)
     figures = (runs, minutes, alarms) if trials else (NOT_MEASURED, "", "")
-    return f"[{row.id}](#{row.id})", _system(row, state), row.promised, *figures, _measured_by(trials)
+    return _linked_id(row), _system(row, state), row.promised, *figures, _measured_by(trials)
+
+
+def _linked_id(row: Row) -> str:
+    """The id, linked to the row's details or else to its source."""
+    target = f"#{row.id}" if row.kind in REAL_BUGS else row.link
+    return f"[{row.id}]({target})" if target else row.id
 
 
 def _measured_by(trials: Sequence[Trial]) -> str:
@@ -148,8 +160,7 @@ def _measured_by(trials: Sequence[Trial]) -> str:
 def _details(row: Row, smallest: Smallest | None) -> Iterator[str]:
     facts = {
         "Expected": row.promised,
-        f"Seen in {row.seen_in}" if row.seen_in else "Seen": row.seen,
-        "Not a control, because it finds": row.broken_by and f"[{row.broken_by}](#{row.broken_by})",
+        "First seen in": row.seen_in,
         "Unconfirmed": row.why_not,
         "Cause": row.cause,
         "Shrunk plan": _shrunk_plan(smallest) if smallest else "",

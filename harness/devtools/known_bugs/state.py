@@ -5,21 +5,14 @@ A result names the version of the harness that measured it. A trial counts only 
 
 import re
 from collections.abc import Iterable
-from importlib import metadata
 from pathlib import Path
 
 import msgspec
 
 from harness.devtools.known_bugs.rows import Row
 from harness.runs.record import state_file
-from harness.runs.record.own_commit import own_commit
 
 NOT_MEASURED = "not measured"
-
-
-def own_version() -> str:
-    """The commit of the running harness, or else its release."""
-    return own_commit() or metadata.version("paxos-torture")
 
 
 class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):

@@ -20,13 +20,14 @@ from msgspec.structs import replace
 from harness.campaigns.memory import CampaignMemory, learned_in, remembering
 from harness.devtools.known_bugs.releases.catalogue import Bug
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL, Row
-from harness.devtools.known_bugs.state import Smallest, Trial, own_version
+from harness.devtools.known_bugs.state import Smallest, Trial
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.shrinking.shrinker import BUDGET as VIRTUAL_BUDGET
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.runs.execute import execute
+from harness.runs.record.own_commit import own_version
 from harness.runs.record.results import Results, Violation, read_results, times_ns
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
 from harness.systems.find import load, must_have_packages, named

@@ -44,6 +44,11 @@ def own_commit() -> str:
         return ""
 
 
+def own_version() -> str:
+    """What a measurement records as its version: the commit of the running harness, or else its release."""
+    return own_commit() or metadata.version("paxos-torture")
+
+
 def _git(*arguments: str) -> str:
     command = ["git", *arguments]
     env = git_environment()

@@ -17,12 +17,11 @@ from harness.devtools.known_bugs.releases import recorder
 from harness.devtools.known_bugs.releases.catalogue import Release
 from harness.devtools.known_bugs.releases.install import install, search_path
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL
-from harness.devtools.known_bugs.state import own_version
 from harness.errors import UserError
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
 from harness.regression.checkout import check_out
 from harness.regression.repository import Repository
-from harness.runs.record.own_commit import PACKAGE_ROOT, git_environment
+from harness.runs.record.own_commit import PACKAGE_ROOT, git_environment, own_version
 from harness.runs.record.results import EXIT_INTERRUPTED, Verdict
 
 CACHE = Path("build/releases")

@@ -30,10 +30,9 @@ Bugs that break the same rule are told apart by their *signs*: traces in the run
 an interrupted compaction.
 A bug counts only in the release under which it is listed, although others may have it too.
 
-The retest is only two runs of a plan that is not shrunk. Its faults may miss their sites in the fixed release, which has many
-other fixes too. So a find is *unconfirmed* if another bug could have the same symptom and no sign tells them apart, or
-if the fixed release failed
-in a retest. It does not count as found; read its run.
+The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
+So a find is *unconfirmed* if another bug could have the same symptom and no sign tells them apart, or
+if the fixed release failed in a retest. It does not count as found.
 
 If a *written plan* triggers a bug that is not found, the harness has the necessary faults,
 and its search or its checks fall short.
@@ -47,7 +46,7 @@ ScoresBySide = dict[str, dict[str, Score]]
 """The name of a side -> release id -> its latest score."""
 
 
-def sections(scores: Iterable[Score]) -> list[str]:
+def sections(scores: Sequence[Score]) -> list[str]:
     """The blocks of the page. It names a bug that is set aside only once that has a score."""
     sides = _by_side(scores)
     scored = {id_ for side in sides.values() for score in side.values() for id_ in score.bugs}
@@ -61,12 +60,13 @@ def sections(scores: Iterable[Score]) -> list[str]:
         blocks += _bug_blocks(revealed, sides)
     about = (
         "A failure that matches no listed bug is another bug, a documented limitation or a false alarm. "
-        "`--ids newest` searches the newest release of each program for those."
+        "`--ids newest` searches the newest release of each program for those. "
+        "This table has the latest campaign of the default search on each release."
     )
     blocks += ["### Other failures", about]
     if sides:
         columns = ("release", "settings", "measured by", "runs", "other failures")
-        blocks.append(markdown_table(columns, _campaign_rows(sides)))
+        blocks.append(markdown_table(columns, _campaign_rows(scores)))
     return blocks
 
 
@@ -142,11 +142,11 @@ def _runs(score: Score) -> str:
     return f"{verdicts or 'no run'} in {score.budget_s} s"
 
 
-def _campaign_rows(sides: ScoresBySide) -> Iterator[tuple[str, ...]]:
+def _campaign_rows(scores: Sequence[Score]) -> Iterator[tuple[str, ...]]:
+    latest = {score.row: score for score in scores if score.strategy == DEFAULT_STRATEGY}
     for release in read_releases().values():
         label = f"{release.id} (newest)" if release.newest else release.id
-        for name, side in sides.items():
-            if score := side.get(release.id):
-                # A title quotes the program's output, which must not become markup.
-                others = "; ".join(f"`{other.title.replace('`', '')}` ({other.runs})" for other in score.unmatched)
-                yield label, ", ".join(score.settings) or "defaults", name, _runs(score), others or "none"
+        if score := latest.get(release.id):
+            # A title quotes the program's output, which must not become markup.
+            others = "; ".join(f"`{other.title.replace('`', '')}` ({other.runs})" for other in score.unmatched)
+            yield label, ", ".join(score.settings) or "defaults", score.measured_by, _runs(score), others or "none"

@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
-from harness.cli import COMMANDS
+import click
+
+from harness.cli import COMMANDS, torture
 from harness.devtools.documents.commands import reference
 
 
 def test_reference_lists_every_command() -> None:
     text = reference()
     assert all(f"## torture {command}\n" in text for command in COMMANDS)
+
+
+def test_every_command_takes_json_as_the_reference_says() -> None:
+    for name in COMMANDS:
+        command = torture.get_command(click.Context(torture), name)
+        assert command is not None
+        assert any("--json" in parameter.opts for parameter in command.params), name

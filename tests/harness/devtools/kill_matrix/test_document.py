@@ -11,6 +11,7 @@ from harness.devtools.kill_matrix.document import document
 from harness.devtools.kill_matrix.record import Recorded, read_recorded, write_recorded
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.mutation.trial import Task, run_trial, short_code
+from harness.runs.record.own_commit import own_version
 from tests.harness.trials import row, trial
 
 
@@ -29,6 +30,24 @@ def test_document_lists_bugs_that_survived_some_trials() -> None:
 def test_document_lists_bugs_never_killed() -> None:
     survivor = summarise([trial("P35", killed=False)]).rows
     assert f"Never killed: P35 ({survivor[0].most_schedules:,} schedules)." in document(Recorded(1, survivor))
+
+
+def test_document_has_rows_only_for_hard_bugs() -> None:
+    text = document(Recorded(1, (row("A02", 1.0), row("P28", 300.0))))
+    assert "| P28 |" in text
+    assert "| A02 |" not in text
+
+
+def test_old_rows_keep_their_version_when_others_are_measured(tmp_path: Path) -> None:
+    path = tmp_path / "matrix.json"
+    before = Recorded(1, (replace(row("P28", 300.0), codes=("old",)),), {"old": "0.1.0"})
+    resumed = replace(trial("A05"), code="other")
+    new = replace(trial("A02"), code=short_code())
+    write_recorded(summarise([resumed, new]), path, before)
+    after = read_recorded(path)
+    versions = {one.mutant: after.versions(one) for one in after.rows}
+    assert versions == {"P28": "0.1.0", "A05": "unknown (source other)", "A02": own_version()}
+    assert "| 0.1.0 |" in document(after)
 
 
 def test_trials_record_their_code_hash(tmp_path: Path) -> None:

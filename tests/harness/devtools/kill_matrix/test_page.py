@@ -41,12 +41,10 @@ def test_row_of_a_surviving_mutant_says_if_the_mutated_method_was_never_called(t
     assert "survived 8 schedules; log_vote was never called" in html
 
 
-def test_html_and_markdown_pages_list_the_same_bugs(tmp_path: Path) -> None:
+def test_html_page_lists_every_recorded_bug(tmp_path: Path) -> None:
     recorded = read_recorded(DOCS / "kill-matrix.json")
     html = write_page(recorded.rows, tmp_path / "kill-matrix.html").read_text(encoding="utf-8")
     matrix = kill_matrix(recorded.rows)
     assert html.count("<tr data-verdict=") == len(matrix.bugs)
-    document = (DOCS / "reference" / "kill-matrix.md").read_text(encoding="utf-8")
-    assert document.count("\n| ") > len(matrix.bugs)
-    assert all(f"| {row.id} |" in document and f"<b>{row.id}</b>" in html for row in (*matrix.bugs, *matrix.harmless))
+    assert all(f"<b>{row.id}</b>" in html for row in (*matrix.bugs, *matrix.harmless))
     assert "Content-Security-Policy" in html and "http" not in html.replace("http-equiv", "")

@@ -233,13 +233,13 @@ def test_page_names_the_settings_needed_to_find_a_bug() -> None:
 
 def test_inconclusive_control_runs_are_excluded_from_the_totals() -> None:
     lines = [trial(CONTROL, 1, load_s=120.0), trial(CONTROL, 2, load_s=600.0, verdict="INCONCLUSIVE")]
-    assert re.search(r"\[control\].*\| 1 \| 2 \| 0 \|", document([CONTROL], State([CONTROL], lines)))
+    assert re.search(r"\| control \|.*\| 1 \| 2 \| 0 \|", document([CONTROL], State([CONTROL], lines)))
 
 
 def test_control_system_is_skipped_if_it_has_a_known_bug_itself(results: dict[str, list[Any]], tmp_path: Path) -> None:
     rows = [replace(CONTROL, broken_by="bug")]
     state = State(rows, [trial(CONTROL, verdict="FAIL")])
-    assert "| [control]" not in document(rows, state) and "[bug](#bug)" in document(rows, state)
+    assert "| control | redis" not in document(rows, state) and "[bug](#bug)" in document(rows, state)
     assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
 
 
