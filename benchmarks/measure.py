@@ -83,7 +83,7 @@ class Table(msgspec.Struct, frozen=True):
     rows: tuple[tuple[str, ...], ...]
     notes: tuple[str, ...] = ()
     on_page: bool = True
-    """False for raw samples, which are printed and saved but left out of the manual."""
+    """False for raw samples and profiles, which are printed and saved but left out of the manual."""
 
 
 class Report(msgspec.Struct, frozen=True):

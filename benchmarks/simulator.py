@@ -260,7 +260,8 @@ def _schedules_table(parts: dict[str, float]) -> Table:
     whole = sum(parts.values())
     rows = [(part, f"{seconds * 1000:.1f}", f"{seconds / whole:.0%}") for part, seconds in parts.items()]
     rows.append(("all", f"{whole * 1000:.1f}", "100%"))
-    return Table("An average run of the default strategy", ("part", "ms", "share"), tuple(rows), ("Processor time.",))
+    columns = ("part", "ms", "share")
+    return Table("An average run of the default strategy", columns, tuple(rows), ("Processor time.",), on_page=False)
 
 
 def _layers_table(costs: dict[str, Cost]) -> Table:
@@ -278,4 +279,6 @@ def _layers_table(costs: dict[str, Cost]) -> Table:
             )
         )
     columns = ("configuration", "µs per event", "change", "events/s", "commands/s", "events per command")
-    return Table("What each layer costs", columns, tuple(rows), ("Rates are per CPU second of one process.",))
+    return Table(
+        "What each layer costs", columns, tuple(rows), ("Rates are per CPU second of one process.",), on_page=False
+    )

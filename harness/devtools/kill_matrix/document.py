@@ -12,7 +12,7 @@ from harness.paxos.mutation.aim import PORTFOLIO, strategy_for
 from harness.paxos.mutation.state import bare
 from paxos_impl.mutants.registry import find
 
-SOON = 20
+SOON = 100
 """The page lists a bug if its median exceeds this many schedules, or if a trial missed it."""
 
 
