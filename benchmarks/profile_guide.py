@@ -13,6 +13,7 @@ from pathlib import Path
 
 from benchmarks.children import ROOT
 from harness.devtools.markdown import markdown_table
+from harness.runs.record.own_commit import own_version
 from harness.runs.record.profile import HEALTHY, Cell, Profile, read_profiles
 from reports.profile_plot import profile_png
 from reports.profile_text import Figures, cell_name, figure_texts, figures_by_cell
@@ -64,9 +65,11 @@ def _text(figures: Figures | None) -> str:
 
 
 def main(paths: Sequence[Path]) -> None:
+    version = "an unknown version" if paths else own_version()  # a stored profile may be from other code
     profiles = [profile for path in paths or [measured()] for profile in read_profiles(path)]
     PICTURE.write_bytes(profile_png(profiles))
-    GUIDE.write_text(_TABLE.sub(lambda _: table(profiles).rstrip("\n") + "\n", GUIDE.read_text()))
+    text = f"{table(profiles)}\nMeasured by {version}.\n"
+    GUIDE.write_text(_TABLE.sub(lambda _: text, GUIDE.read_text()))
     print(f"wrote {GUIDE} and {PICTURE}")
 
 

@@ -1,6 +1,6 @@
 """Bugs I01 to I40, written blind: from the protocol code alone, before strategies and checkers had been seen.
 
-How many of them are found is a forecast for bugs that nobody has in mind; docs/reference/measured.md has the figures.
+How many of them are found is a forecast for bugs that nobody has in mind, but only before the search is tuned on them.
 
     torture matrix --mutants tests/blind_bugs/set_i.py --trials 1 --budget 150
 """
