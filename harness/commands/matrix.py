@@ -323,7 +323,7 @@ def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
         wanted = [[part.strip() for part in combination.split("+")] for combination in ids.split(",")]
     if mutants is not None:
         with loading(str(mutants)):
-            names = list(load_file(mutants))
+            names = list(load_file(mutants, allow_defects=wanted is not None))
         if wanted is None:
             wanted = [[id_] for id_ in names]
         wanted = [[_in_file(part, mutants, names) for part in parts] for parts in wanted]

@@ -15,6 +15,9 @@ It is a subclass that overrides one method::
 
 Such a class may be in a file of your own: ``--mutant FILE.py:X1``. A bug that needs two classes gives the second one
 the same id. Two mutants are planted together as ``A01+P05``.
+
+A class that overrides nothing, as after a rename in the protocol, is a *defect* of that bug alone. ``find`` and ``plant``
+refuse it, and the other bugs keep working.
 """
 
 from __future__ import annotations
@@ -93,6 +96,8 @@ class Mutant:
     deployments: tuple[str, ...]
     family: str
     classes: tuple[tuple[str, type], ...]
+    defect: str = ""
+    """Why it cannot be planted, and how to repair it. Empty if it can."""
 
     @property
     def source_hash(self) -> str:
@@ -140,7 +145,10 @@ def mutant(
 
     def mark(class_: Class) -> Class:
         part = part_of(class_)
-        _must_override(class_, part)
+        defect = _missing_override(class_, part)
+        if defect:
+            caller = traceback.extract_stack(limit=2)[0]
+            defect = f"{caller.filename}, line {caller.lineno}: planted bug {id_}: {defect}"
         package, _, family = class_.__module__.rpartition(".")
         is_bundled = package == __package__
         measured = (level for level, ids in _MEASURED.items() if is_bundled and id_ in ids.split())
@@ -158,6 +166,7 @@ def mutant(
             deployments=deployment_names,
             family=family,
             classes=((part, class_),),
+            defect=defect,
         )
         setattr(class_, "__mutant__", bug)  # noqa: B010
         module = sys.modules.get(class_.__module__)
@@ -188,19 +197,26 @@ def part_of(class_: type) -> str:
     raise MutantError(f"{class_.__name__} derives from no class of Parts; a mutant is a subclass of one of them")
 
 
-def _must_override(class_: type, part: str) -> None:
-    """A class that overrides nothing is just the correct code, most likely because of a misspelt method."""
+def _missing_override(class_: type, part: str) -> str:
+    """An error message if the class overrides nothing, and so is just the correct code. Otherwise ""."""
     base = getattr(CORRECT, part)
     own_classes = class_.__mro__[: class_.__mro__.index(base)]
     own = [name for owner in own_classes for name in vars(owner) if not name.startswith("__")]
     known = dir(base)
     if "__init__" in vars(class_) or any(name in known for name in own):
-        return
+        return ""
     close = [near for name in own for near in difflib.get_close_matches(name, known, 1)]
-    hint = f"; did you mean {close[0]}?" if close else "; the class in paxos_impl shows its methods"
-    raise MutantError(
-        f"{class_.__name__} overrides no method of {base.__name__} ({', '.join(own) or 'it is empty'}){hint}"
+    hint = f"; did you mean {close[0]}?" if close else "."
+    return (
+        f"{class_.__name__} overrides no method of {base.__name__} ({', '.join(own) or 'it is empty'}){hint} "
+        f"Give its method the name that it has in {base.__module__}.{base.__name__}"
     )
+
+
+def _reject_defects(bugs: Iterable[Mutant]) -> None:
+    defects = [bug.defect for bug in bugs if bug.defect]
+    if defects:
+        raise MutantError("\n".join(defects))
 
 
 def mutants_of(module: ModuleType) -> dict[str, Mutant]:
@@ -220,7 +236,9 @@ def mutants_of(module: ModuleType) -> dict[str, Mutant]:
         if part in known_classes:
             first = known_classes[part].__name__
             raise MutantError(f"two mutants have the id {bug.id!r}: {first} and {class_.__name__}; give each its own")
-        bugs[bug.id] = dataclasses.replace(known, classes=known.classes + bug.classes)
+        bugs[bug.id] = dataclasses.replace(
+            known, classes=known.classes + bug.classes, defect=known.defect or bug.defect
+        )
     return bugs
 
 
@@ -234,19 +252,33 @@ def _reject_shadowed_classes(module: ModuleType) -> None:
 
 
 def all_mutants() -> dict[str, Mutant]:
-    return dict(_bundled_mutants())
+    """Every bundled bug, including those with a defect. Raises MutantError rather than leave out a family."""
+    bugs, import_errors = _bundled_mutants()
+    if import_errors:
+        raise MutantError("\n".join(import_errors))
+    return dict(bugs)
 
 
 @functools.cache
-def _bundled_mutants() -> dict[str, Mutant]:
+def _bundled_mutants() -> tuple[dict[str, Mutant], list[str]]:
+    """The bugs of the families that can be imported, and an error message for each other family."""
     bugs: dict[str, Mutant] = {}
+    import_errors = []
     for family in FAMILIES:
-        found = mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}"))
+        try:
+            module = importlib.import_module(f"paxos_impl.mutants.{family}")
+        except (ImportError, AttributeError, NameError) as error:  # what renaming a class or a module causes
+            import_errors.append(
+                f"paxos_impl/mutants/{family}.py cannot be loaded: {type(error).__name__}: {error}; "
+                "if you renamed that, rename it in this file too"
+            )
+            continue
+        found = mutants_of(module)
         repeated = bugs.keys() & found.keys()
         if repeated:
             raise MutantError(f"two mutants have the id {min(repeated)!r}; give the one in {family}.py its own")
         bugs.update(found)
-    return bugs
+    return bugs, import_errors
 
 
 _pinned_sources: dict[str, str] = {}
@@ -277,7 +309,7 @@ def files_of(name: str) -> dict[str, str]:
     return {path: _text_of(Path(path)) for path in paths}
 
 
-def load_file(path: Path) -> dict[str, Mutant]:
+def load_file(path: Path, *, allow_defects: bool = False) -> dict[str, Mutant]:
     """The planted bugs of a file outside the project; read again only if its text has changed."""
     text = _text_of(path)
     name = f"{OWN}{path.stem}_{hashlib.sha256(f'{path}{text}'.encode()).hexdigest()[:16]}"
@@ -288,6 +320,8 @@ def load_file(path: Path) -> dict[str, Mutant]:
         raise MutantError(f"{path}: {error}") from error
     if not bugs:
         raise MutantError(f"{path} defines no mutant; mark a class with @mutant(...) from paxos_impl.mutants.registry")
+    if not allow_defects:
+        _reject_defects(bugs.values())
     return bugs
 
 
@@ -328,8 +362,12 @@ def _line_of(error: BaseException, path: Path) -> str:
 
 
 def find(name: str, source_hash: str = "") -> list[Mutant]:
-    """Look up ``A01``, ``A01+P05`` or ``FILE.py:ID``. Raises MutantError if ``source_hash`` does not match."""
+    """Look up ``A01``, ``A01+P05`` or ``FILE.py:ID``.
+
+    Raises MutantError if one of these bugs has a defect, or if ``source_hash`` does not match.
+    """
     bugs = [_find_one(part) for part in name.split("+")]
+    _reject_defects(bugs)
     if source_hash and source_hash != hash_of(bugs) and source_hash not in _released_hashes(name, bugs):
         raise MutantError(
             f"the source of {name} is not the one the plan was made with; plant it anew with --mutant {name}"
@@ -339,13 +377,24 @@ def find(name: str, source_hash: str = "") -> list[Mutant]:
 
 def _find_one(name: str) -> Mutant:
     path, colon, id_ = name.rpartition(":")
-    known = load_file(Path(path)) if colon else all_mutants()
+    return _find_in_file(path, id_) if colon else _find_bundled(id_)
+
+
+def _find_in_file(path: str, id_: str) -> Mutant:
+    known = load_file(Path(path), allow_defects=True)
+    if id_ not in known:
+        raise MutantError(f"no mutant {id_!r} in {path}; there are {', '.join(known)}")
+    return known[id_]
+
+
+def _find_bundled(id_: str) -> Mutant:
+    known, import_errors = _bundled_mutants()
     if id_ in known:
         return known[id_]
-    if colon:
-        raise MutantError(f"no mutant {id_!r} in {path}; there are {', '.join(known)}")
     if id_.endswith(".py"):
         raise MutantError(f"{id_} names a file; say which of its planted bugs too: {id_}:ID")
+    if import_errors:
+        raise MutantError("\n".join([f"no mutant {id_!r} in the files that can be loaded", *import_errors]))
     near = difflib.get_close_matches(id_.upper(), known, n=3)
     hint = f"did you mean {' or '.join(map(repr, near))}? " if near else ""
     raise MutantError(f"no mutant {id_!r} in the registry; {hint}`torture list mutants` lists all {len(known)}")
@@ -374,6 +423,7 @@ def _combine(hashes: list[str]) -> str:
 def plant(mutants: Iterable[Mutant], parts: Parts = CORRECT) -> Parts:
     """Put the mutants' classes into ``parts``. Two that replace the same class are combined by inheritance."""
     for bug in mutants:
+        _reject_defects([bug])
         for part, class_ in bug.classes:
             present = getattr(parts, part)
             base = getattr(CORRECT, part)

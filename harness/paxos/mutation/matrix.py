@@ -64,8 +64,7 @@ def tasks_for(
 
     If ``ids`` is None, all bugs are included.
     """
-    known = all_mutants()
-    names = list(ids) if ids is not None else [*known, *(pair.ids for pair in PAIRS)]
+    names = list(ids) if ids is not None else [*all_mutants(), *(pair.ids for pair in PAIRS)]
     counts = {name: PORTFOLIO_TRIALS if name == "portfolio" else OTHER_TRIALS for name in strategies}
     if bases:
         counts = dict.fromkeys(strategies, bases)

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import importlib
 import re
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+import paxos_impl.mutants
+from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants import registry
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import (
@@ -16,6 +21,7 @@ from paxos_impl.mutants.registry import (
     all_mutants,
     find,
     hash_of,
+    load_file,
     part_of,
     plant,
 )
@@ -35,6 +41,7 @@ class PromiseNotKept(Acceptor):
 
 @pytest.mark.parametrize("one", ALL.values(), ids=list(ALL))
 def test_a_mutant_overrides_one_method_of_the_class_it_replaces(one: Mutant) -> None:
+    assert not one.defect
     for place, class_ in one.classes:
         base = getattr(CORRECT, place)
         assert part_of(class_) == place
@@ -166,3 +173,54 @@ def test_two_families_cannot_share_an_id(monkeypatch) -> None:
     monkeypatch.setattr(registry, "FAMILIES", (FAMILIES[0], FAMILIES[0]))
     with pytest.raises(MutantError, match="two mutants have the id"):
         registry._bundled_mutants.__wrapped__()
+
+
+def test_bug_that_overrides_nothing_does_not_affect_the_others_in_its_file(tmp_path: Path) -> None:
+    file = tmp_path / "mine.py"
+    misspelt = FIRST.replace("X1", "X2").replace("One", "Two").replace("may_promise", "may_promisse")
+    file.write_text(HEAD + FIRST + misspelt)
+    assert plant(find(f"{file}:X1")) != CORRECT
+    message = r"mine.py, line 6: planted bug X2: Two overrides no method"
+    with pytest.raises(MutantError, match=message):
+        find(f"{file}:X2")
+    with pytest.raises(MutantError, match=message):
+        load_file(file)
+
+
+def test_bug_is_refused_if_only_its_second_class_overrides_nothing(tmp_path: Path) -> None:
+    file = tmp_path / "two.py"
+    second = FIRST.replace("Acceptor", "Proposer").replace("One", "Two")
+    file.write_text(HEAD + "from paxos_impl.proposer import Proposer\n" + FIRST + second)
+    with pytest.raises(MutantError, match="X1: Two overrides no method of Proposer"):
+        find(f"{file}:X1")
+
+
+class TestAfterARename:
+    @pytest.fixture(autouse=True)
+    def reimport_acceptor_bugs(self, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+        """The next lookup imports ``mutants/acceptor.py`` again. The original module is restored after the test."""
+        original = importlib.import_module("paxos_impl.mutants.acceptor")
+        monkeypatch.setattr(paxos_impl.mutants, "acceptor", original)
+        monkeypatch.delitem(sys.modules, original.__name__)
+        registry._bundled_mutants.cache_clear()
+        yield
+        registry._bundled_mutants.cache_clear()
+
+    def test_only_the_bugs_that_override_the_renamed_method_are_refused(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(Acceptor, "log_the_promise", Acceptor.log_promise, raising=False)
+        monkeypatch.delattr(Acceptor, "log_promise")
+        assert plant(find("A02+P01")) != CORRECT
+        message = r"acceptor.py, line \d+: planted bug A01: .*\(log_promise\); did you mean log_the_promise"
+        with pytest.raises(MutantError, match=message):
+            find("A01")
+        with pytest.raises(MutantError, match=message):
+            plant([all_mutants()["A01"]])
+
+    def test_only_the_family_that_imports_the_renamed_class_is_refused(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.delattr("paxos_impl.log.PromiseRecord")
+        assert plant(find("P01")) != CORRECT
+        message = "mutants/acceptor.py cannot be loaded: .*PromiseRecord"
+        with pytest.raises(MutantError, match=message):
+            find("A02")
+        with pytest.raises(MutantError, match=message):
+            all_mutants()
