@@ -10,7 +10,9 @@ Rules
   answers late may also be overloaded.
 """
 
-from paxos_impl.agent import Agent, Component, Context
+from paxos_impl.agent import Agent
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.messages import (
     Accept,
     Accepted,

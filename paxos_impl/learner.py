@@ -13,7 +13,8 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 
 from collections.abc import Callable
 
-from paxos_impl.agent import Agent, Context
+from paxos_impl.agent import Agent
+from paxos_impl.context import Context
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.catch_up import CatchUpClient
 from paxos_impl.learning.checksums import Checksums

@@ -15,7 +15,8 @@ votes and promises do not depend on clocks. Real processes use the monotonic clo
 assumptions.
 """
 
-from paxos_impl.agent import Agent, Context
+from paxos_impl.agent import Agent
+from paxos_impl.context import Context
 from paxos_impl.messages import Ballot
 
 BY_LEASE = "lease"

@@ -17,7 +17,8 @@ Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent canno
 
 from collections.abc import Callable, Iterable
 
-from paxos_impl.agent import Config, Trace
+from paxos_impl.config import Config
+from paxos_impl.context import Trace
 from paxos_impl.detours import Detours
 from paxos_impl.files import Files
 from paxos_impl.log import AnyRecord, Checkpoint, StorageFault

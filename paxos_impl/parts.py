@@ -4,8 +4,10 @@ import dataclasses
 from collections.abc import Callable
 
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.agent import Agent, Config, Context, Trace
+from paxos_impl.agent import Agent
 from paxos_impl.client import ClientSession
+from paxos_impl.config import Config
+from paxos_impl.context import Context, Trace
 from paxos_impl.files import Files
 from paxos_impl.gate import Gate
 from paxos_impl.kv import KeyValueStore

@@ -12,7 +12,8 @@ Rules (Paxos Made Simple, section 3; Paxos Made Live, section 5.5)
 
 from collections.abc import Callable
 
-from paxos_impl.agent import Agent, Context
+from paxos_impl.agent import Agent
+from paxos_impl.context import Context
 from paxos_impl.epochs import WHICH_EPOCH
 from paxos_impl.log import AnyRecord, Checkpoint
 from paxos_impl.messages import (

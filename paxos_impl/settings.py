@@ -3,7 +3,7 @@
 import dataclasses
 
 from paxos_impl import defaults
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.proposing.reads import BY_INDEX, IN_LOG
 

@@ -147,16 +147,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "nemesis.triggers": {"Triggers": {"begin_life": "on_restart"}},
     "paxos_impl.acceptor": {"Acceptor": {"tell_recovered": "trace_recovered"}},
-    "paxos_impl.agent": {
-        "Agent": {"household": "context.local"},
-        "Context": {"next_deadline_ns": "harness._compat.retired:next_deadline_ns"},
-        "LocalRoles": {
-            "ask_for_news": "ask_for_missing_values",
-            "news_ns": "last_progress_ns",
-            "behind": "on_peer_compacted",
-            "backs_another": "promised_other_node",
-        },
-    },
+    "paxos_impl.agent": {"Agent": {"household": "context.local"}},
     "paxos_impl.client": {
         "ClientSession": {
             "must_turn_away": "must_try_next_server",
@@ -164,6 +155,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "_pointed": "_redirected",
         }
     },
+    "paxos_impl.context": {"Context": {"next_deadline_ns": "harness._compat.retired:next_deadline_ns"}},
     "paxos_impl.image": {"ImageInPieces": {"go_on": "step"}},
     "paxos_impl.learner": {
         "Learner": {
@@ -491,6 +483,14 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "noted": "pending_commits",
             "told_members": "traced_members",
         }
+    },
+    "paxos_impl.local_roles": {
+        "LocalRoles": {
+            "ask_for_news": "ask_for_missing_values",
+            "news_ns": "last_progress_ns",
+            "behind": "on_peer_compacted",
+            "backs_another": "promised_other_node",
+        },
     },
     "paxos_impl.sessions": {"StateMachine": {"obey": "apply_decree"}},
     "paxos_impl.state_sum": {"StateSum": {"go_on": "step"}},

@@ -926,7 +926,12 @@ NAMES: dict[str, dict[str, str]] = {
         "HIGHEST_MESSAGE_BYTES": "MAX_MESSAGE_BYTES",
         "HIGHEST_NODES": "MAX_NODES",
     },
-    "paxos_impl.agent": {"Household": "LocalRoles"},
+    "paxos_impl.agent": {
+        "Config": "paxos_impl.config:Config",
+        "Household": "paxos_impl.local_roles:LocalRoles",
+        "LocalRoles": "paxos_impl.local_roles:LocalRoles",
+        "Trace": "paxos_impl.context:Trace",
+    },
     "paxos_impl.epochs": {
         "ASKS_EPOCH": "EPOCH_QUERY_SEQ",
         "is_open": "needs_epoch",

@@ -12,7 +12,7 @@ from harness.paxos.backends.processes.recorder import AgentRecorder
 from harness.paxos.system import agent_specs, make_config, make_parts
 from nemesis.draws import stream
 from nemesis.plan import Plan
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from harness._compat.paxos_hooks import make
-from paxos_impl.agent import Context
+from paxos_impl.context import Context
 from paxos_impl.learner import Learner
 from paxos_impl.mutants.registry import all_mutants
 from paxos_impl.parts import CORRECT

@@ -31,7 +31,7 @@ from nemesis.faults.messages import Tally
 from nemesis.links import _ON_MESSAGES, evidence_of
 from nemesis.plan import Plan
 from nemesis.port import Evidence
-from paxos_impl.agent import Context
+from paxos_impl.context import Context
 from paxos_impl.operator import ChangeRequest, Operator
 from paxos_impl.parts import CORRECT
 

@@ -7,7 +7,8 @@ import zlib
 
 import msgspec
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.decrees import DECREES
 from paxos_impl.messages import EXPIRED, Command, Reply, Value, client_address
 from paxos_impl.sessions import APPLIED, DUPLICATE, Outcome, StateMachine

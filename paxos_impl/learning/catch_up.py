@@ -5,7 +5,8 @@ Rules (Paxos Made Live, section 4.2)
 * It requests missing values at a limited rate, from one peer after the other.
 """
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
 from paxos_impl.messages import NO_NODE, CatchUp, Learn

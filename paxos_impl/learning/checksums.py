@@ -34,7 +34,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.decrees import CHECKSUM
 from paxos_impl.image import PIECE_BYTES
 from paxos_impl.learning.applier import Applier

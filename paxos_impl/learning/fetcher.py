@@ -7,7 +7,8 @@ Rules (Paxos Made Live, section 5.5)
 
 from itertools import islice
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.snapshots import LARGE_BYTES
 from paxos_impl.messages import NO_NODE, FetchPage, SnapshotPage

@@ -4,7 +4,8 @@ Both run in pieces between other events, on entries that are frozen at one slot.
 until the last scan has ended.
 """
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.image import ImageInPieces
 from paxos_impl.learning.applier import Applier
 from paxos_impl.state_sum import StateSum

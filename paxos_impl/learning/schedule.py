@@ -7,7 +7,8 @@ Rules (Paxos Made Live, section 5.5)
 * With checksums, snapshots are taken only at checksum slots, so that the peers can confirm them.
 """
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues

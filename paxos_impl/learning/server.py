@@ -6,7 +6,8 @@ Rules (Paxos Made Live, sections 4.2 and 5.5)
   peer that is only slightly faster than the clients would need one snapshot after another.
 """
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.snapshots import LARGE_BYTES, Snapshots

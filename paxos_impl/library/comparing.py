@@ -7,7 +7,8 @@ second while commands arrive. A learner stops if so many differ from it that it 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
 
-from paxos_impl.agent import Context, ProtocolViolation
+from paxos_impl.agent import ProtocolViolation
+from paxos_impl.context import Context
 from paxos_impl.decrees import is_decree
 from paxos_impl.learner import Learner
 from paxos_impl.messages import NO_OP, StateChecksum, Value

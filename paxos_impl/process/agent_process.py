@@ -8,7 +8,7 @@ from contextlib import closing, nullcontext
 from multiprocessing.context import ForkProcess
 from pathlib import Path
 
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts

@@ -19,7 +19,7 @@ from multiprocessing.util import Finalize
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.library.set_shuffler import with_shuffled_sets

@@ -14,7 +14,7 @@ Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 from collections import deque
 from dataclasses import dataclass
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.decrees import MEMBER
 from paxos_impl.members import Change, Membership
 from paxos_impl.messages import (

@@ -8,7 +8,8 @@ Rules (Paxos Made Simple, section 2.2)
 from collections.abc import Callable, Collection
 
 from paxos_impl.acceptor import promise_pages_at_once
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.messages import Prepare, Promise
 from paxos_impl.promises import EarlierPages, PromiseBook, ReceivedPages, first_unreported
 from paxos_impl.proposing.leadership import Leadership

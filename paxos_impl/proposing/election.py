@@ -25,7 +25,7 @@ With ``Config.adaptive``
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.leases import BY_LEASE
 from paxos_impl.messages import NO_BALLOT, NO_NODE, UNKNOWN_SLOT, Ballot, Nack, PreVote, PreVoteReply, Resign
 from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARING, Leadership

@@ -8,7 +8,8 @@ Rules (Ongaro's thesis, sections 6.2 and 6.4)
 
 from collections.abc import Collection
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.messages import NO_BEAT, Accepted, HeartbeatReply
 from paxos_impl.proposing.leadership import LEADING, Leadership
 from paxos_impl.proposing.quorums import Quorums

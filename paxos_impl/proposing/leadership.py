@@ -11,7 +11,8 @@ from collections.abc import Callable
 
 import msgspec
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.log import EMPTY_CHECKPOINT, AnyRecord, Checkpoint, RoundRecord
 from paxos_impl.messages import NO_BALLOT, NO_NODE, Ballot
 

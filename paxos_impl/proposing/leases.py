@@ -8,7 +8,8 @@ Rules (Paxos Made Live, section 5.2)
 ``paxos_impl/leases.py`` has the acceptor's side and the assumptions about clocks.
 """
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.leases import BY_LEASE
 from paxos_impl.proposing.followers import Followers
 

@@ -12,7 +12,7 @@ Rules
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.decrees import CHECKSUM, CHECKSUMS, EPOCH, EPOCHS
 from paxos_impl.messages import BUSY, OK, Command, Value
 from paxos_impl.proposing.leadership import LEADING, Leadership

@@ -17,7 +17,7 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.messages import NO_OP, Accept, Accepted, PastVote, Promise, Value
 from paxos_impl.proposing.collector import PromiseCollector
 from paxos_impl.proposing.leadership import LEADING, PREPARING, Leadership

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.leases import BY_LEASE
 from paxos_impl.messages import OK, Command
 from paxos_impl.proposing.followers import Followers

@@ -10,7 +10,8 @@ Rules (Paxos Made Simple, section 3)
 from collections import deque
 from typing import Any
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.decrees import is_decree
 from paxos_impl.epochs import writes_epoch
 from paxos_impl.kv import problem_with

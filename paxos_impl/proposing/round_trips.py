@@ -13,7 +13,8 @@ Rules
 from collections import deque
 from dataclasses import dataclass, field
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.messages import Probe, ProbeReply
 from paxos_impl.proposing.quorums import Quorums
 

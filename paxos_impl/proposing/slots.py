@@ -5,7 +5,8 @@ Source: Paxos Made Simple, section 3.
 
 from collections import deque
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.members import Membership
 from paxos_impl.messages import Command, Value, wire_bytes
 

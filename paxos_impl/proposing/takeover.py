@@ -17,7 +17,7 @@ Rules
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.messages import NO_BALLOT, Ballot, Pace, PaceReply
 from paxos_impl.proposing.leadership import FOLLOWING, Leadership
 from paxos_impl.proposing.round_trips import GAP_TIMEOUTS, RoundTrips

@@ -16,7 +16,7 @@ from harness.paxos.backends.simulated.disk import SimulatedDisk
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.paxos.system import agents_playing, make_config
 from nemesis.plan import Cluster, Plan
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Command, MembersReply, Reply, Request
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts

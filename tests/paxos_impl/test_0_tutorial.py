@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.messages import OK, Accept, Accepted, Command, Heartbeat, Prepare, PreVote, Promise, Reply, Request
 from paxos_impl.node import Node
 

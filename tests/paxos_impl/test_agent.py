@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.messages import NO_OP, Accept, Accepted, Nack, Prepare, Promise
 from paxos_impl.parts import CORRECT
 from paxos_impl.tally import Tally

@@ -9,7 +9,8 @@ import msgspec
 import pytest
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.agent import Agent, Config, LocalRoles, ProtocolViolation
+from paxos_impl.agent import Agent, ProtocolViolation
+from paxos_impl.config import Config
 from paxos_impl.decrees import CHECKSUM
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.learning.applier import Applier
@@ -21,6 +22,7 @@ from paxos_impl.learning.scans import Scans
 from paxos_impl.learning.schedule import SnapshotSchedule
 from paxos_impl.learning.server import CatchUpServer
 from paxos_impl.learning.snapshots import Snapshots
+from paxos_impl.local_roles import LocalRoles
 from paxos_impl.members import Members
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,

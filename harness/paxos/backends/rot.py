@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 from nemesis.port import Evidence
-from paxos_impl.agent import Trace
+from paxos_impl.context import Trace
 from paxos_impl.epochs import EPOCH_KEY
 from paxos_impl.learner import Learner
 from paxos_impl.node import Node

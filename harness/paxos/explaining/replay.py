@@ -23,7 +23,8 @@ from harness.paxos.system import AgentSpec
 from harness.runs.record.results import Violation
 from harness.runs.record.rows import AgentEvent
 from nemesis.plan import Plan
-from paxos_impl.agent import Config, Trace
+from paxos_impl.config import Config
+from paxos_impl.context import Trace
 from paxos_impl.gate import Gate
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage
 from paxos_impl.node import Node

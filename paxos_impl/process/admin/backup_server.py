@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.agent import Component
+from paxos_impl.component import Component
 from paxos_impl.messages import BUSY, EXPIRED, NOT_LEADER, OK, Ballot, Command, Value, page_of_values
 from paxos_impl.process.admin.contents import Contents
 from paxos_impl.process.safety.replica import LibraryReplica

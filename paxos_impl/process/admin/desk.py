@@ -7,7 +7,9 @@ refuses it like any unknown command, and so still shows whether it leads.
 from collections.abc import Callable
 from typing import Any
 
-from paxos_impl.agent import Agent, Component, Context, Handler
+from paxos_impl.agent import Agent, Handler
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.messages import MALFORMED, OK, Command, Reply, Request
 from paxos_impl.parts import Parts
 from paxos_impl.process.admin.backup_server import BackupServer

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from paxos_impl.agent import Context, ProtocolViolation
+from paxos_impl.agent import ProtocolViolation
+from paxos_impl.context import Context
 from paxos_impl.errors import SetupError
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.library.stores import CallStore, make_store

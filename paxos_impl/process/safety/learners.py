@@ -9,7 +9,7 @@ Rules
 from collections.abc import Callable
 from contextlib import suppress
 
-from paxos_impl.agent import Context
+from paxos_impl.context import Context
 from paxos_impl.library.calls import CALL
 from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
 from paxos_impl.library.stores import StateMachineError

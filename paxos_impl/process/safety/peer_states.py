@@ -10,7 +10,8 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.component import Component
+from paxos_impl.context import Context
 from paxos_impl.messages import Reply
 from paxos_impl.process.safety.code import program_of
 from paxos_impl.process.safety.fingerprints import Fingerprint

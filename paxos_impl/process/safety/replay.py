@@ -8,7 +8,7 @@ from typing import cast
 
 import msgspec
 
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.files import Files
 from paxos_impl.library.calls import CALL

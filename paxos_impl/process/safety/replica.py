@@ -8,7 +8,7 @@ Rules
 """
 
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.agent import Context
+from paxos_impl.context import Context
 from paxos_impl.learner import Learner
 from paxos_impl.log import CommitRecord
 from paxos_impl.messages import Heartbeat, StateChecksum

@@ -2,7 +2,7 @@
 
 from time import monotonic_ns
 
-from paxos_impl.agent import Context
+from paxos_impl.context import Context
 from paxos_impl.learning.applier import FORGET_EVERY
 from paxos_impl.library.calls import CallApplier
 from paxos_impl.messages import Value

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.agent import Context
+from paxos_impl.context import Context
 from paxos_impl.learning.snapshots import Snapshots
 from paxos_impl.library.stores import StateMachineError
 from paxos_impl.process.safety.code import program_of

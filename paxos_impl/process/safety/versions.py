@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.agent import Context
+from paxos_impl.context import Context
 from paxos_impl.decrees import CHECKSUM, CHECKSUMS
 from paxos_impl.library.calls import CallSessions
 from paxos_impl.messages import Command, StateChecksum

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import FrameType
 
-from paxos_impl.agent import Trace
+from paxos_impl.context import Trace
 from paxos_impl.library.stores import CallStore, TypedStore
 from paxos_impl.library.values import unpack
 

@@ -4,7 +4,7 @@ from typing import Any
 
 from msgspec.structs import force_setattr
 
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.messages import MALFORMED, NOT_LEADER, OK, Command
 from paxos_impl.process.admin.desk import ENROL, Desk

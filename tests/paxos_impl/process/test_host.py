@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, encode_frames
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import (

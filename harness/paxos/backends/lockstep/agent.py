@@ -10,7 +10,7 @@ from typing import Any
 from harness.backends.ipc.children import die_with_parent
 from harness.paxos.backends import rot
 from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_request, encode
-from paxos_impl.agent import Config
+from paxos_impl.config import Config
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts

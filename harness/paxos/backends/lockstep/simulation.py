@@ -30,7 +30,9 @@ from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.system import AgentSpec
 from nemesis.plan import Plan
 from nemesis.port import Evidence
-from paxos_impl.agent import Config, ProtocolViolation, Trace
+from paxos_impl.agent import ProtocolViolation
+from paxos_impl.config import Config
+from paxos_impl.context import Trace
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import AnyMessage

@@ -55,7 +55,8 @@ from harness.paxos.backends.simulated.sized_network import SizedNetwork
 from harness.paxos.system import AgentSpec, agent_specs, make_config, make_parts
 from harness.runs.record.rows import AgentEvent
 from nemesis.plan import Plan
-from paxos_impl.agent import Config, Trace
+from paxos_impl.config import Config
+from paxos_impl.context import Trace
 from paxos_impl.gate import Gate
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage, MembersReply
 from paxos_impl.node import Node

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Costs
-from paxos_impl.agent import Trace
+from paxos_impl.context import Trace
 from paxos_impl.marker import is_marker
 from paxos_impl.node import Node
 from paxos_impl.process.host import learner_of

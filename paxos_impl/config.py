@@ -1,0 +1,64 @@
+"""The fixed settings that an agent runs with."""
+
+import msgspec
+
+from paxos_impl import defaults
+
+
+class Config(msgspec.Struct, frozen=True):
+    """The settings of an agent and its cluster. Agent ids are indexes into ``names``."""
+
+    node: int
+    role: str
+    names: tuple[str, ...]
+    proposers: tuple[int, ...]
+    acceptors: tuple[int, ...]
+    learners: tuple[int, ...]
+    collapsed: bool
+    """True if each process plays all roles (co-located roles); False if each plays one (the ``classic`` deployment)."""
+    heartbeat_ns: int = defaults.HEARTBEAT_NS
+    election_timeout_ns: int = defaults.ELECTION_TIMEOUT_NS
+    retransmit_ns: int = defaults.RETRANSMIT_NS
+    window: int = defaults.WINDOW
+    """How many slots a leader may be ahead of its commit index."""
+    batch_commands: int = defaults.BATCH_COMMANDS
+    batch_bytes: int = defaults.BATCH_BYTES
+    queue_commands: int = defaults.QUEUE_COMMANDS
+    snapshot_every: int = defaults.SNAPSHOT_EVERY
+    """Slots between two snapshots; 0 disables them."""
+    keep_slots: int = defaults.KEEP_SLOTS
+    """How many slots before a snapshot survive compaction, for peers that lag a little."""
+    max_sessions: int = defaults.MAX_SESSIONS
+    page_bytes: int = defaults.PAGE_BYTES
+    """Promises, chosen values and snapshots are sent in pages of about this size."""
+    rounds_kept: int = defaults.ROUNDS_KEPT
+    """A separate proposer compacts its log when it holds more rounds than this."""
+    checksum_every: int = 0
+    """Slots between two log entries that make replicas compare state checksums (``checksums.py``); 0 disables them."""
+    epochs: bool = False
+    """Each new leader begins a new epoch (``epochs.py``)."""
+    by_decree: bool = False
+    """Membership changes go through the log, and a node that lost its disk rejoins (``members.py``).
+
+    Co-located roles only.
+    """
+    reads: str = "log"
+    """How reads are served (``reads.py``, ``leases.py``): log, index or lease. The last two need co-located roles."""
+    clock_drift: float = 0.1
+    """No clock runs faster or slower than real time by more than this share. Only leases rely on it (``leases.py``)."""
+    founded: bool = False
+    """Whether each disk was initialised with a marker (``marker.py``).
+
+    If so, an empty disk means data loss, not a new node.
+    """
+    adaptive: bool = False
+    """Timeouts grow with slow links and disks, and a slow leader is replaced (``election.py``, ``takeover.py``)."""
+
+    @property
+    def pages_at_once(self) -> int:
+        """Pages sent per request. Small pages imply slow links, where heartbeats would queue behind many."""
+        return max(1, min(8, self.page_bytes // 4096))
+
+    @property
+    def quorum(self) -> int:
+        return len(self.acceptors) // 2 + 1
