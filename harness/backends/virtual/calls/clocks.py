@@ -37,7 +37,7 @@ def processor_ns(machine: Machine) -> int:
 
     Computing takes no virtual time, so this is derived from the node's system call count.
     """
-    return machine.calls * CALL_NS
+    return machine.usage.calls * CALL_NS
 
 
 def counts_processor_time(clock: int) -> bool:

@@ -94,7 +94,7 @@ def _note_modified(thread: Thread, path: bytes, wall_ns: int, follow: bool = Tru
         return  # the kernel will fail the call
     if thread.execute_call() != 0:
         return
-    machine.modified_ns[status.st_dev, status.st_ino] = wall_ns
+    machine.file_metadata.modified_ns[status.st_dev, status.st_ino] = wall_ns
     if machine.disk is None or status.st_dev != machine.disk.device:
         return
     inode = machine.disk.mirror.inode(status.st_ino)

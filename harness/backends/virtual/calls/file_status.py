@@ -105,7 +105,7 @@ def _deterministic_status(thread: Thread, directory: int, address: int, mode: in
         return _status_on_disk(machine.disk, epoch_ns, mode, real)
     is_ordinary = stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)
     if not is_ordinary or not real.links:  # a pipe, socket, device or deleted file
-        number = machine.stable_number(real.device, real.number)
+        number = machine.file_metadata.stable_number(real.device, real.number)
         return _Status(_NAMELESS_DEVICE, number, real.links, epoch_ns, epoch_ns)
     number = real.number
     links = real.links
@@ -113,16 +113,16 @@ def _deterministic_status(thread: Thread, directory: int, address: int, mode: in
         if number == _PROC_ROOT_INODE:  # the link count of /proc depends on the host's processes
             links = 2
         else:
-            number = _PROC_ROOT_INODE + machine.stable_number(real.device, number)
+            number = _PROC_ROOT_INODE + machine.file_metadata.stable_number(real.device, number)
     path = b""  # slow to resolve, and needed only for the first file on each device
-    if real.device not in machine.devices:
+    if real.device not in machine.file_metadata.devices:
         path = path_at(thread, directory, address, follow=not stat.S_ISLNK(mode))
     device = stable_device(machine, real.device, path)
 
     def shown_ns(real_ns: int) -> int:
         is_from_this_run = 0 <= real_ns - machine.supervisor.real_start_ns < MAX_RUN_NS
         if is_from_this_run or stat.S_ISDIR(mode):
-            return machine.modified_ns.get((real.device, real.number), epoch_ns)
+            return machine.file_metadata.modified_ns.get((real.device, real.number), epoch_ns)
         return real_ns
 
     # In an image, ctime would reveal when it was unpacked.
@@ -224,7 +224,7 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
 def _show_owner(thread: Thread, data: bytearray, offset: int, device: int, number: int) -> None:
     identity = thread.process.identity
     if identity is not None:
-        owner = thread.machine.file_owners.get((device, number), identity.owner)
+        owner = thread.machine.file_metadata.owners.get((device, number), identity.owner)
         struct.pack_into("II", data, offset, *owner)
 
 

@@ -62,7 +62,7 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
     except OSError:
         return None
     if machine.disk is None or status.st_dev != machine.disk.device:
-        machine.modified_ns[status.st_dev, status.st_ino] = machine.wall()
+        machine.file_metadata.modified_ns[status.st_dev, status.st_ino] = machine.wall()
         return None
     folder = machine.disk.mirror.inode(status.st_ino)
     if machine.image is not None:
@@ -94,7 +94,7 @@ def _record_owner(thread: Thread, entry: Entry) -> None:
     identity = thread.process.identity
     if identity is not None and identity.owner.user:
         status = os.lstat(entry.path)
-        thread.machine.file_owners.setdefault((status.st_dev, status.st_ino), identity.owner)
+        thread.machine.file_metadata.owners.setdefault((status.st_dev, status.st_ino), identity.owner)
 
 
 def _check_room(disk: Disk, entry: Entry) -> None:
@@ -272,7 +272,10 @@ def read_link_at(thread: Thread, directory: int, address: int, buffer: int, size
     if match:
         with suppress(OSError):
             status = os.stat(tracer_path(thread, directory, path))  # noqa: PTH116
-            target = b"%s:[%d]" % (match["kind"], thread.machine.stable_number(status.st_dev, status.st_ino))
+            target = b"%s:[%d]" % (
+                match["kind"],
+                thread.machine.file_metadata.stable_number(status.st_dev, status.st_ino),
+            )
             thread.write(buffer, bytes(length))  # the real target may be longer
             thread.set_result(thread.scatter([(buffer, signed(size))], target))
     return UNLOGGED

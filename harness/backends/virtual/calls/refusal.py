@@ -11,5 +11,5 @@ from harness.backends.virtual.kernel.x86_64 import NAMES
 
 def refuse(thread: Thread, *_: int, detail: str = "", error: int = errno.ENOSYS) -> int:
     name = NAMES.get(thread.syscall, f"system call {thread.syscall}")
-    thread.machine.refused[f"{name} ({detail})" if detail else name] = thread.machine.non_print_calls
+    thread.machine.usage.note_refused(f"{name} ({detail})" if detail else name)
     return -error

@@ -114,7 +114,7 @@ def signal_sent(process: Process, number: int, to: Thread | None = None) -> None
     process.signals_sent |= bit(number)
     if number == signal.SIGCONT and process.stopped:
         process.stopped = False
-        process.machine.holds_changed()
+        process.machine.holds.changed()
         report_state(process, os.WCONTINUED, number)
     for file in process.signal_files:
         receiver = to or process.threads[0]

@@ -92,7 +92,7 @@ def _read_family(thread: Thread, address: int) -> int:
 def _autobind(thread: Thread, fd: int) -> int:
     """Bind a Unix socket whose address has only a family. The kernel would choose a random name."""
     with thread.process.borrowed(fd) as own_fd, as_socket(own_fd) as unnamed:
-        number = thread.machine.calls
+        number = thread.machine.usage.calls
         while not unnamed.getsockname():
             number += 1
             try:

@@ -83,12 +83,12 @@ def _set_capabilities(thread: Thread, header: int, address: int, *_: int) -> Non
 def _set_owner(thread: Thread, status: os.stat_result, user: int, group: int) -> int:
     identity = _identity(thread)
     file = (status.st_dev, status.st_ino)
-    old = thread.machine.file_owners.get(file, identity.owner)
+    old = thread.machine.file_metadata.owners.get(file, identity.owner)
     new = Owner(updated(old.user, unsigned(user)), updated(old.group, unsigned(group)))
     if not identity.privileged:
         require_among(new.user, (old.user,))
         require_among(new.group, (old.group, identity.groups.effective, *identity.supplementary))
-    thread.machine.file_owners[file] = new
+    thread.machine.file_metadata.owners[file] = new
     return 0
 
 

@@ -1,6 +1,9 @@
 """The objects of the simulated kernel, on which the other packages of the tracer build.
 
 machine.py         one node: its processes, clock, disk and network
+holds.py           pauses and other faults that keep its threads from running
+usage.py           counts its system calls and processor time
+file_metadata.py   the file times, owners and numbers that its programs see
 tracee.py          processes and threads under ptrace; thread_state.py reads their registers
 scheduler.py       virtual time, timers, and the choice of the next thread
 waiting.py         how a system call blocks

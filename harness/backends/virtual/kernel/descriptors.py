@@ -72,7 +72,7 @@ class PlainFile(Description):
         self.is_host_file = is_host_file
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        thread.machine.modified_ns[self.key] = thread.machine.wall()
+        thread.machine.file_metadata.modified_ns[self.key] = thread.machine.wall()
         self.is_host_file = False
         return UNLOGGED
 
@@ -94,7 +94,7 @@ class Output(Description):
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         data = thread.gather(spans)
         thread.machine.log_data(thread, data)
-        thread.machine.prints += 1
+        thread.machine.usage.prints += 1
         self.take(data)
         return len(data)
 

@@ -24,13 +24,13 @@ def stable_device(machine: Machine, device: int, path: bytes) -> int:
 
     ``path``: a file on it, as the tracer sees it.
     """
-    if device not in machine.devices:
+    if device not in machine.file_metadata.devices:
         may_differ = machine.image or _real_path(path, device).startswith(CHANGING)
         # File systems without a disk have major 0, and their minor numbers follow the order of mounting.
         needs_number = may_differ and not os.major(device) and device != os.stat("/").st_dev  # noqa: PTH116
-        renumbered = sum(real != shown for real, shown in machine.devices.items())
-        machine.devices[device] = os.makedev(0, _FIRST_MINOR + renumbered) if needs_number else device
-    return machine.devices[device]
+        renumbered = sum(real != shown for real, shown in machine.file_metadata.devices.items())
+        machine.file_metadata.devices[device] = os.makedev(0, _FIRST_MINOR + renumbered) if needs_number else device
+    return machine.file_metadata.devices[device]
 
 
 def _real_path(path: bytes, device: int) -> bytes:

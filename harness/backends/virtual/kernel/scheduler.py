@@ -120,7 +120,7 @@ class Scheduler:
                 # 2. Unless a timer is due, give a random thread a turn.
                 chosen = int(draw() * len(runnable)) if len(runnable) > 1 else 0
                 thread = self.running = runnable.pop(chosen)
-                if thread.alive and not (thread.machine.may_hold_threads and thread.machine.park_if_held(thread)):
+                if thread.alive and not (thread.machine.holds.active and thread.machine.holds.park_if_held(thread)):
                     next(thread.coroutine, None)
             elif timers and timers[0][_TIME] < until_ns:
                 # 3. Otherwise fire the earliest timer.
@@ -140,7 +140,7 @@ class Scheduler:
     def _resume_suspended(self) -> None:
         """Let the thread that caused the last watched event finish its turn."""
         thread, self.suspended = self.suspended, None
-        if thread is not None and thread.alive and not thread.machine.park_if_held(thread, new_turn=False):
+        if thread is not None and thread.alive and not thread.machine.holds.park_if_held(thread, new_turn=False):
             next(thread.coroutine, None)
 
     def _drop_stale_timers(self) -> None:

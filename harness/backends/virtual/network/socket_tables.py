@@ -42,7 +42,7 @@ def table(family: int, kind: int, thread: Thread) -> str:
         unsent, unread = sock.queued()
         in_use = state != CLOSE or kind == socket.SOCK_DGRAM
         if sock in machine.network.sockets and sock.local_port and in_use:
-            inode = 0 if sock.identity is None else machine.stable_number(*sock.identity)
+            inode = 0 if sock.identity is None else machine.file_metadata.stable_number(*sock.identity)
             lines.append(
                 f"{len(lines) - 1:4}: {_hexadecimal(sock, sock.local)} {_hexadecimal(sock, sock.remote)} {state:02X} "
                 f"{unsent:08X}:{unread:08X} 00:00000000 00000000 {user:5}        0 "

@@ -72,9 +72,9 @@ class UdpSocket(InetSocket):
         if ip in self.network.machines or ip.startswith("127."):
             return
         if ipaddress.ip_address(ip).is_multicast:
-            self.machine.refused[f"{call} (multicast)"] = self.machine.non_print_calls
+            self.machine.usage.note_refused(f"{call} (multicast)")
         elif ip.endswith(".255"):
-            self.machine.refused[f"{call} (broadcast)"] = self.machine.non_print_calls
+            self.machine.usage.note_refused(f"{call} (broadcast)")
 
     def disconnect(self, thread: Thread, fd: int) -> None:
         _, requested_port = self.requested

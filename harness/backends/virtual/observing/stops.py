@@ -66,7 +66,7 @@ class Stops:
         if not dump.stop.is_whole_node:
             self._held[thread] = thread.calls
             thread.held += 1
-            thread.machine.holds_changed()
+            thread.machine.holds.changed()
         if thread.signal_state().caught & bit(signal.SIGQUIT):  # not with -Xrs
             send_signal(dump.process, signal.SIGQUIT)
 

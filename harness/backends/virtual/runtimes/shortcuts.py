@@ -95,7 +95,7 @@ def complete_deferred(thread: Thread) -> int:
         scheduler.now += CALL_NS
         supervisor.log.rows.append((scheduler.now, machine.number, thread.tid, thread.syscall, result))
         count += 1
-    machine.calls += count
+    machine.usage.calls += count
     return count
 
 

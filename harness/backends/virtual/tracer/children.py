@@ -29,7 +29,7 @@ def _threads(machine: Machine, params: Mapping[str, Parameter]) -> list[Thread]:
 def _hold(machine: Machine, threads: list[Thread], change: int) -> None:
     for thread in threads:
         thread.held += change
-    machine.holds_changed()
+    machine.holds.changed()
 
 
 def pause_process(machine: Machine, params: Mapping[str, Parameter], seed: int) -> Iterator[Evidence]:

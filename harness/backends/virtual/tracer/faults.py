@@ -36,7 +36,7 @@ def stutter(machine: Machine, params: Params, seed: int) -> Injection:
 
     def stop_for_a_while() -> None:
         if active:
-            machine.pause_for(int(period_ns * (1 - float(params["running"]))))
+            machine.holds.pause_for(int(period_ns * (1 - float(params["running"]))))
             machine.scheduler.at(machine.scheduler.now + period_ns, stop_for_a_while)
 
     stop_for_a_while()
@@ -45,11 +45,11 @@ def stutter(machine: Machine, params: Params, seed: int) -> Injection:
 
 
 def hog(machine: Machine, params: Params, seed: int) -> Injection:
-    machine.hogs += int(params["hogs"])
-    machine.holds_changed()
+    machine.holds.hogs += int(params["hogs"])
+    machine.holds.changed()
     yield {"hogs": params["hogs"]}
-    machine.hogs -= int(params["hogs"])
-    machine.holds_changed()
+    machine.holds.hogs -= int(params["hogs"])
+    machine.holds.changed()
 
 
 def starve(machine: Machine, params: Params, seed: int) -> Injection:
@@ -80,10 +80,10 @@ def _has_one_go_processor(thread: Thread) -> bool:
 
 def _hold_thread(thread: Thread, **evidence: Parameter) -> Injection:
     thread.held += 1
-    thread.machine.holds_changed()
+    thread.machine.holds.changed()
     yield {"thread": thread.tid, "name": thread.proc_file("comm").decode(errors="replace").strip(), **evidence}
     thread.held -= 1
-    thread.machine.holds_changed()
+    thread.machine.holds.changed()
 
 
 def clock_jump(machine: Machine, params: Params, seed: int) -> Injection:

@@ -198,7 +198,7 @@ class Interleaving:
         scheduler = self._scheduler
         self._held[self._holds] = thread
         thread.held += 1
-        self._machine.holds_changed()
+        self._machine.holds.changed()
         scheduler.at(scheduler.now + length_ns, self._release, self._holds)
         if thread.process.monitor is not None:  # it hands the held thread's work, and its timers, to another one
             scheduler.wake_monitor(thread.process)
@@ -210,7 +210,7 @@ class Interleaving:
         thread = self._held.pop(hold, None)
         if thread is not None:
             thread.held -= 1
-            self._machine.holds_changed()
+            self._machine.holds.changed()
 
     def _unless_over(self, action: Callable[[], None]) -> None:
         if not self._is_over:

@@ -338,8 +338,8 @@ class Simulation:
     def _suspect_calls(self, machine: Machine, name: str, *, was_killed: bool) -> list[str]:
         """The refused calls that may have caused the program's exit. Adds the others to ``_survived``."""
         suspects = []
-        for call, calls_before in machine.refused.items():
-            if was_killed or machine.non_print_calls - calls_before >= RECENT_CALLS:
+        for call, calls_before in machine.usage.refused.items():
+            if was_killed or machine.usage.non_print_calls - calls_before >= RECENT_CALLS:
                 self._survived.add((machine, name, call))
             elif (machine, name, call) not in self._survived:
                 suspects.append(call)
@@ -366,12 +366,12 @@ class Simulation:
             self.supervisor.kill(processes[-1])
         if name is None:
             self.pause(node, name=None, on=False)
-        machine.holds_changed()
+        machine.holds.changed()
 
     def kill_child(self, node: int, pid: int) -> None:
         machine = self.nodes[node]
         self.supervisor.kill(next(process for process in machine.processes if process.pid == pid))
-        machine.holds_changed()
+        machine.holds.changed()
 
     def terminate(self, node: int, name: str | None) -> None:
         """Send the stop signal to the top-level processes, which must not be paused to handle it."""
@@ -390,14 +390,14 @@ class Simulation:
         elif on:
             if machine not in self._paused:
                 self._paused.add(machine)
-                machine.pause()
+                machine.holds.pause()
         else:
             if machine in self._paused:
                 self._paused.remove(machine)
-                machine.resume()
+                machine.holds.resume()
             for process in machine.processes:
                 process.stopped = False
-        machine.holds_changed()
+        machine.holds.changed()
 
     # -- faults
 
@@ -525,9 +525,11 @@ class Simulation:
         return {
             "digest": digest,
             "calls": calls,
-            "refused_calls": sorted({call for machine in (*self.nodes, self.clients) for call in machine.refused}),
+            "refused_calls": sorted(
+                {call for machine in (*self.nodes, self.clients) for call in machine.usage.refused}
+            ),
             "processor_s": round(processor_s(resource.RUSAGE_SELF) + processor_s(resource.RUSAGE_CHILDREN), 3),
-            "nodes_processor_s": round(sum(machine.processor_s for machine in self.nodes), 3),
+            "nodes_processor_s": round(sum(machine.usage.processor_s for machine in self.nodes), 3),
             "tracer_megabytes": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> 10,
             **runtime_facts,
             "programs": list(self.supervisor.executed),

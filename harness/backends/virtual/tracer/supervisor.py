@@ -177,7 +177,7 @@ class Supervisor:
         if not any(other.listener == process.listener for other in machine.processes):
             os.close(process.listener)
         _reap_orphans()
-        machine.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
+        machine.usage.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
         code = os.waitstatus_to_exitcode(status)
         self.log.rows.append((self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
         self._release_vfork_parent(process)
@@ -333,7 +333,7 @@ class Supervisor:
         elif number in STOPPING:
             thread.process.stopped = True
             report_state(thread.process, os.WUNTRACED, number)
-            machine.holds_changed()
+            machine.holds.changed()
             self.scheduler.runnable.append(thread)
             yield
         else:

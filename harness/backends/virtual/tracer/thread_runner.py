@@ -211,7 +211,7 @@ class ThreadRunner:
                 continue
             scheduler.now = now = scheduler.now + CALL_NS
             log((now, machine.number, thread.tid, number, NO_RESULT if result is None else result))
-            machine.calls += 1
+            machine.usage.calls += 1
             logged += 1
             if events:  # a trigger waits for this call, so let the harness act before it returns
                 scheduler.suspended = thread

@@ -1,0 +1,21 @@
+"""What a machine's programs have used so far: system calls and processor time."""
+
+from dataclasses import dataclass, field
+
+
+@dataclass(slots=True)
+class Usage:
+    calls: int = 0
+    prints: int = 0
+    """How many of the calls were writes to standard output or standard error."""
+    refused: dict[str, int] = field(default_factory=dict)
+    """Name of a refused call -> ``non_print_calls`` when the node last tried it."""
+    processor_s: float = 0.0
+    """The real processor time of the processes that have ended."""
+
+    @property
+    def non_print_calls(self) -> int:
+        return self.calls - self.prints
+
+    def note_refused(self, call: str) -> None:
+        self.refused[call] = self.non_print_calls
