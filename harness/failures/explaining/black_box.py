@@ -19,7 +19,8 @@ from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
-from harness.failures.explaining.faults import FaultLines, suspects, without_harmless_restarts
+from harness.failures.explaining.fault_lines import FaultLines
+from harness.failures.explaining.faults import suspects, without_harmless_restarts
 from harness.failures.explaining.holdups import add_holdup
 from harness.failures.explaining.leftovers import add_leftovers
 from harness.failures.explaining.links import examine_links
