@@ -32,9 +32,11 @@ A leader that resends to one acceptor at a time may take one more interval per a
 
 
 class _OpenSlot(msgspec.Struct):
+    """A leader's lowest open slot, which is overdue."""
+
     slot: int
     since_ns: int
-    """When this slot became the lowest open one."""
+    """When the oracle began to watch it."""
     sent_ns: dict[int, int] = {}
     """Acceptor -> when the Accept was last sent to it."""
 
@@ -84,31 +86,34 @@ class Retransmissions(BaseOracle):
     ) -> None:
         watched = self.watched.get(agent)
         if watched is not None and watched.slot == slot:
-            acceptor, _commit = extra
+            acceptor, _commit_index = extra
             watched.sent_ns[acceptor] = time_ns
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: the commit index."""
+        """At each heartbeat, start, continue or stop watching the leader's lowest open slot."""
+        commit_index = slot  # all events share one signature, and a heartbeat is about no single slot
         open_slots = self.open.get(agent)
         if not open_slots or not self.deadline_ns:
             return
-        self._drop_chosen_prefix(agent, ballot, slot, open_slots)
-        oldest = self._overdue_slot(agent, time_ns, ballot, open_slots)
+        self._drop_chosen_prefix(agent, ballot, commit_index, open_slots)
+        overdue_slot = self._overdue_slot(agent, time_ns, ballot, open_slots)
         watched = self.watched.get(agent)
-        _, heard = extra
-        if heard is None or oldest is None:
+        _, reachable = extra
+        leader_may_be_delayed = reachable is None
+        if leader_may_be_delayed or overdue_slot is None:
             self.watched.pop(agent, None)
-        elif watched is None or watched.slot != oldest:
-            self.watched[agent] = _OpenSlot(oldest, time_ns)
+        elif watched is None or watched.slot != overdue_slot:
+            self.watched[agent] = _OpenSlot(overdue_slot, time_ns)
             self.wanted.add("told_accept")
         else:
             self._check_repeated(agent, time_ns, ballot, watched)
 
-    def _drop_chosen_prefix(self, agent: int, ballot: Ballot, commit: int, open_slots: dict[int, int]) -> None:
+    def _drop_chosen_prefix(self, agent: int, ballot: Ballot, commit_index: int, open_slots: dict[int, int]) -> None:
+        """Forget the lowest open slots, up to the first that the leader cannot know to be chosen."""
         for slot in sorted(open_slots):
-            if slot > commit and not self._is_chosen(agent, ballot, slot):
+            if slot > commit_index and not self._is_chosen(agent, ballot, slot):
                 return
             del open_slots[slot]
 
@@ -136,16 +141,16 @@ class Retransmissions(BaseOracle):
 
     def _is_chosen(self, agent: int, ballot: Ballot, slot: int) -> bool:
         """Whether the leader can know that the slot is chosen."""
-        heard = self._heard(agent, ballot, slot)
-        return self.decisions.progress(agent).has(slot) or self.votes.electorate.is_quorum(slot, heard)
+        voted = self._votes_received(agent, ballot, slot)
+        return self.decisions.progress(agent).has(slot) or self.votes.electorate.is_quorum(slot, voted)
 
     def _silent(self, agent: int, ballot: Ballot, slot: int) -> list[int]:
         """The other acceptors whose vote the leader has not received."""
-        heard = self._heard(agent, ballot, slot)
+        voted = self._votes_received(agent, ballot, slot)
         voters = self.votes.electorate.at(slot).agents
-        return [voter for voter in voters if voter != agent and not heard >> voter & 1]
+        return [voter for voter in voters if voter != agent and not voted & (1 << voter)]
 
-    def _heard(self, agent: int, ballot: Ballot, slot: int) -> int:
+    def _votes_received(self, agent: int, ballot: Ballot, slot: int) -> int:
         """A bitmask of the acceptors whose vote the leader has received."""
         return self.counted.heard.get(agent, {}).get((ballot, slot), 0)
 
