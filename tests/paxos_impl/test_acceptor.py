@@ -12,225 +12,243 @@ from nemesis.plan import Cluster
 from paxos_impl.messages import (
     NO_BALLOT,
     NO_OP,
-    Accept,
     Accepted,
+    AnyMessage,
+    Ballot,
     Command,
-    Heartbeat,
-    Learn,
     Nack,
     PastVote,
-    Prepare,
     Promise,
     Truncated,
+    Value,
     Vote,
 )
+from tests.paxos_impl.acceptor_steps import WAYS_TO_CRASH, AcceptorSteps, ballot
+from tests.paxos_impl.conftest import HandCluster
 
-X, Y = (Command(1, 1, 1, "write", "k", "x"),), (Command(2, 1, 1, "write", "k", "y"),)
+X = (Command(1, 1, 1, "write", "k", "x"),)
+Y = (Command(2, 1, 1, "write", "k", "y"),)
+LOW = ballot(round=1, node=0)
+MIDDLE = ballot(round=2, node=1)
+HIGH = ballot(round=3, node=0)
+HIGHEST = ballot(round=4, node=1)
+SEPARATE_ROLES = Cluster("classic", proposers=2, acceptors=3, learners=2)
+FIRST_SEGMENT = "log-00000000"
+PROPOSER = 0
+LEARNERS = (5, 6)
+"""With separate roles."""
+
+
+def voted(*, slot: int, ballot: Ballot, value: Value) -> PastVote:
+    return PastVote(slot, ballot, value, chosen=False)
+
+
+def promise(ballot: Ballot, *votes: PastVote, from_slot: int = 1, compacted_to: int = 0) -> Promise:
+    """A complete promise in one page."""
+    return Promise(ballot, start=from_slot, last=True, floor=compacted_to, votes=votes)
 
 
 @pytest.fixture
-def cluster(hand_cluster: Any) -> Any:
-    made = hand_cluster()
-    made.start()
-    return made
+def acceptor() -> AcceptorSteps:
+    return AcceptorSteps(HandCluster())
 
 
-def answer(cluster: Any, message: Any, source: int = 0) -> Any:
-    """The last reply of acceptor 2 to the message."""
-    cluster.wire.clear()
-    cluster.inject((source, 1, 2, message))
-    return cluster.under_way(source=2)[-1].message
+class TestPrepare:
+    def test_higher_ballot_is_promised(self, acceptor: AcceptorSteps) -> None:
+        acceptor.prepare(LOW)
+        assert acceptor.prepare(HIGH) == promise(HIGH)
+
+    def test_lower_ballot_is_refused(self, acceptor: AcceptorSteps) -> None:
+        acceptor.prepare(HIGH)
+        assert acceptor.prepare(MIDDLE) == Nack(MIDDLE, promised=HIGH)
+
+    def test_repeated_prepare_is_answered_again(self, acceptor: AcceptorSteps) -> None:
+        acceptor.prepare(HIGH)
+        assert acceptor.prepare(HIGH) == promise(HIGH)
+
+    def test_node_breaks_the_tie_within_a_round(self, acceptor: AcceptorSteps) -> None:
+        loser = ballot(round=3, node=0)
+        winner = ballot(round=3, node=1)
+        acceptor.prepare(loser)
+        assert acceptor.prepare(winner) == promise(winner)
+        assert acceptor.prepare(loser) == Nack(loser, promised=winner)
+
+    def test_promise_reports_the_last_vote_in_each_slot_asked_for(self, acceptor: AcceptorSteps) -> None:
+        acceptor.accept(LOW, slot=1, value=X)
+        acceptor.accept(LOW, slot=2, value=X)
+        acceptor.accept(LOW, slot=4, value=X)
+        acceptor.accept(MIDDLE, slot=4, value=Y)
+        votes = [voted(slot=2, ballot=LOW, value=X), voted(slot=4, ballot=MIDDLE, value=Y)]
+        assert acceptor.prepare(HIGH, from_slot=2) == promise(HIGH, *votes, from_slot=2)
+
+    def test_promise_reports_a_chosen_value_that_the_acceptor_never_voted_for(self, acceptor: AcceptorSteps) -> None:
+        acceptor.learn(X)
+        assert acceptor.prepare(HIGH) == promise(HIGH, PastVote(slot=1, ballot=NO_BALLOT, value=X, chosen=True))
+
+    def test_promise_reports_a_vote_for_a_no_op(self, acceptor: AcceptorSteps) -> None:
+        acceptor.accept(LOW, slot=1, value=NO_OP)
+        assert acceptor.prepare(HIGH) == promise(HIGH, voted(slot=1, ballot=LOW, value=NO_OP))
+
+    def test_new_promise_keeps_the_votes(self, acceptor: AcceptorSteps) -> None:
+        acceptor.accept(LOW, slot=1, value=X)
+        acceptor.prepare(MIDDLE)
+        assert acceptor.prepare(HIGH) == promise(HIGH, voted(slot=1, ballot=LOW, value=X))
 
 
-def test_a_promise_is_given_to_ballots_not_below_the_promised_one(cluster: Any) -> None:
-    assert type(answer(cluster, Prepare((3, 0), 1))) is Promise
-    assert type(answer(cluster, Prepare((3, 0), 1))) is Promise
-    assert answer(cluster, Prepare((2, 1), 1), 1) == Nack((2, 1), (3, 0))
-    assert type(answer(cluster, Prepare((3, 1), 1), 1)) is Promise
+class TestAccept:
+    def test_promised_ballot_is_accepted(self, acceptor: AcceptorSteps) -> None:
+        acceptor.prepare(HIGH)
+        assert acceptor.accept(HIGH, slot=1, value=X) == Accepted(HIGH, slot=1)
+
+    def test_lower_ballot_is_refused_and_leaves_no_vote(self, acceptor: AcceptorSteps) -> None:
+        acceptor.prepare(HIGH)
+        assert acceptor.accept(MIDDLE, slot=1, value=Y) == Nack(MIDDLE, promised=HIGH)
+        assert acceptor.prepare(HIGHEST) == promise(HIGHEST)
+
+    def test_accepting_raises_the_promise(self, acceptor: AcceptorSteps) -> None:
+        assert acceptor.accept(HIGH, slot=1, value=X) == Accepted(HIGH, slot=1)
+        assert acceptor.accept(MIDDLE, slot=1, value=Y) == Nack(MIDDLE, promised=HIGH)
+        assert acceptor.prepare(MIDDLE) == Nack(MIDDLE, promised=HIGH)
+        assert acceptor.prepare(HIGHEST) == promise(HIGHEST, voted(slot=1, ballot=HIGH, value=X))
+
+    def test_same_value_at_a_higher_ballot_is_a_new_vote(self, acceptor: AcceptorSteps) -> None:
+        acceptor.accept(LOW, slot=1, value=X)
+        acceptor.accept(MIDDLE, slot=1, value=X)
+        assert acceptor.prepare(HIGH) == promise(HIGH, voted(slot=1, ballot=MIDDLE, value=X))
+
+    def test_separate_acceptor_sends_its_vote_to_the_proposer_and_every_learner(self) -> None:
+        acceptor = AcceptorSteps(HandCluster(SEPARATE_ROLES))
+        acceptor.accept(LOW, slot=1, value=X)
+        to_learners = [(learner, Vote(LOW, slot=1, value=X)) for learner in LEARNERS]
+        assert acceptor.take_sent() == [(PROPOSER, Accepted(LOW, slot=1)), *to_learners]
 
 
-def test_accepting_raises_the_promise(cluster: Any) -> None:
-    assert answer(cluster, Accept((3, 0), 1, X, 0)) == Accepted((3, 0), 1)
-    assert answer(cluster, Accept((2, 1), 1, Y, 0), 1) == Nack((2, 1), (3, 0))
-    assert answer(cluster, Prepare((2, 1), 1), 1) == Nack((2, 1), (3, 0))
-    assert cluster.agent(2).acceptor.votes == {1: ((3, 0), X)}
+class TestRestart:
+    @pytest.mark.parametrize("how", WAYS_TO_CRASH)
+    def test_promise_and_votes_survive(self, acceptor: AcceptorSteps, how: str) -> None:
+        acceptor.accept(LOW, slot=1, value=X)
+        acceptor.accept(MIDDLE, slot=2, value=Y)
+        acceptor.prepare(HIGH)
+        acceptor.crash_and_restart(how)
+        assert acceptor.prepare(MIDDLE) == Nack(MIDDLE, promised=HIGH)
+        votes = [voted(slot=1, ballot=LOW, value=X), voted(slot=2, ballot=MIDDLE, value=Y)]
+        assert acceptor.prepare(HIGHEST) == promise(HIGHEST, *votes)
+
+    def test_promise_is_recovered_from_a_vote_alone(self, acceptor: AcceptorSteps) -> None:
+        acceptor.accept(HIGH, slot=1, value=X)
+        acceptor.crash_and_restart()
+        assert acceptor.prepare(MIDDLE) == Nack(MIDDLE, promised=HIGH)
 
 
-def test_an_accept_below_the_promise_is_refused(cluster: Any) -> None:
-    answer(cluster, Prepare((3, 0), 1))
-    assert answer(cluster, Accept((2, 1), 1, Y, 0), 1) == Nack((2, 1), (3, 0))
-    assert cluster.agent(2).acceptor.votes == {}
+class TestCompaction:
+    def test_promise_and_later_votes_survive_compaction_and_restart(self) -> None:
+        acceptor = AcceptorSteps(HandCluster(snapshot_every=2, keep_slots=0))
+        acceptor.accept(LOW, slot=9, value=X)
+        acceptor.prepare(HIGH)
+        acceptor.learn(NO_OP, NO_OP)
+        assert FIRST_SEGMENT not in acceptor.files()
+        acceptor.crash_and_restart()
+        assert acceptor.prepare(MIDDLE) == Nack(MIDDLE, promised=HIGH)
+        assert acceptor.prepare(HIGHEST) == promise(HIGHEST, voted(slot=9, ballot=LOW, value=X), compacted_to=2)
 
+    def test_no_vote_is_cast_in_a_compacted_slot(self) -> None:
+        acceptor = AcceptorSteps(HandCluster(snapshot_every=2, keep_slots=0))
+        acceptor.learn(NO_OP, NO_OP)
+        assert acceptor.accept(HIGH, slot=2, value=X) == Truncated(HIGH, floor=2)
+        assert acceptor.prepare(HIGH) == promise(HIGH, compacted_to=2)
 
-def test_a_promise_reports_the_last_vote_of_every_slot_asked_for(cluster: Any) -> None:
-    answer(cluster, Accept((1, 0), 1, X, 0))
-    answer(cluster, Accept((1, 0), 3, X, 0))
-    answer(cluster, Accept((2, 1), 3, Y, 0), 1)
-    promise = answer(cluster, Prepare((5, 0), 2))
-    assert promise == Promise((5, 0), 2, True, 0, (PastVote(3, (2, 1), Y, False),))
-
-
-def test_promise_reports_a_chosen_value_even_if_the_acceptor_never_voted_for_it(cluster: Any) -> None:
-    cluster.inject((1, 1, 2, Learn(1, (X,), 1)))
-    assert answer(cluster, Prepare((5, 0), 1)).votes == (PastVote(1, NO_BALLOT, X, True),)
-
-
-def test_a_higher_prepare_does_not_reset_votes(cluster: Any) -> None:
-    answer(cluster, Accept((1, 0), 1, X, 0))
-    answer(cluster, Prepare((5, 0), 1))
-    assert answer(cluster, Prepare((6, 1), 1), 1).votes == (PastVote(1, (1, 0), X, False),)
-
-
-def test_a_no_op_is_a_vote_like_any_other(cluster: Any) -> None:
-    answer(cluster, Accept((1, 0), 1, NO_OP, 0))
-    assert answer(cluster, Prepare((5, 0), 1)).votes == (PastVote(1, (1, 0), NO_OP, False),)
-
-
-@pytest.mark.parametrize("death", ["killed", "lost", "torn", "garbled", "scattered", "kept"])
-def test_promises_and_votes_survive_a_restart(cluster: Any, death: str) -> None:
-    answer(cluster, Accept((1, 0), 1, X, 0))
-    answer(cluster, Accept((3, 1), 2, Y, 0), 1)
-    answer(cluster, Prepare((7, 0), 1))
-    if death == "killed":
-        cluster.kill(2)
-    else:
-        cluster.power_cut(2, mode=death)
-    cluster.start(2)
-    acceptor = cluster.agent(2).acceptor
-    assert acceptor.promised == (7, 0)
-    assert acceptor.votes == {1: ((1, 0), X), 2: ((3, 1), Y)}
-
-
-def test_promise_is_recovered_from_votes_alone(cluster: Any) -> None:
-    answer(cluster, Accept((4, 1), 1, X, 0), 1)
-    cluster.power_cut(2)
-    cluster.start(2)
-    assert cluster.agent(2).acceptor.promised == (4, 1)
-
-
-def test_votes_and_promise_survive_compaction(hand_cluster: Any, client: int) -> None:
-    cluster = hand_cluster(snapshot_every=2, keep_slots=0)
-    cluster.start()
-    cluster.inject((0, 1, 2, Accept((1, 0), 9, X, 0)))
-    cluster.inject((1, 1, 2, Prepare((6, 1), 1)))
-    cluster.inject((0, 1, 2, Learn(1, (NO_OP, NO_OP), 2)))
-    assert cluster.node(2).log.checkpoint.slot == 2
-    cluster.power_cut(2)
-    cluster.start(2)
-    acceptor = cluster.agent(2).acceptor
-    assert (acceptor.promised, acceptor.votes, acceptor.floor) == ((6, 1), {9: ((1, 0), X)}, 2)
-
-
-def test_acceptor_never_votes_in_a_compacted_slot(hand_cluster: Any) -> None:
-    cluster = hand_cluster(snapshot_every=2, keep_slots=0)
-    cluster.start()
-    cluster.inject((0, 1, 2, Learn(1, (NO_OP, NO_OP), 2)))
-    assert answer(cluster, Accept((8, 0), 2, X, 0)) == Truncated((8, 0), 2)
-    assert answer(cluster, Prepare((8, 0), 1)) == Promise((8, 0), 1, True, 2, ())
-
-
-class TestClassic:
-    """An acceptor without a cluster."""
-
-    @pytest.fixture
-    def cluster(self, hand_cluster: Any) -> Any:
-        made = hand_cluster(Cluster("classic", proposers=2, acceptors=3, learners=2), snapshot_every=4)
-        made.start()
-        return made
-
-    def test_votes_go_to_the_proposer_and_to_every_learner(self, cluster: Any) -> None:
-        cluster.inject((0, 1, 2, Accept((1, 0), 1, X, 0)))
-        told = [(packet.target, packet.message) for packet in cluster.under_way(source=2)]
-        assert told == [(0, Accepted((1, 0), 1)), (5, Vote((1, 0), 1, X)), (6, Vote((1, 0), 1, X))]
-
-    def test_compaction_drops_stable_slots_and_preserves_later_votes(self, cluster: Any) -> None:
+    def test_separate_acceptor_compacts_only_once_enough_slots_are_stable(self) -> None:
+        acceptor = AcceptorSteps(HandCluster(SEPARATE_ROLES, snapshot_every=4))
         for slot in range(1, 7):
-            cluster.inject((0, 1, 2, Accept((1, 0), slot, X, 0)))
-        cluster.inject((0, 1, 2, Heartbeat((1, 0), 1, 6, 3)))
-        assert cluster.agent(2).floor == 0
-        cluster.inject((0, 1, 2, Heartbeat((1, 0), 2, 6, 4)))
-        assert cluster.agent(2).floor == 4
-        cluster.power_cut(2)
-        cluster.start(2)
-        acceptor = cluster.agent(2)
-        assert (acceptor.floor, acceptor.promised) == (4, (1, 0))
-        assert acceptor.votes == {5: ((1, 0), X), 6: ((1, 0), X)}
-        assert "log-00000000" not in cluster.disks[2].names()
+            acceptor.accept(LOW, slot=slot, value=X)
+        acceptor.heartbeat(LOW, beat=1, commit=6, stable=3)
+        assert acceptor.prepare(LOW).floor == 0
+        assert FIRST_SEGMENT in acceptor.files()
+
+        acceptor.heartbeat(LOW, beat=2, commit=6, stable=4)
+        assert FIRST_SEGMENT not in acceptor.files()
+        acceptor.crash_and_restart()
+        below_low = ballot(round=0, node=1)
+        assert acceptor.prepare(below_low) == Nack(below_low, promised=LOW)
+        later_votes = [voted(slot=slot, ballot=LOW, value=X) for slot in (5, 6)]
+        assert acceptor.prepare(HIGH) == promise(HIGH, *later_votes, compacted_to=4)
 
 
-ballots = st.tuples(st.integers(0, 4), st.integers(0, 1))
-events = st.one_of(
-    st.tuples(st.just("prepare"), ballots, st.integers(1, 3)),
-    st.tuples(st.just("accept"), ballots, st.integers(1, 3)),
-    st.sampled_from([("killed",), ("lost",), ("torn",), ("garbled",), ("scattered",), ("kept",)]),
-    st.just(("sync",)),
+class Commitments:
+    """What an acceptor has bound itself to by the messages that it has sent."""
+
+    def __init__(self) -> None:
+        self.promised = NO_BALLOT
+        self.votes: dict[int, Ballot] = {}
+
+    def check_and_add(self, message: AnyMessage) -> None:
+        if not isinstance(message, Promise | Accepted):
+            return
+        assert message.ballot >= self.promised
+        self.promised = message.ballot
+        if isinstance(message, Accepted):
+            self.votes[message.slot] = message.ballot
+            return
+        reported = {vote.slot: vote.ballot for vote in message.votes}
+        for slot, voted_ballot in self.votes.items():
+            if slot >= message.start:
+                assert reported[slot] >= voted_ballot
+
+
+def accept_the_ballots_value(acceptor: AcceptorSteps, ballot: Ballot, slot: int) -> None:
+    """A proposer has one value for each ballot and slot."""
+    round_, node = ballot
+    acceptor.accept(ballot, slot=slot, value=(Command(round_, node, slot, "write", "k"),))
+
+
+BALLOTS = st.builds(ballot, round=st.integers(0, 4), node=st.integers(0, 1))
+SLOTS = st.integers(1, 3)
+STEPS = st.one_of(
+    st.tuples(st.just(AcceptorSteps.prepare), st.fixed_dictionaries({"ballot": BALLOTS, "from_slot": SLOTS})),
+    st.tuples(st.just(accept_the_ballots_value), st.fixed_dictionaries({"ballot": BALLOTS, "slot": SLOTS})),
+    st.tuples(st.just(AcceptorSteps.crash_and_restart), st.fixed_dictionaries({"how": st.sampled_from(WAYS_TO_CRASH)})),
+    st.just((AcceptorSteps.sync, {})),
 )
 
 
 @pytest.mark.slow
-@settings(
-    max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
-)
-@given(steps=st.lists(events, max_size=25))
-def test_promises_and_votes_survive_all_restarts(hand_cluster: Any, steps: list[Any]) -> None:
-    """Only sent messages bind an acceptor. A model of the promises and votes that it has sent is checked after every step."""
-    cluster = hand_cluster()
-    cluster.start(2)
-    promised: Any = NO_BALLOT
-    said: dict[int, Any] = {}
-    for step in steps:
-        if step[0] in ("prepare", "accept"):
-            kind, ballot, slot = step
-            value = (Command(ballot[0], ballot[1], slot, "write", "k"),)
-            message = Prepare(ballot, slot) if kind == "prepare" else Accept(ballot, slot, value, 0)
-            cluster.inject((ballot[1], 1, 2, message), sync=False)
-        elif step[0] == "sync":
-            cluster.sync(2)
-        else:
-            if step[0] == "killed":
-                cluster.kill(2)
-            else:
-                cluster.power_cut(2, mode=step[0])
-            cluster.start(2)
-        for packet in cluster.lose(source=2):
-            told = packet.message
-            if isinstance(told, Promise):
-                assert told.ballot >= promised
-                promised = told.ballot
-                votes = {vote.slot: vote.ballot for vote in told.votes}
-                for slot, ballot in said.items():
-                    assert slot < told.start or votes[slot] >= ballot
-            elif isinstance(told, Accepted):
-                assert told.ballot >= promised
-                promised = told.ballot
-                assert told.ballot >= said.get(told.slot, NO_BALLOT)
-                said[told.slot] = told.ballot
-    assert not cluster.violations
+@settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@given(steps=st.lists(STEPS, max_size=25))
+def test_sent_promises_and_votes_are_kept_across_crashes_at_any_step(steps: list[Any]) -> None:
+    acceptor = AcceptorSteps(HandCluster(), syncs=False)
+    commitments = Commitments()
+    for step, arguments in steps:
+        step(acceptor, **arguments)
+        for _, message in acceptor.take_sent():
+            commitments.check_and_add(message)
+    assert not acceptor.cluster.violations
 
 
 @pytest.mark.parametrize("dead", [False, True])
-def test_log_is_compacted_although_one_learner_is_dead(hand_cluster: Any, client: int, dead: bool) -> None:
+def test_log_is_compacted_although_one_learner_is_dead(client: int, dead: bool) -> None:
     """Regression: no log was compacted while one of two learners was down. That learner recovers from the other's snapshot."""
-    cluster = hand_cluster(
-        Cluster("classic", proposers=2, acceptors=3, learners=2),
+    cluster = HandCluster(
+        SEPARATE_ROLES,
         snapshot_every=10,
         keep_slots=0,
         heartbeat_ns=20_000_000,
     )
+    acceptor = cluster.configs[0].acceptors[0]
+    learner = LEARNERS[-1]
     cluster.start()
-    cluster.elect(0)
-    session = cluster.open(0, client)
+    cluster.elect(PROPOSER)
+    session = cluster.open(PROPOSER, client)
     if dead:
-        cluster.kill(6)
+        cluster.kill(learner)
     for seq in range(1, 40):
-        cluster.request(0, Command(client, seq, session, "write", "k", str(seq)))
+        cluster.request(PROPOSER, Command(client, seq, session, "write", "k", str(seq)))
         cluster.quiet()
     cluster.pass_time(500_000_000)
-    assert (cluster.agent(2).floor == 0) is dead, "a learner that is away for a short time holds up the cut"
+    assert (cluster.agent(acceptor).floor == 0) is dead, "a learner that is away for a short time holds up the cut"
     cluster.pass_time(1_000_000_000)
-    assert cluster.agent(2).floor == 40
+    assert cluster.agent(acceptor).floor == 40
     if dead:
-        cluster.start(6)
+        cluster.start(learner)
         cluster.pass_time(500_000_000)
-    assert cluster.agent(6).applier.applied == 40
+    assert cluster.agent(learner).applier.applied == 40
     assert cluster.violations == []
