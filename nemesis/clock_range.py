@@ -21,6 +21,8 @@ def clock_problems(plan: Plan) -> Iterator[str]:
     if not jumps:
         return
     for direction, room_ns, beyond in _limits(plan):
+        if _first_too_far(jumps, direction, room_ns) is None:
+            continue  # not even a node that every jump hits
         for node, _ in members(plan.cluster):
             on_node = {index: fault for index, fault in jumps.items() if _may_hit(fault, node)}
             index = _first_too_far(on_node, direction, room_ns)

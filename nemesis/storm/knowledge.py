@@ -35,7 +35,8 @@ class Knowledge:
         return self.known.tried.get(choice, 0)
 
     def note(self, choice: str, times: int = 1) -> None:
-        self.add(Memory(tried={choice: times}))
+        for memory in (self.known, self.learned):
+            memory.tried[choice] = memory.tried.get(choice, 0) + times
 
     def times_chosen(self, decision: str, option: str) -> int:
         return self.count(f"{decision}: {option}")

@@ -155,4 +155,6 @@ class Part(Generic[Build]):
     def weight_with(self, traits: Collection[str]) -> float:
         if self.requires and self.requires not in traits:
             return 0
+        if not self.affinity:
+            return self.weight
         return self.weight * math.prod(factor for trait, factor in self.affinity.items() if trait in traits)

@@ -83,10 +83,11 @@ class Scene:
     def weights(self, parts: Mapping[str, Part[Any]]) -> dict[str, float]:
         """The parts that are possible here, weighted by their affinities."""
         weights = {}
+        enabled = frozenset(self.kinds)
+        size = len(self.cluster.members)
         for name, part in parts.items():
-            has_kinds = (not part.needs or self.has(*part.needs)) and all(map(self.has, part.needs_all))
-            weight = part.weight_with(self.traits)
-            if len(self.cluster.members) >= part.min_nodes and has_kinds and weight:
+            has_kinds = (not part.needs or not enabled.isdisjoint(part.needs)) and enabled.issuperset(part.needs_all)
+            if size >= part.min_nodes and has_kinds and (weight := part.weight_with(self.traits)):
                 weights[name] = weight
         return weights
 

@@ -1,6 +1,8 @@
 """Notices changes to the harness and the built-in Paxos during in-memory runs, which are too short to check each one."""
 
+import os
 import time
+from collections.abc import Iterator
 
 from harness.errors import Disturbed
 from harness.failures.reproducing.pinning.guard import await_originals
@@ -12,7 +14,15 @@ INTERVAL_S = 1.0
 
 def watch_own_code(pins: PinList) -> None:
     """This code cannot be pinned, because workers import it outside any namespace."""
-    pins.watch((str(path) for package in OWN_PACKAGES for path in package.rglob("*.py")), OWN_CODE)
+    pins.watch(_own_files(), OWN_CODE)
+
+
+def _own_files() -> Iterator[str]:
+    """Every campaign lists them at its start, and ``Path.rglob`` takes several times as long."""
+    for package in OWN_PACKAGES:
+        for folder, subfolders, names in os.walk(package):
+            subfolders[:] = [name for name in subfolders if name != "__pycache__"]
+            yield from (f"{folder}/{name}" for name in names if name.endswith(".py"))
 
 
 class OwnCodeWatch:
