@@ -36,6 +36,16 @@ os.environ["OPENBLAS_NUM_THREADS"] = "1"  # or each process that imports numpy s
 
 def pytest_configure(config):
     config.pluginmanager.import_plugin("tests.skips")
+    if config.getoption("--hypothesis-profile", None) != "explore":
+        _keep_source_constants_out_of_examples()
+
+
+def _keep_source_constants_out_of_examples():
+    """Hypothesis parses every imported module of the project for constants. That takes seconds in each worker, and
+    makes the examples depend on which tests ran before. It has no setting for this, and old versions do not do it."""
+    providers = sys.modules.get("hypothesis.internal.conjecture.providers")
+    if hasattr(providers, "_local_constants"):
+        providers._get_local_constants = lambda: providers._local_constants
 
 
 def pytest_collection(session):

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from harness.credentials import private_keys_in
 from harness.masking import Mask
 from harness.secret_files import likely_secret_files, secrets_in
+from tests.any_text import any_text
 
 RAW = random.Random(1).randbytes(300)
 DIGITS = base64.b64encode(RAW).decode()
@@ -99,7 +100,7 @@ def test_ordinary_text_is_spared():
 
 @pytest.mark.slow
 @settings(max_examples=60, derandomize=True, deadline=None)
-@given(st.text(min_size=16, max_size=40), st.text(max_size=9), st.integers(0, 8))
+@given(any_text(min_size=16, max_size=40), any_text(max_size=9), st.integers(0, 8))
 def test_masked_text_is_valid_and_stays_the_same_when_masked_again(secret, around, start):
     mask = Mask({secret: "A"})
     masked = mask.text(f"{around} {secret[start:]} {around}")

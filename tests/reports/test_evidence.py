@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from nemesis.describe import parameters_in_words
 from nemesis.faults import Fault
 from reports.evidence import _PHRASES, evidence_text
+from tests.any_text import any_text
 
 PAUSED = {"state": "stopped", "ms": 0.2, "state_at_end": "sleeping", "ms_at_end": 0.3}
 
@@ -36,7 +37,7 @@ def test_evidence_reads_as_a_sentence(evidence, words):
 
 KEYS = st.sampled_from([*_PHRASES, "n1", "messages", "dropped", "links", "lost_bytes", "taken_first", "taken_by"])
 VALUES = st.recursive(
-    st.none() | st.integers(-9, 10**12) | st.text(max_size=5),
+    st.none() | st.integers(-9, 10**12) | any_text(max_size=5),
     lambda values: st.lists(values, max_size=3) | st.dictionaries(KEYS, values, max_size=4),
     max_leaves=6,
 )

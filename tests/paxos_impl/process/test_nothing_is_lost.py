@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from paxos_impl import Cluster, KeyValueStore, Settings, SetupError, StateMachine, backup_directory, read_only, restore
+from tests.any_text import any_text
 
 NODES = ("r0", "r1", "r2")
 
@@ -57,7 +58,7 @@ ENTRIES = st.builds(
     id=st.uuids(),
     amount=st.decimals(allow_nan=False),
     day=st.dates(),
-    tags=st.frozensets(st.text(max_size=3), max_size=3),
+    tags=st.frozensets(any_text(max_size=3), max_size=3),
     count=st.integers(-(2**80), 2**80),
 )
 

@@ -25,11 +25,12 @@ from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.payloads import Payloads
 from harness.masking import Mask
 from harness.runs.record.observations import Message, Secrets
+from tests.any_text import any_text
 
 SECRET = "k9/Zx7é-Qw3pL0vB2nM"
 SEEDED = settings(derandomize=True, max_examples=25, deadline=None)
 NAMES = st.text("abcdefXYZ_", min_size=2, max_size=8)
-SCALARS = st.none() | st.booleans() | st.integers(-(2**40), 2**40) | st.text(max_size=12)
+SCALARS = st.none() | st.booleans() | st.integers(-(2**40), 2**40) | any_text(max_size=12)
 RECORDS = st.dictionaries(NAMES, SCALARS | st.lists(SCALARS, max_size=3), min_size=1, max_size=5)
 ENCODERS = st.sampled_from([lambda value: json.dumps(value).encode(), msgpack.packb, cbor2.dumps])
 

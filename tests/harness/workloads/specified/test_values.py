@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from harness.checkers.linearizability.history import freeze
 from harness.checkers.linearizability.specified.invocations import thaw
 from harness.workloads.specified.values import decode, encode
+from tests.any_text import any_text
 from tests.harness.workloads.specified.specifications import Job, Jobs
 
 
@@ -22,7 +23,7 @@ HASHABLE = st.one_of(
     st.booleans(),
     st.integers(),
     st.floats(allow_nan=False),
-    st.text(max_size=3) | st.just("<int>"),
+    any_text(max_size=3) | st.just("<int>"),
     st.binary(max_size=3),
     st.decimals(allow_nan=False),
     st.uuids(),
@@ -32,7 +33,7 @@ HASHABLE = st.one_of(
     st.sampled_from(Colour),
 )
 VALUES = st.recursive(
-    HASHABLE | st.builds(Job, st.text(max_size=3)) | st.frozensets(HASHABLE, max_size=2),
+    HASHABLE | st.builds(Job, any_text(max_size=3)) | st.frozensets(HASHABLE, max_size=2),
     lambda inner: st.lists(inner, max_size=2) | st.tuples(inner, inner) | st.dictionaries(HASHABLE, inner, max_size=2),
     max_leaves=4,
 )
