@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
@@ -35,14 +36,21 @@ class Runs:
         return RunResult(self.broken if self.fail else self.whole)
 
 
+@pytest.fixture(scope="module")
+def recorded(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    store = tmp_path_factory.mktemp("recorded")
+    for name, mutant in (("broken", Plant("A03")), ("whole", None)):
+        (store / name).mkdir()
+        write_simulated_run(
+            Plan(duration_ns=300 * MILLISECOND, settle_ns=700 * MILLISECOND, mutant=mutant), store / name
+        )
+    return store
+
+
 @pytest.fixture
-def runs(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Runs:
-    plan = Plan(duration_ns=300 * MILLISECOND, settle_ns=700 * MILLISECOND)
-    folders = [pytester.path / "runs" / name for name in ("broken", "whole")]
-    for folder, mutant in zip(folders, (Plant("A03"), None), strict=True):
-        folder.mkdir(parents=True)
-        write_simulated_run(Plan(duration_ns=plan.duration_ns, settle_ns=plan.settle_ns, mutant=mutant), folder)
-    made = Runs(*folders)
+def runs(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, recorded: Path) -> Runs:
+    store = shutil.copytree(recorded, pytester.path / "runs")
+    made = Runs(store / "broken", store / "whole")
     monkeypatch.setattr(running, "run", made.run)
     pytester.makepyfile(TEST)
     pytester.path.joinpath("my_store.py").touch()

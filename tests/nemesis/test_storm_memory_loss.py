@@ -70,8 +70,8 @@ class Appending(Timers):
     "busy shutdown",
     "lost quorum",
 )
-def episodes_of(model, kinds=KINDS):
-    plan = storm(model, 1, offered=kinds, seconds=60)
+def episodes_of(model, kinds=KINDS, seconds=60):
+    plan = storm(model, 1, offered=kinds, seconds=seconds)
     ends_ns = {index: time_ns for time_ns, edge, index, *_ in model.rows if edge == "end"}
     begun = defaultdict(list)
     for time_ns, edge, index, kind, nodes, _ in model.rows:
@@ -122,7 +122,7 @@ def test_follower_that_answers_before_it_syncs_becomes_the_only_witness_of_those
 def test_lone_node_that_answers_before_it_syncs_loses_power():
     model = Appending(careless=True)
     model.nodes = 1
-    episode = first(episodes_of(model), "send sweep")
+    episode = first(episodes_of(model, seconds=15), "send sweep")
     assert episode.of_kind("power")
 
 

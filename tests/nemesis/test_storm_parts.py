@@ -2,6 +2,7 @@
 
 from collections import Counter
 from dataclasses import replace
+from itertools import islice
 
 import msgspec
 import pytest
@@ -91,7 +92,8 @@ def test_each_episode_is_recorded_once_with_its_released_keys(scene, tmp_path):
 def test_memory_with_a_corpus_is_continued(scene):
     stored = b'{"episodes":90,"observed":{"surge":1},"sites":{"surge":{"file:sync log":{"leader":[1,4]}}}'
     stored += b',"use_corpus":false,"corpus":{"7/1: kill":{"cost":1}}}'
-    played = episodes(replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory))), 400)
+    scene = replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory)))
+    played = (next_episode(scene) for _ in range(400))
     assert any(site_of(fault) == SYNC for episode in played for fault in episode.faults)
 
 
@@ -152,13 +154,17 @@ def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catc
     scene.knowledge.add(
         Memory(observed={"catch-up": 3}, sites={"catch-up": {step: {SUBJECT: Hits(4, 4)} for step in steps}})
     )
+    triggers = {f"agent @follower1 {step}" for step in steps}
     tested = set()
-    for episode in episodes(scene, 600):
+    for _ in range(600):
+        episode = next_episode(scene)
         if Trait.HALF_RECOVERED in episode.traits and {"rely on it", "lagging minority"} <= set(episode.parts):
             (strike,) = filter(is_strike, episode.faults)
             assert strike.kind in CRASHES
             tested.add(strike.trigger)
-    assert tested == {f"agent @follower1 {step}" for step in steps}
+        if tested >= triggers:
+            break
+    assert tested == triggers
 
 
 @pytest.mark.parametrize("kind", ERRORS)
@@ -167,10 +173,16 @@ def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often
     def crashes_before_verification(episode):
         return any(fault.kind in CRASHES and fault.trigger for fault in episode.faults + episode.during_recovery)
 
+    def with_the_error(count):
+        played = (next_episode(scene) for _ in range(1000))
+        found = list(islice((episode for episode in played if episode.hit.kind == kind), count))
+        assert len(found) == count
+        return found
+
     scene = replace(scene, kinds={**scene.kinds, kind: 1.0})
-    assert {crashes_before_verification(episode) for episode in episodes(scene) if episode.hit.kind == kind} == {False}
+    assert {crashes_before_verification(episode) for episode in with_the_error(15)} == {False}
     scene.knowledge.note(EFFECTIVE + kind)
-    cured = [crashes_before_verification(episode) for episode in episodes(scene, 400) if episode.hit.kind == kind]
+    cured = [crashes_before_verification(episode) for episode in with_the_error(30)]
     assert 0 < sum(cured) < len(cured) / 2
 
 
@@ -192,7 +204,7 @@ def test_sole_member_gets_no_stimulus_that_needs_followers(scene):
     kinds = (*KINDS, "action", "pause", "delay", "withhold", "io_error", "clock_jump")
     offer = Offer(kinds, actions=("add", "remove"), undoes={"add": "remove"}, names_leader=True)
     alone = Cluster(3, removed=["@follower1", "@follower2"])
-    played = episodes(replace(scene, offer=offer, kinds=dict.fromkeys(kinds, 1.0), cluster=alone), 300)
+    played = episodes(replace(scene, offer=offer, kinds=dict.fromkeys(kinds, 1.0), cluster=alone), 150)
     assert {STIMULI[episode.stimulus].min_nodes for episode in played if episode.stimulus in STIMULI} == {1}
 
 

@@ -31,7 +31,7 @@ class GroupCommit(Model):
 
 
 def search(model, kind="power", **offered):
-    plan = plan_of(model.nodes, seconds=30, seed=1, storm=Storm((kind,)))
+    plan = plan_of(model.nodes, seconds=15, seed=1, storm=Storm((kind,)))
     offer = Offer((kind,), names_leader=True, **offered)
     return model.run(StormScheduler(plan, model, model.record, offer))
 

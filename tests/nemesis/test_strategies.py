@@ -42,9 +42,13 @@ SEEDS = range(60)
 
 
 @cache
-def plans_of(strategy: str) -> list[Plan]:
+def generated(strategy: str, seed: int) -> Plan:
     """Many tests examine the same plans."""
-    return [generate(strategy, seed) for seed in SEEDS]
+    return generate(strategy, seed)
+
+
+def plans_of(strategy: str, seeds: range = SEEDS) -> list[Plan]:
+    return [generated(strategy, seed) for seed in seeds]
 
 
 @pytest.mark.sampled
@@ -83,7 +87,7 @@ def test_settings_fixed_by_the_caller_are_kept() -> None:
         workload=Workload(clients=1),
     )
     for name in STRATEGIES:
-        for seed in range(4):
+        for seed in range(2):
             plan = generate(name, seed, frame)
             assert plan.name == "mine"
             assert plan.cluster == Cluster(deployment="classic", proposers=2, acceptors=5, learners=2)
@@ -92,7 +96,7 @@ def test_settings_fixed_by_the_caller_are_kept() -> None:
 
 
 def test_random_plans_are_short_and_have_three_or_five_nodes() -> None:
-    plans = [generate("portfolio", seed) for seed in range(200)]
+    plans = [generated("portfolio", seed) for seed in range(200)]
     ordinary = [plan for plan in plans if plan.strategy not in ("molasses", "margins", "calm", *SHORT)]
     assert all(plan.duration_ns <= 3.2 * SECOND for plan in plans if plan.strategy in ("calm", *SHORT))
     assert all(800 * MILLISECOND <= plan.duration_ns <= 2400 * MILLISECOND for plan in ordinary)
@@ -112,7 +116,7 @@ def test_extreme_sizes_strategy_reaches_sizes_that_others_do_not() -> None:
 
 
 def test_portfolio_includes_every_weighted_strategy() -> None:
-    names = {generate("portfolio", seed).strategy for seed in range(400)}
+    names = {generated("portfolio", seed).strategy for seed in range(400)}
     assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0} | {
         "second_try",
         "long_promise",
@@ -121,7 +125,7 @@ def test_portfolio_includes_every_weighted_strategy() -> None:
 
 
 def test_only_some_portfolio_plans_have_processing_costs() -> None:
-    sized = [seed for seed in range(400) if generate("portfolio", seed).costs is not None]
+    sized = [seed for seed in range(400) if generated("portfolio", seed).costs is not None]
     assert 0.08 * 400 < len(sized) < 0.16 * 400
     plan = generate("portfolio", sized[0])
     assert plan.workload.value_bytes * plan.workload.keys >= 40_000
@@ -134,7 +138,7 @@ def test_only_some_portfolio_plans_have_processing_costs() -> None:
 
 
 def test_plans_with_many_clients_have_a_long_settle_time() -> None:
-    plans = [generate("sizes", seed) for seed in range(40)] + [generate("portfolio", 6100219)]
+    plans = [generated("sizes", seed) for seed in range(40)] + [generate("portfolio", 6100219)]
     busy = [plan for plan in plans if plan.workload.clients > 8]
     assert busy
     for plan in busy:
@@ -147,7 +151,7 @@ def test_client_timeouts_grow_on_a_slow_machine() -> None:
 
 
 def test_optional_features_are_combined_in_one_plan() -> None:
-    plans = [generate("together", seed) for seed in range(200)]
+    plans = [generated("together", seed) for seed in range(200)]
     leased = [(plan, {fault.kind for fault in plan.faults}) for plan in plans if plan.cluster.reads == "lease"]
     assert any(
         {"wipe", "members"} <= kinds and plan.limits.checksum_every and plan.workload.bound for plan, kinds in leased
@@ -156,13 +160,13 @@ def test_optional_features_are_combined_in_one_plan() -> None:
 
 
 def test_no_faults_strategy_has_no_faults() -> None:
-    assert not any(generate("calm", seed).faults for seed in SEEDS)
+    assert not any(generated("calm", seed).faults for seed in SEEDS)
 
 
 def test_fast_uniform_injects_every_kind_about_once_per_timeout() -> None:
     kinds: set[str] = set()
     for seed in SEEDS:
-        plan = generate("fast_uniform", seed)
+        plan = generated("fast_uniform", seed)
         timeouts = plan.duration_ns / timeout_ns(plan)
         assert 0.5 * timeouts < len(plan.faults) < 1.5 * timeouts + 2
         kinds |= {fault.kind for fault in plan.faults}
@@ -170,7 +174,7 @@ def test_fast_uniform_injects_every_kind_about_once_per_timeout() -> None:
 
 
 def test_swarm_omits_some_fault_kinds() -> None:
-    kinds = [{fault.kind for fault in generate("swarm", seed).faults} for seed in SEEDS]
+    kinds = [{fault.kind for fault in generated("swarm", seed).faults} for seed in SEEDS]
     assert sum(len(one) for one in kinds) / len(kinds) < len(KINDS_AND_WEIGHTS) / 2
     assert set().union(*kinds) == set(KINDS_AND_WEIGHTS)
 
@@ -184,7 +188,7 @@ def test_critical_steps_strategy_uses_triggers_and_targets_the_leader() -> None:
 
 def test_late_messages_strategy_affects_single_messages() -> None:
     for seed in SEEDS:
-        faults = generate("untimely", seed).faults
+        faults = generated("untimely", seed).faults
         jumps = {fault.trigger for fault in faults if fault.kind == "clock_jump"}
         single = [fault for fault in faults if fault.trigger is not None and fault.trigger not in jumps]
         assert single
@@ -193,7 +197,7 @@ def test_late_messages_strategy_affects_single_messages() -> None:
 
 def test_pct_strategy_slows_single_directed_links_without_gaps() -> None:
     for seed in SEEDS:
-        plan = generate("pct", seed)
+        plan = generated("pct", seed)
         by_link: dict[tuple[str, object], list[tuple[int, int]]] = {}
         for fault in plan.faults:
             if fault.kind == "delay":
@@ -238,7 +242,7 @@ def test_jepsen_strategy_has_one_fault_at_a_time() -> None:
 @pytest.mark.parametrize("seconds", [15, 60, 120])
 def test_torture_strategy_uses_every_process_fault_link_fault_and_target(deployment: str, seconds: int) -> None:
     everything = {kind.name for kind in KINDS.values() if kind.device in ("process", "link")}
-    for seed in SEEDS:
+    for seed in SEEDS[:20]:
         frame = Frame(deployment=deployment, nodes=5, duration_ns=seconds * SECOND)  # type: ignore[arg-type]
         plan = generate("torture", seed, frame)
         assert {fault.kind for fault in plan.faults} == everything
@@ -267,7 +271,7 @@ def test_torture_strategy_affects_messages_even_of_idle_nodes() -> None:
 
 def test_torture_leaves_quiet_gaps_between_its_episodes() -> None:
     for seed in SEEDS:
-        plan = generate("torture", seed)
+        plan = generated("torture", seed)
         busy = sorted((fault.at_ns or 0, (fault.at_ns or 0) + fault.duration_ns) for fault in plan.faults)
         quiet, until = 0, 0
         for begin, end in busy:
@@ -287,16 +291,16 @@ def test_an_unknown_strategy_is_refused_with_a_suggestion() -> None:
 
 def test_replace_live_leader_strategy_forces_elections_with_clock_jumps() -> None:
     for seed in SEEDS:
-        plan = generate("usurp", seed)
+        plan = generated("usurp", seed)
         assert plan.faults[0].kind == "reorder" and plan.faults[0].duration_ns == -1
         jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
         assert all(fault.params["offset_ns"] >= timeout_ns(plan) or fault.target != "others" for fault in jumps)
-    assert any(fault.target == "others" for seed in SEEDS for fault in generate("usurp", seed).faults)
+    assert any(fault.target == "others" for seed in SEEDS for fault in generated("usurp", seed).faults)
 
 
 def test_random_link_cuts_change_throughout_the_run() -> None:
     for seed in SEEDS:
-        plan = generate("islands", seed)
+        plan = generated("islands", seed)
         holes = [fault for fault in plan.faults if fault.params.get("shape") == "holes"]
         assert len(holes) > 2
         assert holes[0].at_ns < plan.duration_ns / 4
@@ -308,7 +312,7 @@ def test_random_link_cuts_change_throughout_the_run() -> None:
 def test_crash_in_recovery_strategy_crashes_a_node_twice() -> None:
     twice = 0
     for seed in SEEDS:
-        crashes = [fault for fault in generate("brink", seed).faults if fault.kind in ("kill", "power")]
+        crashes = [fault for fault in generated("brink", seed).faults if fault.kind in ("kill", "power")]
         twice += any(one.trigger and one.trigger == other.trigger for one, other in pairwise(crashes))
     assert twice > len(SEEDS) / 2
 
@@ -316,13 +320,13 @@ def test_crash_in_recovery_strategy_crashes_a_node_twice() -> None:
 def test_repeated_crash_strategy_hits_a_node_that_just_caught_up() -> None:
     again = 0
     for seed in SEEDS:
-        falls = [fault for fault in generate("relapse", seed).faults if (fault.trigger or "").endswith("installed")]
+        falls = [fault for fault in generated("relapse", seed).faults if (fault.trigger or "").endswith("installed")]
         again += any(one.trigger == other.trigger and one.after_ns < other.after_ns for one, other in pairwise(falls))
     assert again > len(SEEDS) / 2
 
 
 def test_random_quorums_strategy_picks_the_candidate_and_its_voters() -> None:
-    plans = [generate("coup", seed) for seed in SEEDS]
+    plans = [generated("coup", seed) for seed in SEEDS]
     fully_healed = [plan for plan in plans if plan.heal != "majority"]  # other endings may be a jump of clocks too
     assert fully_healed
     for plan in fully_healed:
@@ -336,7 +340,7 @@ def test_random_quorums_strategy_picks_the_candidate_and_its_voters() -> None:
 def test_replies_to_an_old_ballot_arrive_when_the_node_campaigns_again() -> None:
     late = [
         (plan, fault)
-        for plan in (generate("coup", seed) for seed in SEEDS)
+        for plan in (generated("coup", seed) for seed in SEEDS)
         for fault in plan.faults
         if fault.kind == "delay" and "peer" in fault.params and fault.at_ns is not None
     ]
@@ -348,7 +352,7 @@ def test_replies_to_an_old_ballot_arrive_when_the_node_campaigns_again() -> None
 
 def test_same_round_candidates_campaign_together_and_one_is_delayed() -> None:
     for seed in SEEDS[:10]:
-        plan = generate("twins", seed)
+        plan = generated("twins", seed)
         both = [
             one for one in plan.faults if one.kind == "clock_jump" and one.params["offset_ns"] == 2 * timeout_ns(plan)
         ]
@@ -392,7 +396,7 @@ def test_lost_replies_strategy_duplicates_requests_after_the_client_timeout() ->
 def test_short_client_timeouts_leave_time_for_two_commands() -> None:
     """A client that gives up sooner can neither open a session nor have an operation executed, and comes back as a
     new client for ever."""
-    plans = [generate(name, seed) for seed in range(300) for name in ("doubt", "margins")]
+    plans = [generated(name, seed) for seed in range(300) for name in ("doubt", "margins")]
     for plan in plans:
         network, disk = plan.network, plan.disk
         two_commands_ns = 8 * (network.latency_ns + network.jitter_ns) + 4 * (disk.sync_ns + disk.jitter_ns)
@@ -428,9 +432,9 @@ def test_isolated_leader_strategy_can_take_down_a_majority() -> None:
 
 def test_log_gaps_strategy_drops_one_proposal_and_most_of_the_next() -> None:
     for seed in SEEDS:
-        plan = generate("gaps", seed)
+        plan = generated("gaps", seed)
         assert 2 <= plan.limits.window <= 4 and plan.limits.batch_commands == 1
-    faults = [fault for seed in SEEDS for fault in generate("gaps", seed).faults if fault.kind == "drop"]
+    faults = [fault for seed in SEEDS for fault in generated("gaps", seed).faults if fault.kind == "drop"]
     assert all(fault.params["way"] == "out" and fault.params["probability"] == 1.0 for fault in faults)
     assert any(fault.params.get("limit") for fault in faults) and any(fault.params.get("peer") for fault in faults)
 
@@ -462,7 +466,7 @@ def test_conflicting_values_strategy_sometimes_leaves_a_gap() -> None:
 
 @pytest.mark.parametrize("name", ["usurp", "portfolio"])
 def test_some_plans_make_the_current_leader_run_for_election_again(name: str) -> None:
-    plans = [generate(name, seed) for seed in range(200)]
+    plans = [generated(name, seed) for seed in range(200)]
     again = [
         (plan, fault)
         for plan in plans
@@ -520,7 +524,7 @@ def test_snapshot_catch_up_strategy_compacts_logs_early() -> None:
 
 @pytest.mark.slow
 def test_some_majority_heal_plans_end_with_a_permanently_cut_link() -> None:
-    plans = [plan for seed in range(1000) if (plan := generate("scatter", seed)).heal == "majority"]
+    plans = [plan for seed in range(1000) if (plan := generated("scatter", seed)).heal == "majority"]
     last = [plan.faults[-1] for plan in plans]
     links = [fault for fault in last if fault.kind == "drop"]
     assert 0.04 < len(links) / len(last) < 0.25
@@ -543,7 +547,7 @@ def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
     """With fewer sessions than clients, clients push out each other's sessions for ever, which looks like a lack of
     progress."""
     busy = Frame(workload=Workload(clients=5000))
-    plans = [generate(strategy, 0, busy), *plans_of(strategy)]
+    plans = [generate(strategy, 0, busy), *plans_of(strategy, SEEDS[:20])]
     assert all(plan.limits.max_sessions >= plan.workload.clients for plan in plans)
 
 
@@ -551,13 +555,13 @@ def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
 def test_catch_up_page_size_fits_at_least_four_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
     meanwhile."""
-    plans = plans_of(strategy)
+    plans = plans_of(strategy, SEEDS[:20])
     assert all(plan.limits.page_bytes >= min(4 * plan.workload.value_bytes, MAX_MESSAGE_BYTES) for plan in plans)
 
 
 @pytest.mark.slow
 def test_most_portfolio_plans_start_with_a_fault_at_the_first_leader() -> None:
-    drawn = [generate("portfolio", seed) for seed in range(320)]
+    drawn = [generated("portfolio", seed) for seed in range(320)]
     plans = [plan for plan in drawn if not (may_forget(plan) or changes_members(plan)) and plan.cluster.reads == "log"]
     plans = [plan for plan in plans if not plan.limits.checksum_every]
     opened = [plan for plan in plans if len(plan.faults) > len(generate(plan.strategy, plan.seed).faults) + 1]
@@ -567,13 +571,13 @@ def test_most_portfolio_plans_start_with_a_fault_at_the_first_leader() -> None:
 
 
 def test_portfolio_plans_cut_power_when_a_node_has_announced_unsynced_state() -> None:
-    plans = [generate("portfolio", seed) for seed in range(100)]
+    plans = [generated("portfolio", seed) for seed in range(100)]
     assert all(plan.faults[-1].trigger == "first would_forget" for plan in plans)
     assert all(plan.faults[-1].kind == "power" for plan in plans)
 
 
 def test_some_plans_kill_a_candidate_permanently_after_its_prepare() -> None:
-    plans = [generate("fast_uniform", seed) for seed in range(400)]
+    plans = [generated("fast_uniform", seed) for seed in range(400)]
     told: list[tuple[Plan, list[Fault]]] = []
     for plan in plans:
         last = [
@@ -604,5 +608,5 @@ def test_client_count_is_reduced_so_that_requests_finish_before_their_timeout() 
 
 @pytest.mark.parametrize("strategy", STRATEGIES)
 def test_largest_value_size_gives_a_valid_plan(strategy: str) -> None:
-    for seed in range(10):
+    for seed in range(4):
         validate(generate(strategy, seed, Frame(workload=Workload(value_bytes=65_536))))

@@ -47,8 +47,7 @@ INCOMPATIBLE = {
 }
 
 
-@pytest.mark.parametrize("path", RELEASED)
-def test_released_module_still_has_its_names(path: str) -> None:
+def missing_from(path: str) -> list[str]:
     module = import_module(path)
     missing = []
     for name in RELEASED[path]:
@@ -57,6 +56,11 @@ def test_released_module_still_has_its_names(path: str) -> None:
         fields = {field for base in getattr(found, "__mro__", ()) for field in getattr(base, "__annotations__", {})}
         if not hasattr(module, owner) or (member and not hasattr(found, member) and member not in fields):
             missing.append(name)
+    return missing
+
+
+def test_released_modules_still_have_their_names() -> None:
+    missing = {path: names for path in RELEASED if (names := missing_from(path))}
     assert not missing, "keep them, or list them in harness/_compat/old_*.py"
 
 

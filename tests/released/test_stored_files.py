@@ -22,6 +22,7 @@ import msgspec
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.cli import main
 from harness.record.results import read_results
 from nemesis.plan import encode_plan, load_plan
 
@@ -81,9 +82,12 @@ def test_plans_and_results_keep_every_value(stored):
         assert lost(json.loads(path.read_bytes()), json.loads(reread)) == [], path
 
 
-def test_known_findings_keep_every_value(stored, torture):
+def test_known_findings_keep_every_value(stored, capsys):
     entries = tomllib.loads((stored / "known.toml").read_text())["finding"]
-    assert lost(entries, torture("known", "known.toml")["findings"]) == []
+    with pytest.raises(SystemExit) as ended:
+        main(["known", str(stored / "known.toml"), "--json"])
+    assert ended.value.code in (0, 1)
+    assert lost(entries, json.loads(capsys.readouterr().out)["findings"]) == []
 
 
 @pytest.mark.slow

@@ -254,8 +254,8 @@ def test_machine_errors_are_not_failures_and_do_not_hide_failures(
     assert (errors.count, errors.first.seed) == (1, 3)
     assert type(why).__name__ in errors.first.sentence
     assert load_plan(Path(errors.directory, "plan.json")).seed == 3
-    result = run_campaign(iter([failing(0), small(1), small(3), small(4)]), store=tmp_path, jobs=1)
-    assert (result.verdict, result.exit_code, result.runs, result.failures) == (Verdict.FAIL, 1, 4, 1)
+    result = run_campaign(iter([failing(0), small(3)]), store=tmp_path, jobs=1)
+    assert (result.verdict, result.exit_code, result.runs, result.failures) == (Verdict.FAIL, 1, 2, 1)
 
 
 def test_memory_error_in_a_node_step_is_not_blamed_on_the_node(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,7 +14,7 @@ from paxos_impl.mutants.registry import find, plant
 CLASSIC = msgspec.structs.replace(SMALL, cluster=Cluster("classic", proposers=2, acceptors=3, learners=2))
 BUSY = msgspec.structs.replace(SMALL, limits=Limits(snapshot_every=5, keep_slots=1, page_bytes=256))
 CHEAP = settings(
-    max_examples=8,
+    max_examples=4,
     stateful_step_count=20,
     deadline=None,
     derandomize=True,

@@ -17,6 +17,6 @@ class EmptyIsNothing(KeyValueStore):
 
 
 def test_history_check_finds_a_wrong_guard_and_accepts_a_correct_one() -> None:
-    plan = Plan(duration_ns=SECOND, settle_ns=SECOND, workload=Workload(mix={"guarded": 1.0}))
+    plan = Plan(duration_ns=SECOND, settle_ns=SECOND, workload=Workload(mix={"guarded": 1.0}, settle_rate=0.1))
     assert client_view(plan, CORRECT) == ""
     assert client_view(plan, replace(CORRECT, store=EmptyIsNothing)).startswith("linearizability/")

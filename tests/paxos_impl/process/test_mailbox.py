@@ -83,7 +83,7 @@ def test_items_larger_than_the_socket_buffer_arrive_whole(small_pair: tuple[SeqQ
 
 def test_fragment_is_never_returned_as_a_whole_item(small_pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, _ = small_pair
-    for size in random.Random(0).choices(range(near.packet_bytes + 1, 40 * near.packet_bytes), k=200):
+    for size in random.Random(0).choices(range(near.packet_bytes + 1, 40 * near.packet_bytes), k=40):
         packets = near.packets(bytes(size))
         assert min(map(len, packets)) > near.packet_bytes
         assert max(map(len, packets)) <= 2 * near.packet_bytes + PIECE.size

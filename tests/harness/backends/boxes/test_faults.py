@@ -14,25 +14,17 @@ from tests.harness.backends.boxes.conftest import Running
 Start = Callable[..., Running]
 
 
-def test_power_cut_loses_unsynced_data(start: Start) -> None:
+def test_power_cut_loses_unsynced_data_and_can_be_repeated_while_the_node_is_off(start: Start) -> None:
     run = start(nodes=2)
     run.ask("n1", "keep synced")
     run.ask("n1", "jot forgotten")
     evidence = run.world.power_cut([0], "lost", seed=1)["n1"]
     assert (evidence["state"], evidence["lost_bytes"]) == ("gone", len("forgotten"))
     assert run.ask("n1", "who", connect_s=0.3) == "TimeoutError"  # a dead machine refuses nothing
+    assert run.world.power_cut([0], "lost", seed=2)["n1"]["state"] == "gone"
     assert "pid" in run.world.restart([0])["n1"]
     assert run.ask("n1", "kept") == "synced"
     assert run.ask("n2", "who").startswith("n2")
-
-
-def test_power_cut_works_on_a_node_that_is_already_off(start: Start) -> None:
-    run = start()
-    run.ask("n1", "keep this")
-    run.world.power_cut([0], "lost", seed=1)
-    assert run.world.power_cut([0], "lost", seed=2)["n1"]["state"] == "gone"
-    run.world.restart([0])
-    assert run.ask("n1", "kept") == "this"
 
 
 def test_node_restarts_without_its_data_after_a_disk_wipe(start: Start) -> None:

@@ -58,7 +58,7 @@ def compiled(tmp_path_factory):
 
 
 def output(*class_path):
-    command = ["java", "-cp", ":".join(map(str, class_path)), "Shapes"]
+    command = ["java", "-Xint", "-XX:+UseSerialGC", "-cp", ":".join(map(str, class_path)), "Shapes"]
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=60).stdout
 
 

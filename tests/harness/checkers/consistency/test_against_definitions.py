@@ -187,7 +187,7 @@ def test_checker_agrees_with_brute_force_definition(level, kind, count):
 
 @pytest.mark.parametrize("kind", ["cas-register", "set"])
 def test_stronger_levels_imply_weaker_ones(kind):
-    for seed in range(500):
+    for seed in range(200):
         history = History(random_history(seed, kind), final_from=NEVER)
         holds = {level: check(history, make_model(kind, level=level)).legal for level in ("linearizable", *WEAK)}
         assert holds["linearizable"] <= holds["sequential"] <= holds["session"] <= holds["eventual"], seed

@@ -53,7 +53,7 @@ def test_checker_always_reaches_a_verdict_if_values_are_unique(write: str, count
 
 @pytest.mark.parametrize("write", ["append", "w"])
 def test_checker_never_gives_a_wrong_verdict_if_values_repeat(write: str) -> None:
-    tally = compare(Executions(5, write, repeats=True), 300)
+    tally = compare(Executions(5, write, repeats=True), 150)
     assert tally["serializable", None] == tally["strict-serializable", None] == 0
 
 

@@ -323,11 +323,11 @@ def test_rerun_with_a_larger_budget_resumes_surviving_mutants_where_they_stopped
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     state = tmp_path / "state.jsonl"
-    schedules = Schedules(monkeypatch, broken=(150,))
-    assert run_matrix(["A02"], budget=100, bases=1, state=state).survivors
+    schedules = Schedules(monkeypatch, broken=(30,))
+    assert run_matrix(["A02"], budget=20, bases=1, state=state).survivors
     schedules.ran = []
     result = run_matrix(["A02"], budget=5000, bases=1, state=state)
-    assert schedules.ran == [*range(100, 151), 150] and result.known == 0, "what killed is run once more"
+    assert schedules.ran == [*range(20, 31), 30] and result.known == 0, "what killed is run once more"
     assert result.trials == (run_trial(Task("A02", "portfolio", 0, 5000)),)
     assert run_matrix(["A02"], budget=9000, bases=1, state=state).known == 1, "a kill is one with any budget"
 

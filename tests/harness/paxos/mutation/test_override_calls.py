@@ -106,15 +106,15 @@ def test_counting_calls_does_not_change_the_run(name: str) -> None:
     assert counter.result()
 
 
-@pytest.mark.parametrize("name", all_mutants())
-def test_call_counting_instruments_at_least_one_method_of_every_planted_bug(name: str) -> None:
-    mutants = find(name)
-    classes = [class_ for one in mutants for _, class_ in one.classes]
-    before = [dict(vars(class_)) for class_ in classes]
-    with counting(mutants) as counter:
-        counter.end_schedule()
-    assert counter.result() and not any(one.calls for one in counter.result())
-    assert [dict(vars(class_)) for class_ in classes] == before
+def test_call_counting_instruments_at_least_one_method_of_every_planted_bug() -> None:
+    for name in all_mutants():
+        mutants = find(name)
+        classes = [class_ for one in mutants for _, class_ in one.classes]
+        before = [dict(vars(class_)) for class_ in classes]
+        with counting(mutants) as counter:
+            counter.end_schedule()
+        assert counter.result() and not any(one.calls for one in counter.result()), name
+        assert [dict(vars(class_)) for class_ in classes] == before, name
 
 
 def test_wrapped_methods_are_restored_after_a_crash(tmp_path: Path) -> None:

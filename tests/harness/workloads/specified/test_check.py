@@ -1,6 +1,7 @@
 """Histories checked against a specification: legal ones pass, and a verdict agrees with trying every order."""
 
 import copy
+import functools
 import itertools
 import random
 from decimal import Decimal
@@ -60,12 +61,17 @@ def has_legal_order(instance, ops):
     return False
 
 
+@functools.cache
+def history_and_legality(specification, seed):
+    history = simulate(specification, seed, calls=8, unanswered=0.2, gap=80, lost_at=seed % 4 or None)
+    return history, has_legal_order(specification(), history.ops)
+
+
 @pytest.mark.parametrize("specification", [Queue, Jobs])
 def test_verdict_agrees_with_trying_every_order(specification, either_search):
     verdicts = set()
     for seed in range(24):
-        history = simulate(specification, seed, calls=8, unanswered=0.2, gap=80, lost_at=seed % 4 or None)
-        expected = has_legal_order(specification(), history.ops)
+        history, expected = history_and_legality(specification, seed)
         assert check(specification, history).legal is expected, seed
         verdicts.add(expected)
     assert verdicts == {True, False}

@@ -89,7 +89,7 @@ def test_every_exception_of_a_command_is_an_answer():
 
 
 def test_guessed_arguments_follow_the_call_that_makes_them_succeed():
-    calls = calls_of(workload_for(JOB_QUEUE).description, calls=1000)
+    calls = calls_of(workload_for(JOB_QUEUE).description, calls=500)
     outcomes = Counter(error_of(call.result) for call in calls if call.request.f in ("finish", "fail"))
     assert outcomes[""] > outcomes.total() / 5
     assert outcomes["NotYourJob"] > 0

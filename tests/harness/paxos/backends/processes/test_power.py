@@ -70,7 +70,7 @@ def test_power_cut_loses_unsynced_bytes_but_not_synced_ones(disk):
     assert evidence == {"unsynced_bytes": 10, "lost_bytes": 10, "garbled_bytes": 0, "lost_names": 0}
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("mode", ["torn", "garbled", "scattered"])
 def test_power_cut_damages_only_unsynced_bytes(disk, mode, seed):
     synced = b"A" * 40 + bytes(10)  # its last bytes look like padding

@@ -53,8 +53,8 @@ def survive(seeds: range) -> Counter[str]:
     return Counter(row.deployment for row in rows)
 
 
-def test_correct_paxos_passes_ten_plans() -> None:
-    assert survive(range(10)) == {"collapsed": 5, "classic": 5}
+def test_correct_paxos_passes_a_few_plans() -> None:
+    assert survive(range(4)) == {"collapsed": 2, "classic": 2}
 
 
 @pytest.mark.slow

@@ -78,8 +78,9 @@ def test_each_modelled_processing_cost_increases_client_latency(price: str) -> N
 
 
 def test_equal_plans_with_costs_give_equal_runs() -> None:
-    plan = msgspec.structs.replace(SHORT, costs=Costs(slower=4.0))
-    assert simulate(plan).digest == simulate(plan).digest != simulate(SHORT).digest
+    free = msgspec.structs.replace(SHORT, workload=Workload(clients=2, rate=50.0))
+    plan = msgspec.structs.replace(free, costs=Costs(slower=4.0))
+    assert simulate(plan).digest == simulate(plan).digest != simulate(free).digest
 
 
 def test_encoded_plan_omits_the_costs_field_if_it_has_no_costs() -> None:

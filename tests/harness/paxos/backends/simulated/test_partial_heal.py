@@ -31,7 +31,7 @@ def world(*faults: Fault, heal: str = "majority", deployment: str = "collapsed",
         duration_ns=SECOND,
         heal=heal,  # type: ignore[arg-type]
         cluster=Cluster(deployment=deployment),  # type: ignore[arg-type]
-        workload=Workload(clients=4),
+        workload=Workload(clients=4, rate=50.0),
         faults=faults,
     )
     return Simulation(made, parts=parts)

@@ -246,7 +246,7 @@ def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
         )
         for number in range(1, 40)
     )
-    world = Simulation(msgspec.structs.replace(BASE, faults=jumps))
+    world = Simulation(msgspec.structs.replace(BASE, faults=jumps, final_power_cut=False))
     nested = nested_steps(world.cluster)
     assert world.run().violations == []
     assert nested == []
